@@ -7,7 +7,8 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from surecount.audit.books.report import Amount, Books, Difference, Flow, IngestBooks, Report, joined
+from surecount.audit.books.differences import Amount, Difference
+from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
 from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, LostAtStart, Past
 from surecount.audit.offsets.consistent_cut import Cut, find_cut
 from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms

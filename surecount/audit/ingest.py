@@ -22,7 +22,8 @@ from collections.abc import Callable, Iterable, Sequence
 import numpy as np
 import numpy.typing as npt
 
-from surecount.audit.books.report import Difference, Differences, Flow, IngestBooks, Kind
+from surecount.audit.books.differences import Difference, Differences, Kind
+from surecount.audit.books.report import Flow, IngestBooks
 from surecount.audit.offsets.beginnings import NOTHING_DELETED, Deleted, Orphans
 from surecount.audit.offsets.matching import U64, Columns, Matcher, Mismatch, Positions
 from surecount.audit.offsets.origins import PathwayPartitions

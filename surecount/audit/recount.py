@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from confluent_kafka import Message
 
 from surecount.audit.books.accounts import Accounts, FirstReading, SecondReading
-from surecount.audit.books.report import NAMED, Books, Report
+from surecount.audit.books.differences import NAMED
+from surecount.audit.books.report import Books, Report
 from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions, Plans, spread_ms
 from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.offsets.read_ranges import (

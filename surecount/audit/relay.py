@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from surecount.audit.books.report import Difference, Differences, Kind
+from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.offsets.beginnings import Beginnings
 from surecount.audit.offsets.matching import Columns, Fault, Matcher
 from surecount.audit.offsets.origins import PathwayPartitions

@@ -15,7 +15,8 @@ import numpy as np
 import numpy.typing as npt
 from confluent_kafka import Message
 
-from surecount.audit.books.report import Difference, Differences, Report
+from surecount.audit.books.differences import Difference, Differences
+from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
 from surecount.audit.offsets.read_ranges import Reader
 from surecount.garbage import rare_garbage_collection

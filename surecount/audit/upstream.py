@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.audit.books.report import Differences, Report
+from surecount.audit.books.differences import Differences
+from surecount.audit.books.report import Report
 from surecount.audit.ingest import BEYOND_HORIZON, IngestJudge, RawRecords
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
 from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions

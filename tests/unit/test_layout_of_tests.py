@@ -15,6 +15,7 @@ COVERED_ELSEWHERE = {
     "engine/reasons.py": "tests/unit/engine/test_decode.py",
     "engine/spec.py": "tests/unit/config/test_source.py",
     "engine/store.py": "tests/unit/engine/test_id_log.py",
+    "config/aggregate.py": "tests/unit/config/test_loading.py",
     "config/base.py": "tests/unit/config/test_loading.py",
     "kafka/partition.py": "tests/unit/kafka/test_alignment.py",
     "audit/offsets/stages.py": "tests/unit/audit/offsets/test_consistent_cut.py",

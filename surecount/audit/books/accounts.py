@@ -11,7 +11,8 @@ from typing import Any, Protocol
 
 from confluent_kafka import Message
 
-from surecount.audit.books.report import Amount, Books, Difference, Differences, Span
+from surecount.audit.books.differences import Amount, Difference, Differences
+from surecount.audit.books.report import Books, Span
 from surecount.audit.books.residuals import NOTHING_DELETED, Closing, ExplainedWindows, Residuals, Total, WindowRecount
 from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.offsets.read_ranges import appended_at

@@ -1,124 +1,19 @@
-"""The report of an audit: the books, which show the account of each record, and the differences."""
+"""The report of an audit: the books, which show the account of each record, and what differs."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any, Literal, Self
+from typing import Any, Self
 
-import orjson
 from rich.box import SIMPLE_HEAD
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from surecount.audit.books.differences import Difference, Sums
 from surecount.audit.books.spool_books import SpoolBooks
-
-Kind = Literal[
-    "uneven",
-    "doubled",
-    "out_of_order",
-    "malformed",
-    "reject_missing",
-    "reject_unexpected",
-    "reject_changed",
-    "clean_missing",
-    "clean_doubled",
-    "clean_unexpected",
-    "clean_changed",
-    "duplicate_missing",
-    "duplicate_unexpected",
-    "duplicate_changed",
-    "relay_missing",
-    "relay_doubled",
-    "relay_unexpected",
-    "relay_changed",
-    "spool_missing",
-    "spool_doubled",
-    "spool_out_of_order",
-    "deleted_unread",
-    "topic_made_anew",
-    "view_differs",
-    "view_missing",
-]
-Sums = Mapping[str, Any]
-"""Sum by field, as outputs have it: an int, a decimal's text, or a float."""
-
-NAMED = 20
-"""How many differences of a kind are listed. All are counted."""
-
-
-@dataclass(frozen=True)
-class Amount:
-    """A number of records, and their sums by field."""
-
-    count: int
-    sums: Sums
-
-    def __str__(self) -> str:
-        sums = ", ".join(f"{field} {value}" for field, value in self.sums.items())
-        return f"{self.count:,} ({sums})" if sums else f"{self.count:,}"
-
-
-@dataclass(frozen=True)
-class Difference:
-    """One finding of the audit.
-
-    ``where`` is ``topic-partition@offset`` of an output or, for a reject, of the input record. For raw records,
-    ``PATHWAY/`` comes first. A window is named by ``aggregate``, ``key`` and ``start`` (RFC 3339). For a window,
-    ``expected`` is its total in the input, ``found`` that of its results and corrections.
-    """
-
-    kind: Kind
-    detail: str
-    where: str = ""
-    aggregate: str = ""
-    key: Mapping[str, Any] | None = None
-    start: str = ""
-    expected: Amount | None = None
-    found: Amount | None = None
-
-    def __str__(self) -> str:
-        key = orjson.dumps(self.key).decode() if self.key is not None else ""
-        subject = " ".join(part for part in (self.where, self.aggregate, key, self.start) if part)
-        return f"{subject}: {self.detail}" if subject else self.detail
-
-    def to_dict(self) -> dict[str, Any]:
-        """The JSON object, without empty fields."""
-        amounts = {"expected": self.expected, "found": self.found}
-        texts = {name: getattr(self, name) for name in ("kind", "where", "aggregate", "key", "start", "detail")}
-        return {name: value for name, value in texts.items() if value} | {
-            name: {"count": amount.count, "sum": dict(amount.sums)}
-            for name, amount in amounts.items()
-            if amount is not None
-        }
-
-
-class Differences:
-    """Collects differences: lists the first ones of each kind, and counts all."""
-
-    def __init__(self) -> None:
-        self.count = 0
-        self._named: dict[Kind, list[Difference]] = {}
-
-    @property
-    def named(self) -> tuple[Difference, ...]:
-        """The first differences of each kind."""
-        return tuple(difference for named in self._named.values() for difference in named)
-
-    def add(self, difference: Difference) -> None:
-        """Add a difference."""
-        self.count += 1
-        named = self._named.setdefault(difference.kind, [])
-        if len(named) < NAMED:
-            named.append(difference)
-
-    def add_all(self, positions: Sequence[int], difference: Callable[[int], Difference]) -> None:
-        """Add a difference of one kind for each position. ``difference`` is only called for those that are listed."""
-        for position in positions[:NAMED]:
-            self.add(difference(position))
-        self.count += len(positions[NAMED:])
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from surecount.audit.books.report import Difference
+from surecount.audit.books.differences import Difference
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store

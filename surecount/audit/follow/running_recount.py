@@ -19,7 +19,7 @@ import pyarrow as pa
 from confluent_kafka import Message
 
 from surecount.audit.books.accounts import amount_of, name_window, reject_difference
-from surecount.audit.books.report import Difference, Differences
+from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.follow.input_columns import Accepted, InputReader
 from surecount.audit.follow.output_columns import Outputs, WindowReader
 from surecount.audit.follow.residual_table import CHECKPOINTS, ResidualTable

@@ -22,7 +22,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from surecount.audit.books.report import Difference
+from surecount.audit.books.differences import Difference
 from surecount.audit.offsets.consistent_cut import Unread
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.kafka.partition import TopicPartition

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from confluent_kafka import Message
 
-from surecount.audit.books.report import Difference, Differences
+from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.ingest import NO_WATERMARK, IngestJudge
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.outputs.contents import PREFIX, header, header_ms, headers_of, output_content

@@ -11,7 +11,8 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from surecount.audit.books.report import NAMED, Difference, Report, ViewBooks
+from surecount.audit.books.differences import NAMED, Difference
+from surecount.audit.books.report import Report, ViewBooks
 from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.offsets.read_ranges import Progress, first_appended
 from surecount.audit.offsets.retention import Evidence

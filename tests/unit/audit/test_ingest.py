@@ -13,7 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from surecount.audit.books.report import Differences, Flow, IngestBooks
+from surecount.audit.books.differences import Differences
+from surecount.audit.books.report import Flow, IngestBooks
 from surecount.audit.ingest import BEYOND_HORIZON, NO_WATERMARK, IngestJudge, RawRecords
 from surecount.audit.offsets.origins import PathwayPartitions
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from surecount.audit.books.report import Difference
+from surecount.audit.books.differences import Difference
 from surecount.audit.follow.follow import Progress
 from surecount.audit.follow.running_recount import Findings
 from surecount.audit.follow.state import Status, Store

@@ -9,7 +9,7 @@ from dataclasses import replace
 from rich.console import Console
 
 from surecount.audit import Amount, Books, Difference, Flow, IngestBooks, Report
-from surecount.audit.books.report import NAMED, Differences, joined
+from surecount.audit.books.report import joined
 
 BOOKS = Books(
     aggregate="per_customer",
@@ -179,12 +179,3 @@ def test_the_reports_of_several_jobs_are_joined_into_one() -> None:
     assert whole.rejected_by_reason == {"beyond_horizon": 1, "empty": 1_002}
     assert (whole.notes, whole.seconds) == (("a note", "b"), 3.5)
     assert joined([GOOD]) == GOOD
-
-
-def test_only_the_first_differences_of_each_kind_are_listed() -> None:
-    differences = Differences()
-    differences.add_all(range(NAMED - 1), lambda at: Difference("clean_missing", "lost", str(at)))
-    differences.add_all(range(5), lambda at: Difference("clean_missing", "lost", str(at)))
-    differences.add(Difference("malformed", "odd"))
-    assert differences.count == NAMED + 5
-    assert [difference.kind for difference in differences.named] == ["clean_missing"] * NAMED + ["malformed"]

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from surecount.audit.books.report import Difference
+from surecount.audit.books.differences import Difference
 from surecount.audit.follow import follow as following
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.residual_table import CHECKPOINTS

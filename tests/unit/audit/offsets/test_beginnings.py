@@ -13,7 +13,8 @@ from confluent_kafka import Message
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from surecount.audit.books.report import Differences, Report
+from surecount.audit.books.differences import Differences
+from surecount.audit.books.report import Report
 from surecount.audit.ingest import IngestJudge, RawRecords
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
 from surecount.audit.offsets.consistent_cut import Cut, Unread

@@ -1,0 +1,249 @@
+"""Measure surecount on a local Kafka and Flink. docs/results.md has the results."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from benchmarks import (
+    audit,
+    compare,
+    deduplication,
+    filling,
+    growth,
+    kills,
+    latency,
+    life,
+    monitoring,
+    outage,
+    planted,
+    questions,
+    sizing,
+    spool,
+    state,
+    throughput,
+)
+from benchmarks.compare import CASES
+from benchmarks.drills.run import run as run_drills
+from benchmarks.peers.catalog import PEERS
+from surecount.local.flink import parse_settings
+
+app = typer.Typer(help=__doc__, context_settings={"help_option_names": ["-h", "--help"]})
+Rate = Annotated[int, typer.Option(help="Set the events per second.")]
+
+
+@app.callback(invoke_without_command=True)
+def compare_command(
+    context: typer.Context,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Run only this program: {', '.join(PEERS)}. Repeatable.")
+    ] = None,
+    case: Annotated[list[str] | None, typer.Option(help=f"Run only this case: {', '.join(CASES)}. Repeatable.")] = None,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
+    limit: Annotated[float, typer.Option(help="Cancel a run after this many seconds.")] = 180.0,
+    quick: Annotated[bool, typer.Option("--quick", help="Run small sizes once.")] = False,
+    size: Annotated[
+        list[int] | None, typer.Option(min=1, help="Replace the case's numbers of events. Repeatable.")
+    ] = None,
+    to: Annotated[Path, typer.Option(help="Write table and runs to this folder.")] = Path("bench-reports"),
+) -> None:
+    """Without a command: compare surecount with other programs on the same work."""
+    if context.invoked_subcommand is None:
+        compare.run(case or ["few", "many"], only or [], 1 if quick else rounds, limit, quick, to, size or [])
+
+
+@app.command("audit")
+def audit_command(
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 1,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Run only this case: {', '.join(audit.CASES)}. Repeatable.")
+    ] = None,
+    limit: Annotated[int, typer.Option(help="Cancel the job after this many seconds.")] = 300,
+) -> None:
+    """Compare the continuous audit with the one that reads everything: speed and memory."""
+    audit.run(rounds, only or list(audit.CASES), limit)
+
+
+@app.command("filling")
+def filling_command(
+    rows: Annotated[int, typer.Option(min=1, help="Write this many rows.")] = 500_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each way this often, in turns.")] = 3,
+) -> None:
+    """Compare how fast a view, and upserts in batches, write results to PostgreSQL."""
+    filling.run(rows, rounds)
+
+
+@app.command("growth")
+def growth_command(
+    axis: Annotated[
+        list[str] | None, typer.Option(help=f"Vary only this: {', '.join(growth.AXES)}. Repeatable.")
+    ] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(help="Run this program instead of surecount and flink-sql. Repeatable.")
+    ] = None,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, after a warm-up run.")] = 2,
+    limit: Annotated[float, typer.Option(help="Cancel a run after this many seconds.")] = 180.0,
+    to: Annotated[Path, typer.Option(help="Write tables, charts and runs to this folder.")] = Path("bench-reports"),
+) -> None:
+    """Measure how cost grows with records, keys, windows, aggregates, partitions and slots."""
+    growth.run(axis or list(growth.AXES), only or ["surecount", "flink-sql"], rounds, limit, to)
+
+
+@app.command("kills")
+def kills_command(
+    number: Annotated[int, typer.Option("--kills", min=1, help="Kill each program this often.")] = 30,
+    rate: Rate = 5_000,
+    seed: Annotated[int, typer.Option(help="Set the seed of events and kills.")] = 1,
+) -> None:
+    """Kill a spool and rsyslog in the same way, and count lost and doubled events."""
+    kills.run(number, rate, seed)
+
+
+@app.command("latency")
+def latency_command(
+    rate: Rate = 20_000,
+    seconds: Annotated[int, typer.Option(help="Measure for this many seconds.")] = 120,
+    checkpoint: Annotated[str, typer.Option(help="Set the checkpoint interval.")] = "5 s",
+    batch_time: Annotated[str, typer.Option(help="Set performance.batch_time.")] = "100 ms",
+) -> None:
+    """Measure the time from the watermark to written and to readable results."""
+    latency.run(rate, seconds, checkpoint, batch_time)
+
+
+@app.command("deduplication")
+def deduplication_command(
+    events: Annotated[
+        int, typer.Option(help="Set the number of events, 600,000 per minute of event time.")
+    ] = 10_000_000,
+    duplicates: Annotated[float, typer.Option(help="Send this fraction of the events twice.")] = 0.1,
+    rounds: Annotated[int, typer.Option(help="Repeat each run this often, programs alternating.")] = 2,
+    alone: Annotated[bool, typer.Option("--alone", help="Do not run Flink SQL.")] = False,
+    limit: Annotated[int, typer.Option(help="Cancel a run after this many seconds.")] = 900,
+    batch_records: Annotated[int, typer.Option(help="Set performance.batch_records.")] = 100_000,
+    settings: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="Change a Flink setting for both programs.")
+    ] = None,
+) -> None:
+    """Compare bounded ingest with Flink SQL's deduplication: time, state and memory."""
+    deduplication.run(
+        events, duplicates, rounds, limit, parse_settings(settings or []), batch_records=batch_records, alone=alone
+    )
+
+
+@app.command("drills")
+def drills_command(
+    only: Annotated[
+        list[str] | None, typer.Option(metavar="ALERT", help="Play only the drill of this alert. Repeatable.")
+    ] = None,
+) -> None:
+    """Raise each alert by its cause, and note in docs/alert-drills.md when it arrives and ends."""
+    run_drills(only or [])
+
+
+@app.command("life")
+def life_command(
+    rate: Rate = 20_000,
+    rounds: Annotated[int, typer.Option(help="Kill each kind of process this often.")] = 5,
+) -> None:
+    """Measure how long results stop after a restart, rescale, upgrade, or kill of a process."""
+    life.run(rate, rounds)
+
+
+@app.command("monitoring")
+def monitoring_command(
+    events: Annotated[int, typer.Option(min=1, help="Give each bounded job this many events.")] = 5_000_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each bounded job this often, in turns.")] = 5,
+    rate: Rate = 20_000,
+    seconds: Annotated[int, typer.Option(min=1, help="Measure the processes for this many seconds.")] = 60,
+) -> None:
+    """Measure what monitoring costs: the speed of jobs, and CPU time and memory of its processes."""
+    monitoring.run(events, rounds, rate, seconds)
+
+
+@app.command("outage")
+def outage_command(
+    rate: Rate = 20_000,
+    before: Annotated[int, typer.Option(help="Run this many seconds before the kill, so that the JVMs warm up.")] = 150,
+    away: Annotated[int, typer.Option(help="Keep the cluster down for this many seconds.")] = 60,
+    after: Annotated[int, typer.Option(help="Run this many seconds after its restart.")] = 75,
+    idle_after: Annotated[int, typer.Option(help="Set source.idle_after, in seconds.")] = outage.IDLE_AFTER_S,
+) -> None:
+    """Kill the cluster of one of two pathways for a while. Measure gaps in the results, and audit."""
+    outage.run(rate, before, away, after, idle_after)
+
+
+@app.command("planted")
+def planted_command(
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Plant only this bug: {', '.join(planted.PLANTED)}. Repeatable.")
+    ] = None,
+    seed: Annotated[int, typer.Option(help="Set the seed of the chaos run.")] = 1,
+    minutes: Annotated[float, typer.Option(help="Run chaos for this many minutes per bug.")] = 1.5,
+    rate: Rate = 1_000,
+) -> None:
+    """Plant bugs in the jobs' code, and check that `surecount chaos` detects each."""
+    planted.measure(only or list(planted.PLANTED), seed, minutes, rate)
+
+
+@app.command("questions")
+def questions_command(
+    rows: Annotated[
+        int, typer.Option(min=questions.KEYS, help="Fill each database with this many windows.")
+    ] = 10_000_000,
+    rounds: Annotated[int, typer.Option(min=5, help="Ask each kind of question this often.")] = 1_000,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Ask only this database: {', '.join(questions.STORES)}. Repeatable.")
+    ] = None,
+) -> None:
+    """Measure how fast a view answers over HTTP."""
+    questions.run(rows, rounds, only or list(questions.STORES))
+
+
+@app.command("sizing")
+def sizing_command(
+    events: Annotated[int, typer.Option(min=1, help="Give each job this many events.")] = 5_000_000,
+    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 600,
+) -> None:
+    """Compare the model of `surecount size` with time, memory and state of bounded jobs."""
+    sizing.run(events, limit)
+
+
+@app.command("spool")
+def spool_command(
+    seconds: Annotated[float, typer.Option(help="Send for this many seconds in each case.")] = 20.0,
+    spooled: Annotated[int, typer.Option(help="Also measure with this many GiB in the spool.")] = 0,
+    folder: Annotated[Path | None, typer.Option("--dir", help="Use a folder on this disk.")] = None,
+) -> None:
+    """Measure how many events a spool accepts, how long requests take, and its memory."""
+    spool.run(seconds, spooled, folder)
+
+
+@app.command("state")
+def state_command(
+    rate: Rate = 20_000,
+    seconds: Annotated[int, typer.Option(help="Measure for this many seconds.")] = 600,
+    keys: Annotated[int, typer.Option(help="Set the number of keys.")] = 10_000,
+) -> None:
+    """Measure the size of checkpoints while windows stay open."""
+    state.run(rate, seconds, keys)
+
+
+@app.command("throughput")
+def throughput_command(
+    rounds: Annotated[int, typer.Option(help="Repeat each run this often, programs alternating.")] = 3,
+    only: Annotated[list[throughput.Case] | None, typer.Option(help="Run only this case. Repeatable.")] = None,
+    peer: Annotated[
+        Path | None,
+        typer.Option(
+            exists=True,
+            dir_okay=False,
+            help="Compare with this PyFlink program on the same topic. It gets --src, --results and --rejects TOPIC, "
+            "--bootstrap SERVERS, --checkpoints URL and --bounded.",
+        ),
+    ] = None,
+    limit: Annotated[int, typer.Option(help="Cancel a run after this many seconds.")] = 300,
+) -> None:
+    """Measure the elapsed time of bounded runs, and audit each."""
+    throughput.run(rounds, only or list(throughput.Case), peer, limit)
