@@ -111,6 +111,8 @@ def current(answer: Answer) -> str:
         told = [f"complete until {as_of.complete_until}{age}"]
     if as_of.store != "primary":
         told.append(f"from the {as_of.store} store")
+    if as_of.kept_since:
+        told.append(f"windows until {as_of.kept_since} are deleted")
     if as_of.missing:
         told.append(f"{as_of.missing:,} records are missing: see `surecount doctor`")
     if answer.next:

@@ -18,7 +18,7 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.view.answers import Answers
-from surecount.view.fill import Session, check_rebuild, rebuild
+from surecount.view.fill import check_rebuild, fill_once, rebuild
 from surecount.view.stores import Filling, members
 
 _GONE = "records_gone"
@@ -59,9 +59,8 @@ def view(
     stores = members(loaded, tell)
     if once:
         for member in stores:
-            with err.status(f"filling {member.database}"), Session(loaded, member.database) as session:
-                while not session.is_complete:
-                    session.step()
+            with err.status(f"filling {member.database}"):
+                fill_once(loaded, member.database)
             out.print(f"{member.database} is complete", soft_wrap=True)
         return
     with ExitStack() as running:

@@ -23,7 +23,9 @@ def _url(value: str) -> str:
     """Return a database URL if it is usable and has no password. No message repeats the URL, which might have one."""
     try:
         parts = urlsplit(value)
-        has_password = parts.password is not None or "password" in parse_qs(parts.query, keep_blank_values=True)
+        # For SQLAlchemy, a password may have characters at which urlsplit ends the host.
+        has_password = re.match(r"\w+://[^:/]*:[^@]*@", value) is not None
+        has_password |= any("password" in name for name in parse_qs(parts.query, keep_blank_values=True))
         is_remote = parts.scheme == "postgresql" and bool(parts.path.strip("/"))
         _ = parts.port
     except ValueError:

@@ -23,7 +23,7 @@ from surecount.view.database import Database, RefusedDataError, TooLongError, Un
 from surecount.view.layout import read_entries
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.records import Shape, format_ms
-from surecount.view.statements import corrections_of, rows_of
+from surecount.view.statements import Selection, corrections_of, rows_of
 from surecount.view.store import read_clock, read_missing, read_positions
 from surecount.view.tables import Entry, Place, Tables
 
@@ -43,6 +43,7 @@ class AsOf:
     - ``complete_until``: all that was committed in Kafka by this time; None while the database is filled at first.
     - ``age_s``: how long ago that was, by the database's clock.
     - ``watermark``: the latest end of a window.
+    - ``kept_since``: windows that ended by this time are deleted, because of ``view.keep``.
     - ``positions``: the next offset of each partition, such as ``{"shop.results-0": 7}``.
     - ``missing``: number of offsets that the database does not have, and will not get.
     - ``version``: changes with the content.
@@ -52,6 +53,7 @@ class AsOf:
     complete_until: str | None
     age_s: float | None
     watermark: str | None
+    kept_since: str | None
     positions: dict[str, int]
     missing: int
     version: str
@@ -193,7 +195,11 @@ class Answers:
             if database.is_postgres:
                 connection = connection.execution_options(isolation_level="REPEATABLE READ")
             with database.begin(connection):
-                as_of = _as_of(member.name, connection, tables)
+                try:
+                    with database.errors():
+                        as_of = _as_of(member.name, connection, tables)
+                except TooLongError as error:  # these few rows are slow only if the database is locked or overloaded
+                    raise UnavailableError(error.message) from None
                 if as_of.behind_s > fresh_s:
                     return as_of
                 return work(Snapshot(connection, tables, read_entries(connection, tables), as_of))
@@ -212,6 +218,7 @@ def _as_of(name: str, connection: Connection, tables: Tables) -> AsOf:
         complete_until=None if complete_ms is None else format_ms(complete_ms),
         age_s=None if complete_ms is None else max(0, read_clock(connection) - complete_ms) / 1000,
         watermark=max((position.closed_until or "" for position in positions.values()), default="") or None,
+        kept_since=about.kept_since,
         positions=offsets,
         missing=sum(one.last_offset - one.first_offset + 1 for one in missing if not one.is_before_start),
         version=hashlib.sha256(repr((about.id, about.kept_since, offsets)).encode()).hexdigest()[:16],
@@ -238,7 +245,10 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
 def _rows(snapshot: Snapshot, query: Query) -> Answer:
     entry = _entry(snapshot, query)
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys else snapshot.tables.windows(entry)
-    selection = rows_of(query, table, entry)
+    return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since))
+
+
+def _page(snapshot: Snapshot, query: Query, selection: Selection) -> Answer:
     rows = snapshot.connection.execute(selection.statement).all()
     shown = rows[: query.limit]
     more = selection.position(shown[-1]) if len(rows) > len(shown) else None
@@ -247,9 +257,8 @@ def _rows(snapshot: Snapshot, query: Query) -> Answer:
 
 def _corrections(snapshot: Snapshot, query: Query) -> Answer:
     entry = _entry(snapshot, query)
-    selection = corrections_of(query, snapshot.tables.corrections(entry), entry)
-    rows = snapshot.connection.execute(selection.statement)
-    return Answer([selection.to_dict(query, row) for row in rows], snapshot.as_of)
+    table = snapshot.tables.corrections(entry)
+    return _page(snapshot, query, corrections_of(query, table, entry, snapshot.as_of.kept_since))
 
 
 def _books(snapshot: Snapshot) -> Answer:

@@ -70,6 +70,7 @@ class Database:
         self.url = setting.store or f"sqlite:///{name}.db"
         self.is_postgres = self.url.startswith("postgresql:")
         self._setting, self._read_only, self._timeout_s = setting, read_only, timeout_s
+        self._had_password = False
         self._engine = self._postgres(name) if self.is_postgres else self._sqlite()
 
     def __str__(self) -> str:
@@ -111,7 +112,19 @@ class Database:
         if state in _NO_TABLE or reason.startswith("no such table"):
             return UnavailableError(f"{self}: no view has filled it yet")
         is_data = state.startswith(_DATA_ERRORS) or isinstance(cause, sqlite3.IntegrityError | sqlite3.DataError)
+        is_data |= reason.startswith("too many columns")  # SQLite has no code for this limit
         return (RefusedDataError if is_data else UnavailableError)(f"{self}: {reason}")
+
+    def _password(self) -> str | None:
+        """Read the password. A file that could be read before may be away for a moment, while it is replaced."""
+        try:
+            password = secret(self._setting.password_file, self._setting.password_env)
+        except SurecountError as error:
+            if self._had_password:
+                raise UnavailableError(f"{self}: {error.message}") from None
+            raise
+        self._had_password = True
+        return password
 
     def _postgres(self, name: str) -> Engine:
         engine = create_engine(
@@ -122,7 +135,7 @@ class Database:
 
         @event.listens_for(engine, "do_connect")
         def _log_in(_dialect: Any, record: Any, arguments: Any, parameters: dict[str, Any]) -> psycopg.Connection[Any]:
-            if (password := secret(self._setting.password_file, self._setting.password_env)) is not None:
+            if (password := self._password()) is not None:
                 parameters["password"] = password
             connection = psycopg.connect(*arguments, **parameters)
             # SQLAlchemy and _prepare ask the server questions, too. Transactions have a limit of their own.

@@ -10,6 +10,7 @@ import json
 import threading
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Self
@@ -31,8 +32,8 @@ from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
 from surecount.rejects.reading import Reject
 from surecount.view.database import Database, RefusedDataError, UnavailableError
-from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape
-from surecount.view.store import FencedError, Position, Positions, Store, drop_spare, read_progress
+from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, format_ms
+from surecount.view.store import FencedError, Position, Positions, Store, check_replaceable, drop_spare, read_progress
 from surecount.view.tables import moment_of
 from surecount.waiting import WaitTimeoutError
 
@@ -43,6 +44,8 @@ _SAMPLE_BYTES = 500
 _LOOK_EVERY_S = 1.0
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
+# By default, the client finds new partitions after 5 minutes.
+_CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metadata.refresh.interval.ms": 10_000}
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
 
 
@@ -74,11 +77,14 @@ class Session:
         self.positions: dict[TopicPartition, Position] = {}
         self._assigned: list[TopicPartition] | None = None
         self._committed: tuple[int, dict[TopicPartition, int]] = (0, {})
-        self._looked_s = self._expired_s = 0.0
+        self._held_since: dict[tuple[TopicPartition, int], int] = {}
+        """Since when an open transaction has held readers at an offset, in ms by the database's clock."""
+        self._looked_s = self._expired_s = float("-inf")
         self.store = Store(database, pipeline.name, shapes(pipeline), is_spare=is_spare)
         self._group = f"{pipeline.name}.view.{self.store.id}"
         try:
-            settings = {"group.id": self._group, "session.timeout.ms": 6_000, "fetch.wait.max.ms": 100}
+            self._began_ms = self.store.clock_ms()
+            settings = {"group.id": self._group, **_CONSUMER}
             self._consumer = open_consumer(pipeline.kafka, error_cb=lambda _: None, **settings)
             self._consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
         except BaseException:
@@ -94,9 +100,9 @@ class Session:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all is written that was committed when the session last looked."""
-        _, ends = self._committed
-        return bool(ends) and all(tp in self.positions and self.positions[tp].next_offset >= ends[tp] for tp in ends)
+        """Whether this view and others have written all that was readable when the session began."""
+        times = [one.complete_ms or 0 for (topic, _), one in self.store.positions().items() if topic in self._topics]
+        return min(times, default=0) >= self._began_ms
 
     def step(self) -> bool:
         """Read for up to half a second, and write what was read. Returns whether anything was written."""
@@ -122,11 +128,13 @@ class Session:
 
     def _begin(self, assigned: Sequence[TopicPartition]) -> None:
         """Read the partitions from the positions in the database."""
-        self.positions, gaps = {}, Batch()
-        kept = topics.offsets(self._pipeline.kafka, self._topics) if assigned else {}
+        self.positions, self._held_since, gaps = {}, {}, Batch()
+        # In this order: another view may still write, and no position may be newer than the end of its partition.
         known = self.store.positions() if assigned else {}
+        kept = topics.offsets(self._pipeline.kafka, self._topics) if assigned else {}
         starts: dict[TopicPartition, Position] = {}
-        for topic_partition in assigned:
+        # Partitions of other views get a first position, too. Answers would look complete without it.
+        for topic_partition in {*assigned, *(kept.keys() - known.keys())}:
             position = known.get(topic_partition)
             low, high = kept[topic_partition]
             self._check_topic(topic_partition, position, high)
@@ -139,18 +147,16 @@ class Session:
         changed = {one: position for one, position in starts.items() if position != known.get(one)}
         if changed:
             self.store.write(gaps, known, changed)
-        self.positions = starts
-        self._consumer.assign([ClientPartition(*one, position.next_offset) for one, position in starts.items()])
+        self.positions = {one: starts[one] for one in assigned}
+        self._consumer.assign([ClientPartition(*one, starts[one].next_offset) for one in assigned])
 
     def _check_topic(self, topic_partition: TopicPartition, position: Position | None, high: int) -> None:
         """Raise SurecountError if the topic is not the one that was read before."""
-        topic_id = self._ids.get(topic_partition[0])
-        is_other = position is not None and None not in (position.topic_id, topic_id) and position.topic_id != topic_id
-        if position is not None and (is_other or position.next_offset > high):
+        if position is not None and not position.is_in(self._ids.get(topic_partition[0]), high):
             raise SurecountError(
                 f"{named(topic_partition)} was deleted and recreated, or has lost records, since the view read it: "
                 f"the view is at offset {position.next_offset}, and the topic ends at {high}",
-                "`surecount view PIPELINE --rebuild` begins again, with what the topics have now",
+                "`surecount view PIPELINE --rebuild --accept records_gone` begins again, with what the topics have now",
             )
 
     def _read(self) -> list[Message]:
@@ -174,6 +180,8 @@ class Session:
     def _on_error(self, message: Message, error: KafkaError) -> None:
         if error.code() in _OUT_OF_RANGE:
             self._assigned = list(self.positions)  # begins again after the deleted records, and notes them
+        elif error.code() == KafkaError._MAX_POLL_EXCEEDED:
+            raise FencedError("the view was paused for too long, and has lost its partitions")
         elif not error.retriable():
             rights = (Right("topic", str(message.topic()), ("Read",)), Right("group", self._group, ("Read",)))
             check_allowed(self._pipeline.kafka, error, "results cannot be read", rights)
@@ -184,7 +192,13 @@ class Session:
         self._looked_s = time.monotonic()
         now_ms = self.store.clock_ms()
         partitions = [ClientPartition(*one) for one in self.positions]
-        self._committed = now_ms, self._admin.offsets(partitions, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
+        latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
+        ends, stable = (self._admin.offsets(partitions, latest, committed=committed) for committed in (False, True))
+        held = [(one, offset) for one, offset in stable.items() if offset < ends[one]]
+        self._held_since = {at: self._held_since.get(at, now_ms) for at in held}
+        # A job's transactions end with its checkpoints. One that lasts longer may hide committed results.
+        usual_ms = 2 * self._pipeline.checkpoint.interval
+        self._committed = min([now_ms, *(since + usual_ms for since in self._held_since.values())]), stable
 
     def _write(self, messages: Sequence[Message]) -> bool:
         """Write records in one transaction. If the database refuses one for its content, it is noted as missing.
@@ -238,7 +252,9 @@ class Session:
         closed = max((one.closed_until or "" for one in self.positions.values()), default="")
         if keep_ms is None or not closed or time.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
             return
-        before = moment_of(datetime.fromisoformat(closed) - timedelta(milliseconds=keep_ms))
+        # A drained job closes windows that end in the future.
+        newest = min(closed, format_ms(self.store.clock_ms()))
+        before = moment_of(datetime.fromisoformat(newest) - timedelta(milliseconds=keep_ms))
         if not self.store.expire(before):
             self._expired_s = time.monotonic()
 
@@ -290,13 +306,25 @@ def fill(
             ended.wait(_KAFKA_RETRY_S)
 
 
+def fill_once(pipeline: Pipeline, database: Database) -> None:
+    """Fill a database until it has all present results. Other views may do a part of the work."""
+    while True:
+        with suppress(FencedError), Session(pipeline, database) as session:
+            while not session.is_complete:
+                session.step()
+            return
+
+
 def check_rebuild(pipeline: Pipeline, database: Database) -> None:
     """Raise SurecountError if the present tables hold results that Kafka has deleted: a rebuild would lose them."""
     read, missing = read_progress(database, pipeline.name)
-    names = {topic for topic, _ in read}
-    for topic_partition, (low, _) in topics.offsets(pipeline.kafka, names).items() if names else ():
-        known_missing = sum(one.last_offset - one.first_offset + 1 for one in missing if one.is_of(topic_partition))
-        held = min(low, read[topic_partition].next_offset if topic_partition in read else 0) - known_missing
+    kept, ids = topics.offsets(pipeline.kafka, pipeline.topics.all), topics.ids_of(pipeline.kafka, pipeline.topics.all)
+    for topic_partition, position in read.items():
+        low, high = kept.get(topic_partition, (0, 0))
+        is_same = position.is_in(ids.get(topic_partition[0]), high)
+        gone = min(low, position.next_offset) if is_same else position.next_offset
+        never_read = [one for one in missing if one.is_of(topic_partition) and one.last_offset < gone]
+        held = gone - sum(one.last_offset - one.first_offset + 1 for one in never_read)
         if held > 0:
             raise SurecountError(
                 f"Kafka has deleted up to {held:,} records of {named(topic_partition)} that are in {database}: a "
@@ -307,6 +335,7 @@ def check_rebuild(pipeline: Pipeline, database: Database) -> None:
 
 def rebuild(pipeline: Pipeline, database: Database) -> None:
     """Fill new tables from all that Kafka has, and put them in the place of the present ones."""
+    check_replaceable(pipeline.name, database)
     drop_spare(pipeline.name, database)  # an earlier rebuild may have been killed
     with Session(pipeline, database, is_spare=True) as session:
         while not session.is_complete:

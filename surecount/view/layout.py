@@ -5,8 +5,8 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterable, Mapping
 
-from sqlalchemy import Connection, func, insert, inspect, select, update
-from sqlalchemy.schema import CreateSchema
+from sqlalchemy import Connection, func, insert, inspect, select, text, update
+from sqlalchemy.schema import CreateSchema, SetColumnComment
 
 from surecount.errors import SurecountError
 from surecount.view.bulk import execute, quoted
@@ -15,6 +15,18 @@ from surecount.view.tables import POSTGRES, Entry, Place, Tables, new_entry
 
 VERSION = 1
 """The version of the tables. Another one needs ``--rebuild``."""
+
+_GRANTS = text("""
+    WITH objects (spare, rights) AS (
+        SELECT 'SCHEMA ' || quote_ident(:spare), nspacl FROM pg_namespace WHERE nspname = :main
+        UNION ALL
+        SELECT 'TABLE ' || to_regclass(quote_ident(:spare) || '.' || quote_ident(relname)), relacl
+        FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = :main
+    )
+    SELECT concat_ws(' ', 'GRANT', privilege_type, 'ON', spare, 'TO', coalesce(quote_ident(rolname), 'PUBLIC'))
+    FROM objects, aclexplode(rights) LEFT JOIN pg_roles r ON r.oid = grantee WHERE spare IS NOT NULL
+""")
+"""Selects the statements that grant the rights on one schema and its tables on another one."""
 
 
 def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
@@ -90,6 +102,8 @@ def _add_columns(connection: Connection, tables: Tables, entry: Entry, old: Entr
             if field not in old.sums:
                 where = quoted(table.schema, table.name)
                 execute(connection, f"ALTER TABLE {where} ADD COLUMN {quoted(column)} {kind}")
+                if connection.dialect.supports_comments:
+                    connection.execute(SetColumnComment(table.c[column]))
     connection.execute(
         update(tables.entries).where(tables.entries.c.name == entry.name).values(content=entry.to_json())
     )
@@ -107,7 +121,10 @@ def drop(connection: Connection, tables: Tables) -> None:
 
 
 def replace_main(connection: Connection, spare: Tables, main: Place) -> None:
-    """Put the spare tables in the place of the main ones."""
+    """Put the spare tables in the place of the main ones. Whoever could read those can read these."""
+    if main.schema is not None:
+        for grant in connection.scalars(_GRANTS, {"main": main.schema, "spare": spare.place.schema}).all():
+            execute(connection, grant)
     drop(connection, Tables(main))
     if spare.place.schema is not None:
         execute(connection, f"ALTER SCHEMA {quoted(spare.place.schema)} RENAME TO {quoted(main.schema)}")

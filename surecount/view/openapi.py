@@ -28,6 +28,7 @@ _AS_OF = {
         },
         "age_s": {"type": ["number", "null"], "description": "how long ago that was"},
         "watermark": {**_TIME, "type": ["string", "null"], "description": "the latest end of a window"},
+        "kept_since": {**_TIME, "type": ["string", "null"], "description": "windows that ended by then are deleted"},
         "positions": {"type": "object", "additionalProperties": _COUNT, "description": "next offset of each partition"},
         "missing": {**_COUNT, "description": "offsets that the database will not get"},
         "version": {**_TEXT, "description": "changes with the content"},
@@ -84,7 +85,7 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
         parameter("limit", "rows", {"type": "integer", "minimum": 1, "maximum": MAX_ROWS, "default": 1000}),
         parameter("after", "`next` of the page before", _TEXT),
     ]
-    return [one for one in found if not single or one["name"] in ("key", "from", "to", "limit")]
+    return [one for one in found if not single or one["name"] not in ("group_by", "order")]
 
 
 def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:

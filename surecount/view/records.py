@@ -182,7 +182,7 @@ def read(value: bytes | None) -> Window:
     try:
         record = _parse(value or b"")
         key, sums, count, late_by_ms = record["key"], record["sum"], record["count"], record.get("late_by_ms")
-        shape = _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())))
+        shape = _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())), tuple(sums))
         start, end = moment(record["start"]), moment(record["end"])
         if not (type(count) is int and 0 < count <= _MAX_INT64 and start < end):
             raise UnreadableError("its count or its window is out of range")
@@ -250,10 +250,12 @@ def shown_key(value: str | int) -> str | int:
 
 
 @lru_cache(maxsize=4096)
-def _shape(aggregate: Any, names: tuple[str, ...], types: tuple[type, ...]) -> Shape:
+def _shape(aggregate: Any, names: tuple[str, ...], types: tuple[type, ...], sums: tuple[str, ...]) -> Shape:
     is_name = type(aggregate) is str and re.fullmatch(r"[a-z][a-z0-9_]*", aggregate) is not None
     if not is_name or not 0 < len(names) <= MAX_KEY_FIELDS or not {*types} <= {str, int}:
         raise UnreadableError("its aggregate or its key is not one of surecount")
+    if not all(re.fullmatch(r"[^\x00\ud800-\udfff]+", name) for name in (*names, *sums)):
+        raise UnreadableError("one of its fields has a name that no column can have")
     return Shape(aggregate, tuple(zip(names, types, strict=True)))
 
 

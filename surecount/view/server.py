@@ -135,7 +135,7 @@ def _check_token(request: Request, token: str | None) -> None:
 
 def _parse(answers: Answers, request: Request, *, takes_all: bool = True) -> queries.Query:
     given = request.query_params
-    known = {"key", "from", "to", "limit"} | ({"group_by", "order", "after"} if takes_all else set())
+    known = {"key", "from", "to", "limit", "after"} | ({"group_by", "order"} if takes_all else set())
     if unknown := [name for name in given if name not in known]:
         raise queries.BadQueryError(f"{unknown[0]!r}: no such parameter", f"choose from {', '.join(sorted(known))}")
     limit = given.get("limit", "1000")

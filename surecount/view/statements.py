@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
-from sqlalchemy import BigInteger, BindParameter, ColumnElement, Select, Table, literal, select, tuple_
+from sqlalchemy import BindParameter, ColumnElement, Integer, Select, Table, literal, select, tuple_
 
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Field
@@ -31,7 +31,7 @@ class Selection:
 
     statement: Select[Any]
     columns: tuple[str, ...]
-    order: tuple[str, ...] = ()
+    order: tuple[str, ...]
 
     def to_dict(self, query: Query, row: Sequence[Any]) -> dict[str, Any]:
         """Convert a row to JSON: sums as in docs/records.md."""
@@ -51,12 +51,12 @@ class Selection:
         return base64.urlsafe_b64encode(text.encode()).decode()
 
 
-def rows_of(query: Query, table: Table, entry: Entry) -> Selection:
+def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None) -> Selection:
     """Select the rows of a question from the windows of an aggregate."""
     groups, numbers = _parts(query, table, entry)
     columns = groups | numbers
     order = tuple(dict.fromkeys([query.order, *groups] if query.order else groups))
-    rows = _labelled(columns).where(*_conditions(query, table, entry))
+    rows = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
     if query.is_grouped:
         rows = rows.group_by(*groups.values())
     place: list[Any] = []
@@ -91,15 +91,19 @@ def _parts(query: Query, table: Table, entry: Entry) -> tuple[_Columns, _Columns
     return groups, {name: Total(column, scales.get(name, 0)) for name, column in numbers.items()}
 
 
-def corrections_of(query: Query, table: Table, entry: Entry) -> Selection:
+def corrections_of(query: Query, table: Table, entry: Entry, kept_since: str | None) -> Selection:
     """Select the newest corrections of the windows that a question is about."""
     columns: _Columns = {
         **_keys(table, entry), "start": table.c[START], "end": table.c[END], COUNT: table.c[COUNT],
         LATE_BY: table.c[LATE_BY], **_sums(query, table, entry),
+        "partition": table.c.partition, "offset": table.c.kafka_offset,
     }  # fmt: skip
-    newest = (table.c[START].desc(), table.c.partition, table.c.kafka_offset)
-    found = _labelled(columns).where(*_conditions(query, table, entry)).order_by(*newest).limit(query.limit)
-    return Selection(found, tuple(columns))
+    order = ("start", "partition", "offset")
+    sorting = [columns[name] for name in order]
+    found = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
+    if query.after is not None:
+        found = found.where(tuple_(*sorting) < tuple_(*_read_position(query.after, [one.type for one in sorting])))
+    return Selection(found.order_by(*(one.desc() for one in sorting)).limit(query.limit + 1), tuple(columns), order)
 
 
 def number(value: Any, field: Field) -> int | float | str | None:
@@ -125,8 +129,10 @@ def _sums(query: Query, table: Table, entry: Entry) -> _Columns:
     return {f"sum.{field.path}": table.c[entry.sums[field.path]] for field in query.aggregate.sums}
 
 
-def _conditions(query: Query, table: Table, entry: Entry) -> list[ColumnElement[bool]]:
+def _conditions(query: Query, table: Table, entry: Entry, kept_since: str | None) -> list[ColumnElement[bool]]:
     where = [_keys(table, entry)[f"key.{name}"] == value for name, value in query.key.items()]
+    if kept_since is not None:  # older windows may be half deleted
+        where.append(table.c[END] > kept_since)
     if query.since is not None:
         where.append(table.c[START] >= query.since)
     if query.until is not None:
@@ -152,7 +158,7 @@ def _checked(value: Any, kind: Any) -> Any:
         return amount(str(0 if value is None else value))
     if isinstance(kind, Moment):
         return moment(value)
-    if isinstance(kind, BigInteger):
+    if isinstance(kind, Integer):
         return int64(operator.index(value))
     if "\0" in value:
         raise ValueError(value)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from psycopg.errors import DependentObjectsStillExist
 from sqlalchemy import (
     ColumnClause,
     Connection,
@@ -57,6 +58,10 @@ class Position:
     topic_id: str | None = None
     complete_ms: int | None = None
     closed_until: str | None = None
+
+    def is_in(self, topic_id: str | None, end: int) -> bool:
+        """Whether this can be a position in a partition with this topic id and end offset."""
+        return self.next_offset <= end and (self.topic_id == topic_id or None in (self.topic_id, topic_id))
 
 
 Positions = Mapping[TopicPartition, Position]
@@ -243,6 +248,21 @@ def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartitio
             return read_positions(connection, tables), read_missing(connection, tables)
     finally:
         connection.close()
+
+
+def check_replaceable(pipeline: str, database: Database) -> None:
+    """Raise SurecountError if PostgreSQL would refuse to drop the present tables, after a long rebuild."""
+    if not database.is_postgres:
+        return
+    with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
+        try:
+            layout.drop(connection, Tables(Place.of(pipeline, in_postgres=True)))
+        except DependentObjectsStillExist as error:
+            raise SurecountError(
+                f"the tables in {database} cannot be replaced: {error.diag.message_detail}",
+                "drop what depends on them, and create it again after the rebuild",
+            ) from None
+        trial.rollback()
 
 
 def drop_spare(pipeline: str, database: Database) -> None:

@@ -27,7 +27,8 @@ _MAX_NAME = 63
 _MAX_INT64 = (1 << 63) - 1
 START, END, COUNT, LATE, LATE_BY = "window_start", "window_end", "count", "late", "late_by_ms"
 _SPARE = "~new"
-_OWN_COLUMNS = (START, END, COUNT, LATE, "partition", "kafka_offset", LATE_BY)
+_SYSTEM_COLUMNS = ("rowid", "ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")
+_OWN_COLUMNS = (START, END, COUNT, LATE, "partition", "kafka_offset", LATE_BY, *_SYSTEM_COLUMNS)
 
 
 class Exact(types.TypeDecorator[Amount]):
@@ -134,7 +135,8 @@ def new_entry(shape: Shape, sums: Iterable[str], taken: Collection[str]) -> Entr
     for field, _ in shape.key:
         columns.append(_free(field, [*columns, *_OWN_COLUMNS]))
     used = {name for table in taken for name in names_of(table)}
-    name = _free(shape.aggregate, used)
+    is_reserved = f"{shape.aggregate}_".startswith("sqlite_")
+    name = _free(f"view_{shape.aggregate}" if is_reserved else shape.aggregate, used)
     while used & {*names_of(name)}:
         name = _free(f"{name}_2", used)
     return Entry(name, shape, tuple(columns), {}).with_sums(sums)

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import signal
 import subprocess
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import count
 from pathlib import Path
 
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from surecount import config
 from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
@@ -24,8 +27,9 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.local.stack import Stack
 from surecount.view import reports
+from surecount.view.answers import Answers
 from surecount.view.contents import read_contents
-from surecount.view.fill import Session, check_rebuild, rebuild
+from surecount.view.fill import Session, check_rebuild, fill_once, rebuild
 from surecount.view.reports import Report
 from surecount.view.store import read_progress
 from surecount.view.stores import Filling, members
@@ -34,7 +38,7 @@ from tests.support.commands import COMMAND, run_command
 from tests.support.pipelines import running_stack
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 from tests.support.proxy import Break, Proxy
-from tests.support.results import Job, check_stores, pipeline_of
+from tests.support.results import Job, check_stores, committed, held, pipeline_of, totals
 
 pytestmark = needs_postgres
 _numbers = count()
@@ -229,11 +233,7 @@ def test_records_that_kafka_deleted_are_noted(shop: tuple[Pipeline, Path]) -> No
     job = Job(pipeline)
     job.checkpoint(300)
     delete_before(pipeline, results, 10)
-
-    def fill() -> None:
-        with Session(pipeline, database) as session:
-            wait_until(lambda: session.step() and session.is_complete, 60, "the view to be complete", poll_s=0)
-
+    fill = partial(fill_once, pipeline, database)
     fill()
     missing = read_progress(database, pipeline.name)[1]
     assert missing and all(one.is_before_start and one.topic == results for one in missing)
@@ -261,5 +261,63 @@ def test_a_recreated_topic_is_refused(shop: tuple[Pipeline, Path]) -> None:
     Job(pipeline).checkpoint(100)
     said = run_command(file.parent, "view", file.name, expect=2)
     assert "was deleted and recreated" in said and "--rebuild" in said
-    run_command(file.parent, "view", file.name, "--rebuild")
+    assert "--accept records_gone" in run_command(file.parent, "view", file.name, "--rebuild", expect=2)
+    run_command(file.parent, "view", file.name, "--rebuild", "--accept", "records_gone")
     check_stores(pipeline)
+
+
+def test_a_window_in_the_future_deletes_no_present_ones(shop: tuple[Pipeline, Path]) -> None:
+    _, file = shop
+    file.write_text(file.read_text().replace("[view]", '[view]\nkeep = "1 d"'))
+    pipeline = config.load(file)
+    producer = Producer(clients.properties(pipeline.kafka))
+    for customer, days in (("old", -2), ("present", 0), ("future", 30)):
+        start, end = (f"{datetime.now(UTC) + timedelta(days, minutes=at):%Y-%m-%dT%H:%M:00Z}" for at in (0, 1))
+        result = {"aggregate": "per_customer", "key": {"customer": customer}, "start": start, "end": end}
+        producer.produce(pipeline.topics.results, json.dumps({**result, "count": 1, "sum": {}}), partition=0)
+    producer.flush()
+    fill_once(pipeline, members(pipeline)[0].database)
+    assert {customer for customer, _ in held(pipeline, pipeline.view)} == {"present", "future"}
+
+
+def test_answers_grow_old_behind_a_hanging_transaction(shop: tuple[Pipeline, Path]) -> None:
+    _, file = shop
+    file.write_text(file.read_text() + '[checkpoint]\ninterval = "1 s"\n')
+    pipeline = config.load(file)
+    hanging = Producer({**clients.properties(pipeline.kafka), "transactional.id": f"{pipeline.name}.hanging"})
+    hanging.init_transactions(30)
+    hanging.begin_transaction()
+    hanging.produce(pipeline.topics.results, b"x", partition=0)
+    hanging.flush()
+    Job(pipeline).checkpoint(100)
+    answers = Answers(pipeline)
+    with Session(pipeline, members(pipeline)[0].database) as session:
+
+        def age_s() -> float:
+            session.step()
+            return answers.as_of().age_s or 0
+
+        wait_until(lambda: age_s() > 3, 30, "answers to say that they are old", poll_s=0)
+        hanging.abort_transaction(30)
+        wait_until(lambda: age_s() < 3, 30, "current answers", poll_s=0)
+
+
+def test_a_view_is_not_complete_without_the_partitions_of_others(shop: tuple[Pipeline, Path]) -> None:
+    pipeline, _ = shop
+    Job(pipeline).checkpoint(100)
+    database = members(pipeline)[0].database
+    with Session(pipeline, database) as session, Session(pipeline, database) as other:
+        # The other one takes its share of the partitions, but never writes.
+        def have_shares() -> bool:
+            for one in (session, other):
+                one._consumer.poll(0)
+            return bool(session._assigned and other._assigned)
+
+        def has_written() -> bool:
+            return session.step() and all(one.complete_ms for one in session.positions.values())
+
+        wait_until(have_shares, 60, "both views to have partitions")
+        wait_until(has_written, 60, "one view to write its share")
+        assert not session.is_complete and Answers(pipeline).as_of().complete_until is None
+    fill_once(pipeline, database)
+    assert held(pipeline, pipeline.view) == totals(committed(pipeline))

@@ -77,9 +77,16 @@ const amount = (row) => { const name = find("column").value; return name === "co
 // What was asked may have changed before the answer arrives.
 const question = () => ["aggregate", "column", "span"].map((id) => find(id).value).join(" ");
 const spanMs = () => SPANS_MS[find("span").value] ?? aggregate().window_ms;
-const since = (asOf) => (asOf.watermark ? [["from", iso(Math.max(0, Date.parse(asOf.watermark) - POINTS * spanMs()))]] : []);
 const spanText = () => find("span").selectedOptions[0].textContent;
 const columnText = () => find("column").selectedOptions[0].textContent;
+
+// From the start of a span, or else the first bar would show a part of it.
+function since(asOf) {
+  if (!asOf.watermark) return [];
+  const at = new Date(Math.max(0, Date.parse(asOf.watermark) - POINTS * spanMs()));
+  const start = find("span").value === "month" ? Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) : at - (at % spanMs());
+  return [["from", iso(start)]];
+}
 
 async function showSeries(asOf) {
   const [one, asked] = [aggregate(), question()];

@@ -38,6 +38,8 @@ def parse(view: Any) -> config.Pipeline:
         ({"store": "sqlite:///:memory:?x"}, "view.store: is not the URL of a database"),
         ({"store": f"postgresql://ada:{SECRET}@db/shop"}, "holds a password"),
         ({"store": f"{POSTGRES}?password={SECRET}"}, "holds a password"),
+        ({"store": f"{POSTGRES}?sslpassword={SECRET}"}, "holds a password"),
+        ({"store": f"postgresql://ada:12/{SECRET}@db/shop"}, "holds a password"),
         ({"password": SECRET}, "pipeline files hold no secrets"),
         ({"store": POSTGRES, "password_file": SECRET}, "must be an absolute path"),
         ({"store": POSTGRES, "password_file": "/x", "password_env": "X"}, "one of them is enough"),

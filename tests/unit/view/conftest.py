@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import count
 from pathlib import Path
 
 import pytest
@@ -11,8 +10,6 @@ import pytest
 from surecount import config
 from surecount.view.database import Database
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
-
-_numbers = count()
 
 
 @pytest.fixture(scope="session")
@@ -28,10 +25,10 @@ def view(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mon
         return {"store": f"sqlite:///{tmp_path}/shop.db"}
     server: Postgres = request.getfixturevalue("postgres")
     monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
-    name = f"view{next(_numbers)}"
-    with server.connect() as connection:
-        connection.execute(f"CREATE DATABASE {name}")  # type: ignore[call-overload]
-    return {"store": server.url.replace("/postgres", f"/{name}"), "password_env": "VIEW_PASSWORD"}
+    with server.connect() as connection:  # much quicker than a new database
+        connection.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE 'sure%'")
+        connection.execute('DROP SCHEMA IF EXISTS shop, "shop~new" CASCADE')
+    return {"store": server.url, "password_env": "VIEW_PASSWORD"}
 
 
 @pytest.fixture

@@ -11,10 +11,12 @@ import pytest
 
 from surecount.config import Pipeline
 from surecount.view.answers import Answers, NotYetError
-from surecount.view.database import TooLongError, UnavailableError
+from surecount.view.database import Database, TooLongError, UnavailableError
 from surecount.view.queries import parse
+from surecount.view.tables import Place, Tables
 from surecount.waiting import wait_until
 from tests.support.filled_view import SOME, fill, shop, window
+from tests.support.postgres import needs_postgres
 
 
 @pytest.fixture
@@ -137,3 +139,32 @@ def test_an_unknown_aggregate_of_the_database_is_told(filled: Pipeline) -> None:
     with pytest.raises(NotYetError, match="no table") as caught:
         ask(changed)
     assert "restart `surecount view`" in caught.value.hint
+
+
+@pytest.mark.parametrize("view", [pytest.param("postgres", marks=needs_postgres)], indirect=True)
+def test_the_alternate_database_answers_while_the_primary_one_is_locked(view: dict[str, str], tmp_path: Path) -> None:
+    pipeline = shop({**view, "alternate": {"store": f"sqlite:///{tmp_path}/shop.db"}})
+    for setting in (pipeline.view, pipeline.view.alternate):
+        fill(pipeline, setting, SOME)
+    with Database("shop", pipeline.view).connect() as connection:
+        connection.exec_driver_sql("LOCK shop._positions")
+        assert Answers(pipeline, timeout_s=0.5).as_of().store == "alternate"
+
+
+def test_windows_that_are_being_deleted_are_left_out(filled: Pipeline) -> None:
+    database, since = Database("shop", filled.view), "2026-01-06T00:00:00.000Z"
+    about = Tables(Place.of("shop", in_postgres=database.is_postgres)).about
+    with database.connect() as connection, database.begin(connection):
+        connection.execute(about.update().values(kept_since=since))
+    assert [row["start"] for row in ask(filled, group_by=["day"])] == [since]
+    assert Answers(filled).as_of().kept_since == since
+
+
+def test_corrections_come_in_pages(filled: Pipeline) -> None:
+    fill(filled, filled.view, [window("eve", number // 2, number, 1, late=True) for number in range(1, 6)])
+    answers, after, pages = Answers(filled), None, []
+    while after is not None or not pages:
+        answer = answers.corrections(parse(filled, "per_customer", key=["customer=eve"], limit=3, after=after))
+        pages.append([row["count"] for row in answer.rows])
+        after = answer.next
+    assert pages == [[5, 4, 3], [2, 1]]

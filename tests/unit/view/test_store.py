@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,7 +17,8 @@ from surecount.errors import SurecountError
 from surecount.view import database as database_module
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.records import Batch, Missing, Shape
-from surecount.view.store import FencedError, Position, Store, drop_spare, read_progress
+from surecount.view.store import FencedError, Position, Store, check_replaceable, drop_spare, read_progress
+from tests.support.examples import full_suite_only
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres
 from tests.support.proxy import Break, Proxy
 
@@ -219,6 +221,7 @@ def test_the_limit_of_a_login_ends_with_it(postgres: Postgres, monkeypatch: pyte
     database.close()
 
 
+@full_suite_only
 @needs_postgres
 def test_a_silent_server_is_left_and_its_locks_end(postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> None:
     """The connection stays open on both sides, but nothing passes any more. Then another one has to write."""
@@ -252,3 +255,53 @@ def test_many_views_may_begin_at_once(connect: Connect) -> None:
     assert len({store.id for store in stores}) == 1
     for store in stores:
         store.close()
+
+
+@pytest.mark.parametrize("aggregate", ["sqlite", "sqlite_master"])
+def test_names_that_databases_reserve(store: Store, aggregate: str) -> None:
+    sums = dict.fromkeys(("ctid", "xmin", "tableoid"), 1)
+    batch = batch_of(*(record(minute=at, aggregate=aggregate, key={"rowid": 1}, sum=sums) for at in range(2)))
+    store.write(batch, {}, ends(batch))
+    store.expire("2026-01-31T23:01:00.000Z")
+    assert [row["window_start"][14:16] for row in rows(store, Shape(aggregate, (("rowid", int),)))] == ["01"]
+
+
+def test_fields_that_fit_no_table_do_not_count_as_an_outage(store: Store) -> None:
+    batch = batch_of(*(record(**{part: {name: 1}}) for part in ("key", "sum") for name in ("", "\0", "\ud800")))
+    store.write(batch, {}, ends(batch))
+    assert len(batch.missing) == 6
+    wide = batch_of(record(aggregate="wide", sum={f"s{number}": 1 for number in range(2_001)}), begin=6)
+    with pytest.raises(RefusedDataError):
+        store.write(wide, ends(batch), ends(wide))
+
+
+@needs_postgres
+def test_a_rebuild_keeps_rights_and_names_what_depends_on_the_tables(postgres: Postgres, tmp_path: Path) -> None:
+    (tmp_path / "password").write_text(PASSWORD)
+    database = Database("granted", config.Store(store=postgres.url, password_file=str(tmp_path / "password")))
+    Store(database, "granted", {SHAPE: ["amount"]}).close()
+    with postgres.connect() as connection:
+        connection.execute('CREATE ROLE "A reader"; GRANT USAGE ON SCHEMA granted TO PUBLIC')
+        connection.execute('GRANT SELECT ON granted.per_customer TO "A reader"')
+        connection.execute("CREATE VIEW mine AS SELECT * FROM granted.per_customer")
+        with pytest.raises(SurecountError, match="view mine depends on table"):
+            check_replaceable("granted", database)
+        connection.execute("DROP VIEW mine")
+        check_replaceable("granted", database)
+        spare = Store(database, "granted", {SHAPE: ["amount"]}, is_spare=True)
+        spare.replace_main()
+        spare.close()
+        connection.execute('SET ROLE "A reader"; SELECT * FROM granted.per_customer')
+    database.close()
+
+
+@needs_postgres
+def test_a_password_file_that_goes_away_is_an_outage(postgres: Postgres, tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.write_text(PASSWORD)
+    database = Database("shop", config.Store(store=postgres.url, password_file=str(file)))
+    database.connect().close()
+    database.close()
+    file.unlink()
+    with pytest.raises(UnavailableError, match="cannot be read"):
+        database.connect()
