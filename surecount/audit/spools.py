@@ -120,6 +120,9 @@ class Recount:
                 f"{unexplained - deleted:,} events of spool {spool.spool} are missing; the last one is {missing[-1]:,}"
             )
             self.differences.add(Difference("spool_missing", detail))
+        if spool.lost:
+            detail = f"up to {spool.lost:,} events of spool {spool.spool} were damaged on its disk, and are not counted"
+            self.differences.add(Difference("spool_missing", detail))
         if len(doubled) and not self._copies_are_removed:
             detail = f"{len(doubled):,} events of spool {spool.spool} were sent again; the first one is {doubled[0]:,}"
             self.differences.add(Difference("spool_doubled", detail))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -93,6 +94,7 @@ def drain(
 
     Exits with 1 if some are left.
     """
+    Stored.read(Folder(directory))  # a wrong name would make a new spool, which has nothing to send
     options = Options(directory, drain_s=_parsed("--timeout", parse_duration, timeout) / 1000,
                       accept_copies=_accepts_copies(accept))  # fmt: skip
     with Spool(config.load(pipeline), options, _tell), err.status("sending"):
@@ -127,19 +129,27 @@ def export(
     aside: Annotated[
         bool, typer.Option("--aside", help="Print the events that Kafka refuses instead, with reasons, as JSON.")
     ] = False,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print key, topic, time and headers, too, and the value in Base64.")
+    ] = False,
 ) -> None:
     """Print the events that are not sent yet, one a line.
 
     Nothing is changed. To send them in another way, pipe them into `surecount send`.
     """
+    stored = Stored.read(Folder(directory))
     if aside:
-        for one in read_aside(Folder(directory).aside_file):
+        for one in read_aside(stored.folder.aside_file):
             sys.stdout.buffer.write(orjson.dumps(one) + b"\n")
         return
-    reader = Stored.read(Folder(directory)).reader()
+    reader = stored.reader()
     while (found := reader.read()) is not None:
         if isinstance(found, Lost):
             err.print(str(found), style="yellow", soft_wrap=True)
+        elif as_json:
+            sys.stdout.buffer.writelines(orjson.dumps(event.to_dict()) + b"\n" for event in found.events)
+        elif any(b"\n" in event.value.rstrip(b"\n") for event in found.events):
+            raise SurecountError("an event has several lines, which would look like several events", "add --json")
         else:
             sys.stdout.buffer.writelines(event.value + b"\n" for event in found.events)
     reader.close()
@@ -185,4 +195,6 @@ def _parsed(option: str, parse: Any, text: str) -> int:
 
 
 def _tell(problem: str) -> None:
-    err.print(problem, soft_wrap=True)
+    # Standard error may be a file on the full disk, or a closed pipe, at which rich exits. Sending has to go on.
+    with suppress(OSError, SystemExit):
+        err.print(problem, soft_wrap=True)

@@ -12,7 +12,7 @@ _SILENT_MS = 300_000
 
 
 def spools(facts: Facts) -> Iterator[Finding]:
-    """A spool that had events left goes on sending."""
+    """A spool that had events left goes on sending, and has lost none."""
     found = require(facts.spools)
     for one in found:
         silent_ms, left = facts.now_ms - one.at_ms, one.end - one.position
@@ -21,8 +21,10 @@ def spools(facts: Facts) -> Iterator[Finding]:
                 "warn",
                 f"spool {one.spool} has sent nothing for {rough_duration(silent_ms)}, and had {left:,} events left",
             )
+        elif one.lost:
+            yield Finding("warn", f"spool {one.spool} has lost up to {one.lost:,} events that were damaged on its disk")
         else:
             aside = f", {one.aside:,} put aside" if one.aside else ""
-            yield Finding("ok", f"spool {one.spool} has sent {one.position - one.aside - one.lost:,} events{aside}")
+            yield Finding("ok", f"spool {one.spool} has sent {one.position - one.aside:,} events{aside}")
     if not found:
         yield Finding("ok", "no spool sends to the pipeline")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,17 +30,7 @@ class Aside:
 
     def refuse(self, number: int, event: Event, reason: str) -> None:
         """Put an event aside."""
-        content = {
-            "first": number,
-            "end": number + 1,
-            "reason": reason,
-            "topic": event.topic,
-            "key": event.key,
-            "time_ms": event.time_ms,
-            "headers": event.headers,
-            "value": base64.b64encode(event.value).decode(),
-        }
-        self._add(content)
+        self._add({"first": number, "end": number + 1, "reason": reason, **event.to_dict()})
 
     def lose(self, first: int, end: int, reason: str) -> None:
         """Note that a range of events cannot be read."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import struct
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
@@ -26,6 +27,10 @@ class Event(NamedTuple):
     topic: str | None = None
     time_ms: int | None = None
     headers: Headers | None = None
+
+    def to_dict(self) -> dict[str, Any]:
+        """Convert to JSON, with the value in Base64."""
+        return {**self._asdict(), "value": base64.b64encode(self.value).decode()}
 
 
 class FilePosition(NamedTuple):
@@ -81,9 +86,10 @@ def decode(payload: bytes) -> Entry:
     request, file = request_of(index), file_of(index)
     if not index.keys() & _COLUMNS:
         return Entry([Event(value, None, None, at_ms) for value in values], at_ms, request, file)
+    if "headers" in index:
+        index["headers"] = [None if some is None else tuple(map(tuple, some)) for some in index["headers"]]
     keys, topics, times, headers = (_spread(index.get(name), len(values)) for name in Event._fields[1:])
     times = [at_ms if time_ms is None else time_ms for time_ms in times]
-    headers = [None if some is None else tuple(map(tuple, some)) for some in headers]
     events = list(map(Event, values, keys, topics, times, headers))
     return Entry(events, at_ms, request, file)
 

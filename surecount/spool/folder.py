@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 import orjson
+from xxhash import xxh3_64_hexdigest
 
 from surecount.errors import SurecountError
 from surecount.spool.events import FilePosition
@@ -58,6 +59,7 @@ class Folder:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.segments_path = path / "segments"
+        self.identity_file = path / "spool.json"
         self.position_file = path / "position.json"
         self.aside_file = path / "aside.jsonl"
         self._lock: int | None = None
@@ -141,7 +143,7 @@ class Folder:
         If ``spool.json`` is missing or damaged, it comes from the segments, without positions in files. Raises
         SurecountError if no file tells it, or if a newer version wrote the folder.
         """
-        content = read_json(self.path / "spool.json")
+        content = read_json(self.identity_file)
         if content is not None:
             if content["version"] > VERSION:
                 raise SurecountError(
@@ -165,7 +167,7 @@ class Folder:
         """Replace ``spool.json``."""
         files = {path: tuple(position) for path, position in identity.files.items()}
         content = {"version": VERSION, "id": identity.id, "newest": identity.newest, "files": files}
-        write_json(self.path / "spool.json", content)
+        write_json(self.identity_file, content)
 
     def set_aside(self, name: str, data: bytes) -> Path:
         """Keep a copy of damaged bytes, and return its file."""
@@ -189,16 +191,24 @@ def moved(identity: Identity, newest: int, files: Mapping[str, FilePosition]) ->
 def read_json(file: Path) -> Any:
     """The content of a file that :func:`write_json` wrote; None if it is missing or damaged."""
     try:
-        return orjson.loads(file.read_bytes())
+        content = orjson.loads(file.read_bytes())
     except (OSError, orjson.JSONDecodeError):
         return None
+    # Files of earlier versions have no checksum.
+    return (
+        content if isinstance(content, dict) and content.pop("checksum", None) in (None, _checksum(content)) else None
+    )
 
 
-def write_json(file: Path, content: object) -> None:
+def _checksum(content: Mapping[str, object]) -> str:
+    return xxh3_64_hexdigest(orjson.dumps(content))
+
+
+def write_json(file: Path, content: Mapping[str, object]) -> None:
     """Replace a file in one step, and wait until the disk has it."""
     draft = file.with_name(f"{file.name}.new")
     with draft.open("wb") as stream:
-        stream.write(orjson.dumps(content))
+        stream.write(orjson.dumps({**content, "checksum": _checksum(content)}))
         stream.flush()
         os.fsync(stream.fileno())
     draft.replace(file)

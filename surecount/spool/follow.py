@@ -1,10 +1,11 @@
-"""Read a file that grows, also when it is rotated: renamed and begun anew, or copied and truncated."""
+"""Read a file that grows, also when it is rotated: renamed and created again, or copied and truncated."""
 
 from __future__ import annotations
 
 import os
 import re
 import time
+from collections import deque
 from collections.abc import Callable, Iterator
 from hashlib import blake2b
 from pathlib import Path
@@ -15,6 +16,7 @@ _BLOCK_BYTES = 256 << 10
 LONGEST_LINE = 8 << 20
 """In bytes. A longer line becomes several events."""
 _HEAD_BYTES = 1_024
+_REMEMBERED = 100
 LAST_WRITE_S = 5.0
 """A program may go on writing to a file for this long after it was renamed."""
 
@@ -37,7 +39,9 @@ class Follower:
     ) -> None:
         self._path, self._position, self._tell, self._clock = path, position, on_problem, clock
         self._file = -1
-        self._grown_s = 0.0
+        self._in_use_s = clock()
+        """When the open file last grew, or last had the followed name."""
+        self._finished: deque[FilePosition] = deque(maxlen=_REMEMBERED)
 
     def read(self) -> Found | None:
         """Return the next whole lines, or None if there are none now. Raises OSError."""
@@ -54,9 +58,11 @@ class Follower:
             block = os.pread(self._file, LONGEST_LINE, position.byte)
         size = block.rfind(b"\n") + 1 or (len(block) if len(block) == LONGEST_LINE else 0)
         if size:
-            self._grown_s = self._clock()
+            self._in_use_s = self._clock()
             return self._after(block[:size])
-        if self._clock() - self._grown_s < LAST_WRITE_S or not self._is_replaced():
+        if not self._is_replaced():
+            self._in_use_s = self._clock()
+        if self._clock() - self._in_use_s < LAST_WRITE_S:
             return None
         rest = self._after(block) if block else None
         self._begin_next()
@@ -102,6 +108,8 @@ class Follower:
 
     def _begin_next(self) -> None:
         """Begin the version after this one. Several may have been made while nobody read."""
+        assert self._position is not None
+        self._finished.append(self._position)
         now = os.fstat(self._file)
         self._close()
         later = [
@@ -109,12 +117,23 @@ class Follower:
             for file in self._versions()
             if (stat := file.stat()).st_mtime_ns > now.st_mtime_ns and stat.st_ino != now.st_ino and file != self._path
         ]
-        self._begin(min(later)[1] if later else self._path)
+        self._begin(next((file for _, file in sorted(later) if not self._was_read(file)), self._path))
+
+    def _was_read(self, path: Path) -> bool:
+        """Whether a file was read before, and only looks new because it was changed afterwards."""
+        with path.open("rb") as file:
+            now = os.fstat(file.fileno())
+            for end in self._finished:
+                if end.byte and end.inode == now.st_ino and _matches(file.fileno(), end):
+                    if now.st_size > end.byte:
+                        self._tell(f"{path} has grown after its rotation; lines from byte {end.byte:,} on are missing")
+                    return True
+        return False
 
     def _begin(self, file: Path) -> None:
         self._file = os.open(file, os.O_RDONLY)
         self._position = FilePosition(str(self._path), os.fstat(self._file).st_ino, _head(self._file, 0), 0)
-        self._grown_s = self._clock()
+        self._in_use_s = self._clock()
 
     def _close(self) -> None:
         os.close(self._file)

@@ -21,6 +21,7 @@ from surecount.kafka.transactional_producer import Record
 from surecount.spool.aside import Aside
 from surecount.spool.events import Event
 from surecount.spool.log import Log
+from surecount.spool.pace import Pace
 from surecount.spool.pathways import Route, chosen
 from surecount.spool.position import Known, new_run
 from surecount.spool.reader import MOST_EVENTS, Chunk, Lost
@@ -83,6 +84,10 @@ class Forwarder:
         """The number of the next event. All before it are in Kafka or put aside."""
         self.problem = ""
         """Why events do not go on; empty if they do."""
+        if self._known.runs:
+            # Before new events are accepted: in an old copy of a folder, they get numbers that Kafka has seen before.
+            self._known = self._known.ended_at(log.end, self._run)
+            self._save(is_exact=self._known.is_exact)
         self._thread = threading.Thread(target=self._forward, name="spool forwarder", daemon=True)
 
     def start(self) -> None:
@@ -112,6 +117,8 @@ class Forwarder:
                 self._send_by(route)
             except StuckError as stuck:
                 self.problem = stuck.message
+                for one in self.routes:
+                    one.failed(stuck.message)
                 self._tell(str(stuck))
                 break
             except (EndedError, SurecountError, OSError) as error:
@@ -144,10 +151,11 @@ class Forwarder:
             self._connect(route)
         better = self.routes[: self.routes.index(route)]
         reader = self._log.reader(self.position)
+        pace = Pace(time.monotonic(), self._log.requests, self._log.end)
         try:
             while not self._stopping.is_set() and all(other.breaker.wait_s() for other in better):
                 began = time.monotonic()
-                found = reader.read()
+                found = reader.read(pace.most_events(began, self._log.requests, self._log.end))
                 if isinstance(found, Chunk):
                     self._send_chunk(route, found)
                 elif isinstance(found, Lost):
@@ -209,7 +217,7 @@ class Forwarder:
         self.position = max(self.position, self._position_at(route, mark))
         earlier = () if mark is None else (SpoolPosition.of(self._spool, mark).run,)
         # Until the commit is confirmed, either of them may be there.
-        self._known = self._known.with_runs(route.name, *earlier, self._run)
+        self._known = self._known.with_runs(route.name, *earlier, self._run).ended_at(self.position, self._run)
         self._save(is_exact=self._known.is_exact)
         route.producer.send([], self._mark(self.position))
         self._known = self._known.with_runs(route.name, self._run)
@@ -223,7 +231,7 @@ class Forwarder:
             why = "has no position of this spool any more"
         elif (self._is_known or runs) and SpoolPosition.of(self._spool, mark).run not in runs:
             why = "has events from a copy of this folder"
-        elif mark.offset > (self._log.end if SpoolPosition.of(self._spool, mark).run == self._run else self._opened_at):
+        elif mark.offset > self._end_of(SpoolPosition.of(self._spool, mark).run):
             why = "has later events than this folder, which is damaged or an old copy"
         else:
             return mark.offset
@@ -234,6 +242,10 @@ class Forwarder:
             f"the spool goes on accepting events; restart it with --accept copies to send all from number "
             f"{known.position:,} on, of which some may be there already",
         )
+
+    def _end_of(self, run: str) -> int:
+        """The number before which a process can have sent events of this folder."""
+        return self._log.end if run == self._run else min(self._opened_at, self._known.ends.get(run, self._opened_at))
 
     def _mark(self, position: int) -> Mark:
         """A position with the spool's account at this time, for the audit and the doctor."""

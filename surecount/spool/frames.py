@@ -49,16 +49,10 @@ def frames(fd: int, at: int, end: int, secret: int) -> Iterator[Frame | Hole]:
     window = _Window(fd, end)
     hole = at
     while at < end:
-        header = window.read(at, HEADER_BYTES)
-        fields = header[: _FIELDS.size]
-        if (
-            len(header) < HEADER_BYTES
-            or not header.startswith(_MARK)
-            or _SUM.unpack_from(header, _FIELDS.size)[0] != xxh32_intdigest(fields, secret & 0xFFFFFFFF)
-        ):
+        if (header := _read_header(window.read(at, HEADER_BYTES), secret)) is None:
             at = window.find(_MARK, at + 1)
             continue
-        _, length, first, count, checksum = _FIELDS.unpack(fields)
+        length, first, count, checksum = header
         next_at = at + HEADER_BYTES + length
         payload = window.read(at + HEADER_BYTES, length) if next_at <= end else b""
         if next_at > end or xxh3_64_intdigest(payload, secret) != checksum:
@@ -70,6 +64,27 @@ def frames(fd: int, at: int, end: int, secret: int) -> Iterator[Frame | Hole]:
         yield Frame(first, first + count, payload, at)
     if hole < end:
         yield Hole(hole, end)
+
+
+def end_of_damaged(hole: bytes, secret: int) -> int:
+    """Return the number after the events of the frames that begin a hole and have their full length; 0 without any.
+
+    Unlike a frame that is cut off, these may have been acknowledged.
+    """
+    at = end = 0
+    while (header := _read_header(hole[at : at + HEADER_BYTES], secret)) is not None:
+        length, first, count, _ = header
+        at += HEADER_BYTES + length
+        end = first + count if at <= len(hole) else end
+    return end
+
+
+def _read_header(header: bytes, secret: int) -> tuple[int, ...] | None:
+    """Return the fields after the mark, or None if this is no header."""
+    fields = header[: _FIELDS.size]
+    if header.startswith(_MARK) and header[_FIELDS.size :] == _SUM.pack(xxh32_intdigest(fields, secret & 0xFFFFFFFF)):
+        return _FIELDS.unpack(fields)[1:]
+    return None
 
 
 class _Window:

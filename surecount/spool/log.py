@@ -79,6 +79,8 @@ class Log:
         self.identity = found.identity
         self.end = found.end
         """The number after the last event on disk."""
+        self.requests = 0
+        """How many requests this process has accepted."""
         self.syncs = 0
         """How often the disk was asked to keep what was written."""
         self._segments, self._files, self._keys = found.segments, found.files, found.keys
@@ -218,6 +220,7 @@ class Log:
         os.fdatasync(self._file)
         self._step("synced")
         self.syncs += 1
+        self.requests += len(waiting)
         self._keys.add([one.entry.request for one in waiting if one.entry.request])
         self._files |= {one.entry.file.path: one.entry.file for one in waiting if one.entry.file is not None}
         with self._changed:
@@ -232,6 +235,8 @@ class Log:
         try:
             if self._segments:
                 self.folder.save_keys(self._segments[-1].first, self._keys.recent())
+            if self._files != self.identity.files:  # as soon as the new file exists, a start reads only that one
+                self.folder.save_identity(moved(self.identity, self.identity.newest, self._files))
             file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND | os.O_CLOEXEC, 0o600)
             self._close_file()
             self._file = file

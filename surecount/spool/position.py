@@ -21,11 +21,13 @@ class Known:
     - ``position``: the number of the next event to send. All before it are in Kafka or put aside.
     - ``is_exact``: whether no later event can be in Kafka.
     - ``runs``: for each pathway, the processes whose position may be there. Any other has a copy of the folder.
+    - ``ends``: for those that have ended, the number before which they can have sent events of this folder.
     """
 
     position: int = 0
     is_exact: bool = True
     runs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    ends: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
     def load(cls, folder: Folder) -> Self | None:
@@ -33,11 +35,18 @@ class Known:
         content = read_json(folder.position_file)
         if content is None:
             return None
-        return cls(content["position"], content["exact"], {name: tuple(runs) for name, runs in content["runs"].items()})
+        runs = {name: tuple(runs) for name, runs in content["runs"].items()}
+        return cls(content["position"], content["exact"], runs, content.get("ends", {}))
 
     def save(self, folder: Folder) -> None:
         """Replace the file, and wait until the disk has it."""
-        write_json(folder.position_file, {"position": self.position, "exact": self.is_exact, "runs": dict(self.runs)})
+        content = {"position": self.position, "exact": self.is_exact, "runs": dict(self.runs), "ends": dict(self.ends)}
+        write_json(folder.position_file, content)
+
+    def ended_at(self, end: int, present: str) -> Self:
+        """Set the end of each process that has none yet, but not of the ``present`` one."""
+        others = [run for runs in self.runs.values() for run in runs if run != present]
+        return replace(self, ends={run: self.ends.get(run, end) for run in others})
 
     def with_runs(self, pathway: str, *runs: str) -> Self:
         """Set the processes whose position may be on a pathway."""

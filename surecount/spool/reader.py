@@ -14,6 +14,8 @@ from surecount.spool.frames import Frame, Hole, frames
 
 MOST_EVENTS = 20_000
 MOST_BYTES = 8 << 20
+_HEADER_BYTES = 100
+"""The memory of an empty header."""
 
 
 @dataclass(frozen=True)
@@ -109,9 +111,10 @@ class Reader:
             if self._next is None or self._next[0] > end:
                 break
             first, entry = self._next
-            more = entry.events[end - first :][: most - len(events)]
+            begin, shared = end - first, _shared_bytes(entry.events[0])
+            more = entry.events[begin : begin + min(most - len(events), 1 + (MOST_BYTES - size) // max(1, shared))]
             events += more
-            size += sum(len(event.value) for event in more)
+            size += sum(len(event.value) for event in more) + shared * len(more)
             at_ms = at_ms or entry.at_ms
             if end + len(more) == first + len(entry.events):
                 self._next = None
@@ -143,3 +146,9 @@ class Reader:
         found = Lost(self.position, end, why)
         self.position, self._damaged = end, b""
         return found
+
+
+def _shared_bytes(event: Event) -> int:
+    """The memory of key and headers. A request names them once, but each of its records gets a copy."""
+    headers = sum(len(name) + len(value) + _HEADER_BYTES for name, value in event.headers) if event.headers else 0
+    return len(event.key or "") + headers

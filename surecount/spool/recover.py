@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from surecount.spool.events import FilePosition, file_of, read_index, request_of
-from surecount.spool.folder import HEAD_BYTES, Folder, Identity, new_identity
-from surecount.spool.frames import Hole, frames
+from surecount.spool.folder import HEAD_BYTES, Folder, Identity, new_identity, read_json
+from surecount.spool.frames import Hole, end_of_damaged, frames
 from surecount.spool.keys import Keys
 from surecount.spool.reader import Segment
 
@@ -38,6 +38,10 @@ def recover(folder: Folder, sent: int, tell: Callable[[str], object]) -> Recover
         identity = new_identity()
         folder.save_identity(identity)
         return Recovered(identity, (), sent, {}, Keys())
+    if read_json(folder.identity_file) is None:
+        tell(f"{folder.identity_file} is missing or damaged: followed files may be read again from their beginning")
+    if folder.position_file.exists() and read_json(folder.position_file) is None:
+        tell(f"{folder.position_file} is damaged: only Kafka knows which events were sent")
     keys, numbers = _load_keys(folder, tell), folder.segments()
     found = Recovered(identity, (), sent, dict(identity.files), keys)
     if numbers:
@@ -101,7 +105,7 @@ def _read_newest(folder: Folder, first: int, found: Recovered) -> tuple[int, byt
                 tail = os.pread(file, size - one.start, one.start)
     finally:
         os.close(file)
-    return end, tail
+    return max(end, end_of_damaged(tail, found.identity.secret)), tail
 
 
 def _tell_of_tail(folder: Folder, first: int, tail: bytes, tell: Callable[[str], object]) -> None:

@@ -16,6 +16,7 @@ from surecount.engine.reasons import RejectedError
 from surecount.engine.times import from_rfc3339, is_time
 from surecount.errors import SurecountError
 from surecount.kafka.line_records import BLANK, key_of
+from surecount.kafka.spool_positions import HEADER
 from surecount.spool.events import Event, Headers
 from surecount.spool.limits import RequestError
 
@@ -54,6 +55,8 @@ def parse_query(query: bytes) -> Given:
             header, colon, content = value.partition(":")
             if not colon or not header:
                 raise RequestError(f"header={value!r} is not valid", "write header=NAME:VALUE")
+            if header == HEADER:
+                raise RequestError(f"the spool sets the header {HEADER} itself", "choose another name")
             headers.append((header, content))
         elif name in ("topic", "key", "time") and name not in found:
             found[name] = value

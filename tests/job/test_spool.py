@@ -8,14 +8,13 @@ import random
 import re
 import shutil
 import signal
-import subprocess
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -48,6 +47,7 @@ from surecount.spool.position import Known
 from surecount.spool.run import Options, Spool
 from surecount.waiting import wait_until
 from tests.support.clients import clients, wait_for
+from tests.support.commands import run_command
 from tests.support.faults import frozen_broker
 from tests.support.journals import judge
 from tests.support.pipelines import read_committed
@@ -261,9 +261,12 @@ def test_an_old_folder_does_not_skip_new_events(spools: Spools, tmp_path: Path) 
         assert spool.forwarder.wait_until_sent(TIMEOUT_S)
         shutil.copytree(spools.folder, tmp_path / "old")
         assert append(spool._log, entry(b"b", b"c")) == ["accepted"]
-    with opened(spools, tmp_path / "old", drain_s=0.0) as (spool, problems):
-        assert append(spool._log, entry(b"d")) == ["accepted"]
-        problems.wait("has later events than this folder")
+    # At the second start, the folder has more events than Kafka.
+    for more in ((b"d", b"e", b"f"), (b"g",)):
+        with opened(spools, tmp_path / "old", drain_s=0.0) as (spool, problems):
+            assert append(spool._log, entry(*more)) == ["accepted"]
+            problems.wait("has later events than this folder")
+            assert re.search(r"surecount_spool_pathway_up\{.*\} 0", spool.metrics())
     with opened(spools, tmp_path / "old", accept_copies=True):
         pass
     sent = Counter(values(spools.read()))
@@ -275,13 +278,9 @@ def test_the_commands(spools: Spools) -> None:
         assert append(spool._log, entry(b"a", b"b")) == ["accepted"]
     where = ["--dir", str(spools.folder)]
 
-    def call(*arguments: str) -> str:
-        done = subprocess.run(
-            [sys.executable, "-m", "surecount.cli.main", "spool", *arguments], capture_output=True, text=True
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
+    call = partial(run_command, spools.file.parent, "spool")
+    assert "there is no spool" in call("drain", str(spools.file), "--dir", "mistyped", expect=2)
+    assert [json.loads(line)["value"] for line in call("export", "--json", *where).splitlines()] == ["YQ==", "Yg=="]
     assert "2 accepted = 0 sent + 0 put aside + 0 lost + 2 waiting" in call("status", *where)
     assert call("export", *where) == "a\nb\n"
     assert call("drain", str(spools.file), *where) == "all events are sent\n"

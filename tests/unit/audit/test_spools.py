@@ -29,12 +29,13 @@ def recount(
     position: int = 10,
     end: int = 12,
     aside: int = 0,
+    lost: int = 0,
     copies_are_removed: bool = False,
     begins: Mapping[int, int] | None = None,
 ) -> tuple[bool, str, list[str]]:
     """Whether the books balance, their equation, and the differences."""
     found = Recount(
-        {EDGE: SpoolPosition(EDGE, "run", position, end, aside, 0, 0)}, copies_are_removed=copies_are_removed
+        {EDGE: SpoolPosition(EDGE, "run", position, end, aside, lost, 0)}, copies_are_removed=copies_are_removed
     )
     ranges: dict[TopicPartition, tuple[int, int]] = {
         ("raw", partition): ((begins or {}).get(partition, 0), 100) for partition in partitions
@@ -59,6 +60,11 @@ def test_lost() -> None:
         "12 accepted ≠ 9 in Kafka + 0 put aside + 2 waiting",
         [f"spool_missing: 1 events of spool {EDGE} are missing; the last one is 3"],
     )
+
+
+def test_damaged_events_are_a_difference() -> None:
+    (difference,) = recount({0: [*range(8)]}, lost=2)[2]
+    assert f"2 events of spool {EDGE} were damaged" in difference
 
 
 def test_put_aside() -> None:

@@ -17,3 +17,9 @@ def test_a_spool_that_is_silent_with_events_left_is_a_problem() -> None:
 
 def test_a_pipeline_needs_no_spool() -> None:
     assert examined("spools", {"spools": ()}).state == "ok"
+
+
+def test_lost_events_are_a_problem() -> None:
+    expect_problem(
+        "spools", "warn", {"spools": (SpoolPosition("00aa", "r", 95, 95, 0, 2, NOW),)}, "lost up to 2 events"
+    )

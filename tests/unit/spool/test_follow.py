@@ -119,3 +119,26 @@ def test_long_lines(path: Path) -> None:
     line = os.urandom(3 << 20).translate(None, b"\n")
     path.write_bytes(line + b"\nend\n")
     assert Reading(path).lines() == [line, b"end"]
+
+
+def test_a_quiet_file_gets_a_line_just_after_its_rotation(path: Path) -> None:
+    reading = Reading(path)
+    assert reading.lines() == [b"1", b"2"]
+    older = path.rename(path.with_suffix(".log.1"))
+    path.write_bytes(b"4\n")
+    assert reading.follower.read() is None
+    add(older, b"3\n")
+    assert reading.lines() == [b"3", b"4"]
+
+
+def test_an_old_version_that_grows_is_named_and_not_read_again(path: Path) -> None:
+    reading = Reading(path)
+    assert reading.lines() == [b"1", b"2"]
+    oldest = path.rename(path.with_suffix(".log.2"))
+    path.write_bytes(b"3\n")
+    assert reading.lines() == [b"3"]
+    os.utime(path.rename(path.with_suffix(".log.1")), (1_000, 1_000))
+    add(oldest, b"too late\n")
+    path.write_bytes(b"4\n")
+    assert reading.lines() == [b"4"]
+    assert reading.problems == [f"{oldest} has grown after its rotation; lines from byte 4 on are missing"]

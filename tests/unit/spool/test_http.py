@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import os
 import socket
+import ssl
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
-from http.client import HTTPConnection, HTTPException, HTTPResponse
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any
 
@@ -229,3 +230,19 @@ def test_requests_that_are_begun_are_answered_at_the_end(serve: Serve) -> None:
             answer = pool.submit(served.send, b"b" * 3_000_000)
             wait_until(lambda: served.app._memory.used or answer.done(), 30, "a request", poll_s=0.001)
         assert answer.result(30).status == 200
+
+
+def test_events_arrive_over_tls(serve: Serve, pem: Path) -> None:
+    listener = listen("127.0.0.1", 0, http_server.tls_context(str(pem / "one.pem"), str(pem / "one.key")))
+    trusting = ssl.create_default_context(cafile=pem / "one.pem")
+    trusting.check_hostname = False
+    with serve() as served, Server(served.app, [listener], 8):
+        address = listener.url.removeprefix("https://")
+        plain, secure = HTTPConnection(address, timeout=30), HTTPSConnection(address, timeout=30, context=trusting)
+        with pytest.raises((OSError, HTTPException)):
+            plain.request("POST", "/events", b"plain")
+            plain.getresponse()
+        secure.request("POST", "/events", b"secure")
+        assert secure.getresponse().status == 200 and served.values() == [b"secure"]
+        plain.close()
+        secure.close()

@@ -220,3 +220,15 @@ def test_the_position_in_a_followed_file_is_kept_with_its_events(tmp_path: Path)
         assert log.file_position("/var/log/orders") == position
         append(log, entry(b"x" * 500))
         log.close()
+
+
+def test_a_kill_in_a_new_segment_keeps_the_position_in_a_followed_file(
+    log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    position = FilePosition("/var/log/orders", 7, "head", 500)
+    assert append(log, entry(b"x" * 500)._replace(file=position)) == ["accepted"]
+    monkeypatch.setattr(module, "sync_folder", lambda _: shutil.copytree(log.folder.path, tmp_path / "killed"))
+    append(log, entry(b"begins a segment"))
+    killed = open_log(tmp_path / "killed")
+    assert killed.file_position(position.path) == position
+    killed.close()

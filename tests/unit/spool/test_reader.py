@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from hypothesis import strategies as st
 
 from surecount.spool import log as log_module
 from surecount.spool import reader as module
+from surecount.spool.events import Entry, Event
 from surecount.spool.folder import HEAD_BYTES, Folder
 from surecount.spool.reader import Chunk, Lost, Reader
 from surecount.spool.recover import list_segments
@@ -19,7 +21,7 @@ from tests.support.spools import append, entry, memory_folder, open_log, read_al
 
 
 @pytest.fixture(scope="module")
-def written() -> Path:
+def written() -> Iterator[Path]:
     """A spool with 40 events in requests of two, in several segments."""
     path = memory_folder()
     with pytest.MonkeyPatch.context() as patch:
@@ -29,7 +31,8 @@ def written() -> Path:
             assert append(log, entry(b"event %d" % number, b"event %d" % (number + 1))) == ["accepted"]
         log.close()
     assert len(log.folder.segments()) > 3
-    return path
+    yield path
+    shutil.rmtree(path)
 
 
 def read_copy(path: Path) -> tuple[list[int], list[Lost]]:
@@ -89,4 +92,15 @@ def test_chunks_have_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     found = reader.read()
     assert isinstance(found, Chunk) and found.events[0].value == b"later"
     reader.close()
+    log.close()
+
+
+@pytest.mark.parametrize("event", [Event(b"1", key="k" * 60_000), Event(b"1", headers=(("h", "v" * 60_000),))])
+def test_keys_and_headers_count_for_the_size_of_a_chunk(tmp_path: Path, event: Event) -> None:
+    log = open_log(tmp_path)
+    assert append(log, Entry([event] * 1_000, 1)) == ["accepted"]
+    reader = log.reader(0)
+    chunk = reader.read()
+    assert isinstance(chunk, Chunk) and (len(chunk.events) - 1) * 60_000 <= module.MOST_BYTES
+    assert len(chunk.events) + len(read_all(reader)[0]) == 1_000
     log.close()

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from surecount.errors import SurecountError
+from surecount.spool.folder import read_json, write_json
 from surecount.spool.log import Log
 from tests.support.spools import append, entry, open_log, read_all
 
@@ -75,7 +76,7 @@ def test_a_folder_without_an_id_is_refused(path: Path) -> None:
 
 def test_a_folder_of_a_newer_version_is_refused(path: Path) -> None:
     file = path / "spool.json"
-    file.write_bytes(file.read_bytes().replace(b'"version":1', b'"version":2'))
+    write_json(file, {**read_json(file), "version": 2})
     with pytest.raises(SurecountError, match="newer version"):
         open_log(path)
 
@@ -86,3 +87,18 @@ def test_missing_digests_are_noticed(path: Path, problems: list[str]) -> None:
     assert len(problems) == 1 and "may be accepted twice" in problems[0]
     assert append(log, *(entry(b"again", request=b"%016d" % n) for n in range(3))) == ["accepted", "known", "known"]
     log.close()
+
+
+def test_a_flipped_bit_in_the_last_request_counts_as_lost(path: Path) -> None:
+    newest = sorted(path.glob("segments/*.log"))[-1]
+    newest.write_bytes(newest.read_bytes()[:-1] + b"3")
+    values, lost = after(open_log(path))
+    assert values == [b"0", b"1", b"new"]
+    assert len(lost) == 1 and lost[0].startswith("events 2 to 2 cannot be read")
+
+
+def test_a_changed_number_in_the_identity_is_noticed(path: Path, problems: list[str]) -> None:
+    file = path / "spool.json"
+    file.write_bytes(file.read_bytes().replace(b'"newest":2', b'"newest":3'))
+    assert after(open_log(path, on_problem=problems.append)) == ([b"0", b"1", b"2", b"new"], [])
+    assert len(problems) == 1 and "spool.json is missing or damaged" in problems[0]

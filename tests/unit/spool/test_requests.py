@@ -118,3 +118,8 @@ def test_too_many_events_are_refused(monkeypatch: pytest.MonkeyPatch, body: byte
     with pytest.raises(RequestError) as refused:
         events(body, kind, Given())
     assert refused.value.status == 413
+
+
+def test_the_header_by_which_the_audit_counts_cannot_be_forged() -> None:
+    with pytest.raises(RequestError, match="sets the header"):
+        parse_query(b"header=surecount.spool:00aa+7")
