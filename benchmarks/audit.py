@@ -10,9 +10,8 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from statistics import median
 
-from rich.table import Table
-
 from benchmarks.stage import PARTITIONS, stage
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.audit import audit
 from surecount.audit.follow.follow import Follower, Progress
@@ -53,7 +52,7 @@ window = "1 min"
 
 def run(rounds: int, cases: list[str], limit: int) -> None:
     """Print records of the input a second, and peak memory. Raises SurecountError if an audit finds a difference."""
-    table = Table("case", "program", "records/s", "all", "MiB")
+    table = MarkdownTable("case", "program", "records/s", "all", "MiB")
     with stage() as on:
         for case in cases:
             pipeline, file = on.pipeline(case, _PIPELINE.format(case=case))

@@ -18,6 +18,7 @@ from benchmarks import (
     life,
     monitoring,
     outage,
+    pages,
     planted,
     questions,
     sizing,
@@ -172,6 +173,16 @@ def outage_command(
 ) -> None:
     """Kill the cluster of one of two pathways for a while. Measure gaps in the results, and audit."""
     outage.run(rate, before, away, after, idle_after)
+
+
+@app.command("pages")
+def pages_command(
+    only: Annotated[
+        list[str] | None, typer.Option(metavar="TEXT", help="Run only commands that contain this text. Repeatable.")
+    ] = None,
+) -> None:
+    """Run the benchmarks of docs/results.md and docs/growth.md, and write their tables there."""
+    pages.run(only or [])
 
 
 @app.command("planted")

@@ -134,48 +134,37 @@ def report(when: str, ran: Run) -> Run:
 
 
 def table(runs: Sequence[Run], abouts: Mapping[str, About]) -> str:
-    """Return a Markdown table with a row per case and program.
+    """Return a Markdown table of medians, with a row per case, size and program.
 
-    Seconds are medians at the largest size, and ratios compare with surecount at the same size. Rates come from the
-    difference between two sizes, which excludes the start. They use the time until results are written, since results
-    become readable only at checkpoints.
+    The ratio compares with surecount, by the time until results are written: they become readable only at checkpoints.
+    A size with wrong results has no figures.
     """
-    rows: dict[tuple[str, str], dict[int, list[Run]]] = defaultdict(lambda: defaultdict(list))
-    for one in runs:
-        rows[one.case, one.peer][one.count].append(one)
+    rows: dict[tuple[str, int, str], list[Run]] = defaultdict(list)
+    for one in sorted(runs, key=lambda one: (one.case, one.count)):
+        rows[one.case, one.count, one.peer].append(one)
     head = (
-        "case", "program", "guarantee", "events", "elapsed s", "× surecount", "written s", "events/s",
-        "CPU s/million", "peak MB", "results",
+        "case", "events", "program", "guarantee", "started s", "written s", "× surecount", "readable s", "CPU s",
+        "peak MB", "results",
     )  # fmt: skip
     lines = [row(head), row(["---"] * len(head))]
-    for (case, peer), by_size in rows.items():
-        right = sorted(size for size, found in by_size.items() if not any(one.wrong for one in found))
-        answers = "; ".join(
-            [
-                *(["exact"] if right else []),
-                *(f"{size:,} events: {one.wrong}" for size in sorted(by_size) for one in by_size[size] if one.wrong),
-            ]
-        )
-        if not right:
-            lines.append(row([case, peer, abouts[peer].guarantee, *["–"] * 7, answers]))
-            continue
-        first, last = right[0], right[-1]
-        elapsed = {size: median(one.elapsed_s or 0.0 for one in by_size[size]) for size in right}
-        written = {size: median(one.written_s or 0.0 for one in by_size[size]) for size in right}
-        cpu = {size: median(one.cpu_s for one in by_size[size]) for size in right}
-        ours = [one.elapsed_s or 0.0 for one in rows.get((case, "surecount"), {}).get(last, [])]
-        figures = [
-            f"{last:,}",
-            f"{elapsed[last]:.1f}",
-            f"{elapsed[last] / median(ours):.2f}" if ours else "–",
-            f"{written[last]:.1f}",
-            # If the smaller run took longer, the sizes are too small for a rate.
-            f"{(last - first) / (written[last] - written[first]):,.0f}" if written[last] > written[first] else "–",
-            f"{(cpu[last] - cpu[first]) / (last - first) * 1e6:.1f}" if last > first else "–",
-            f"{max(one.peak_bytes for one in by_size[last]) / 1e6:,.0f}",
-        ]
-        lines.append(row([case, peer, abouts[peer].guarantee, *figures, answers]))
+    for (case, count, peer), found in rows.items():
+        wrong = "; ".join(one.wrong for one in found if one.wrong)
+        figures = ["–"] * 6 if wrong else _figures(found, rows.get((case, count, "surecount"), []))
+        lines.append(row([case, f"{count:,}", peer, abouts[peer].guarantee, *figures, wrong or "exact"]))
     return "\n".join(lines) + "\n"
+
+
+def _figures(runs: Sequence[Run], ours: Sequence[Run]) -> list[str]:
+    written_s = median(one.written_s or 0.0 for one in runs)
+    our_times = [one.written_s for one in ours if one.written_s]
+    return [
+        f"{median(one.started_s for one in runs):.1f}",
+        f"{written_s:.1f}",
+        f"{written_s / median(our_times):.2f}" if our_times else "–",
+        f"{median(one.elapsed_s or 0.0 for one in runs):.1f}",
+        f"{median(one.cpu_s for one in runs):.1f}",
+        f"{max(one.peak_bytes for one in runs) / 1e6:,.0f}",
+    ]
 
 
 def row(cells: Sequence[object]) -> str:

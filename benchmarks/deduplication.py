@@ -13,9 +13,9 @@ from statistics import median
 import psutil
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from rich.table import Table
 
 from benchmarks.stage import PARTITIONS, Stage, stage
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.config import Kafka
 from surecount.errors import SurecountError
@@ -97,13 +97,13 @@ def run(
                     done = program(on, events, limit)
                 runs[name].append(done)
                 out.print(f"{name}: {_line(done)}", highlight=False)
-    table = Table("program", "median s", "all s", "ratio", "records/s", "largest state", "memory")
+    table = MarkdownTable("program", "median s", "all s", "× surecount", "records/s", "largest state", "memory")
     ours = median(r.seconds for r in runs["surecount ingest"])
     for name, found in runs.items():
         middle = median(r.seconds for r in found)
         worst = max(found, key=lambda r: r.memory)
         table.add_row(
-            name, f"{middle:.1f}", " ".join(f"{r.seconds:.1f}" for r in found), f"{ours / middle:.2f}",
+            name, f"{middle:.1f}", " ".join(f"{r.seconds:.1f}" for r in found), f"{middle / ours:.2f}",
             f"{summary.records / middle:,.0f}", _mb(max(r.state for r in found)),
             f"{_mb(worst.before)} → {_mb(worst.memory)}",
         )  # fmt: skip

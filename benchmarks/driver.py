@@ -6,8 +6,8 @@ import re
 import shutil
 import time
 import uuid
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from confluent_kafka import TopicPartition as ClientPartition
@@ -17,7 +17,7 @@ from confluent_kafka.cimpl import NewTopic
 from benchmarks.events import RESULTS_TOPIC, Events, Results, fill
 from benchmarks.peers.peer import Peer, Running
 from benchmarks.peers.work import Work
-from benchmarks.sampling import Usage
+from benchmarks.sampling import Usage, own_cpu_s
 from benchmarks.stage import PARTITIONS, Stage
 from surecount.cli.console import err
 from surecount.config import Kafka
@@ -64,8 +64,10 @@ class Run:
     - ``elapsed_s``: seconds from the start until the last result was readable.
     - ``written_s``: the same until it was written, by the broker's timestamps. A transaction may hide it until a
       checkpoint.
-    - ``cpu_s``, ``peak_bytes``: CPU seconds and peak memory of all its processes.
+    - ``cpu_s``, ``peak_bytes``: CPU seconds and peak memory of all its processes. The CPU seconds include the
+      client that submits a job.
     - ``wrong``: errors in its results. Then there are no times.
+    - ``started_s``: seconds until all tasks of a Flink job ran; about 0 for other programs.
     """
 
     case: str
@@ -76,6 +78,7 @@ class Run:
     cpu_s: float
     peak_bytes: int
     wrong: str
+    started_s: float = 0.0
 
     def line(self) -> str:
         """Return a line of text."""
@@ -130,12 +133,17 @@ class Driver:
         return self._filled[wanted]
 
     def _measure(self, name: str, peer: Peer, work: Work, results: Results, count: int) -> Run:
-        began = time.monotonic()
-        with _started(peer, work) as running, Usage(running.processes) as usage:
+        pids = list(peer.cluster())
+        # A job does part of its work before its start returns, so sampling begins first. It ends before the job stops.
+        with ExitStack() as stopping, Usage(lambda: pids) as usage:
+            began, before_s = time.monotonic(), own_cpu_s()
+            running = peer.start(work)
+            stopping.callback(running.stop)
+            started_s, client_s = time.monotonic() - began, own_cpu_s() - before_s
+            pids.extend(running.processes())
             readable_s, written_s, wrong = self._watch(peer, running, work, results, began)
-        if wrong:
-            return Run(self._case.name, name, count, None, None, usage.cpu_s, usage.peak_bytes, wrong)
-        return Run(self._case.name, name, count, readable_s, written_s, usage.cpu_s, usage.peak_bytes, wrong)
+        times = (None, None) if wrong else (readable_s, written_s)
+        return Run(self._case.name, name, count, *times, usage.cpu_s + client_s, usage.peak_bytes, wrong, started_s)
 
     def _watch(
         self, peer: Peer, running: Running, work: Work, results: Results, began: float
@@ -208,12 +216,3 @@ class Driver:
                         if results.missing < missing:
                             needed[found.topic_partition] = message.offset() or 0, message.timestamp()[1]
         read.update(stable)
-
-
-@contextmanager
-def _started(peer: Peer, work: Work) -> Iterator[Running]:
-    running = peer.start(work)
-    try:
-        yield running
-    finally:
-        running.stop()

@@ -15,8 +15,8 @@ from datetime import UTC, datetime, timedelta
 from statistics import median
 
 import psycopg
-from rich.table import Table
 
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.cli.console import err, out
 from surecount.config import Pipeline
@@ -46,7 +46,7 @@ def run(rows: int, rounds: int) -> None:
                 with err.status(f"round {number + 1}: {name}"):
                     way(server, values)
                 rates[name].append(rows / (time.monotonic() - began))
-    table = Table("way", "rows/s")
+    table = MarkdownTable("way", "rows/s")
     for name, found in rates.items():
         table.add_row(name, f"{median(found):,.0f}")
     out.print(table)

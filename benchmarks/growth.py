@@ -86,7 +86,7 @@ def _turn(when: str, case: Case, driver: Driver, peers: Mapping[str, Peer]) -> l
 
 def table(title: str, runs: Mapping[int, Sequence[Run]]) -> str:
     """Return a Markdown table of medians, with a row per value and program."""
-    head = (title, "program", "elapsed s", "written s", "CPU s", "peak MB", "results")
+    head = (title, "program", "readable s", "written s", "CPU s", "peak MB", "results")
     lines = [row(head), row(["---"] * len(head))]
     for value, found in runs.items():
         for peer, of_peer in _by_peer(found).items():

@@ -15,9 +15,8 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from rich.table import Table
-
 from benchmarks.relp import ToRsyslog
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.kafka import topics
@@ -63,7 +62,9 @@ def run(kills: int, rate: int, seed: int) -> None:
     """Print a table of the programs."""
     if shutil.which("rsyslogd") is None:
         raise SurecountError("rsyslog is missing", "install Debian's rsyslog, rsyslog-kafka and rsyslog-relp")
-    table = Table("program", "acknowledged", "events/s", "lost", "doubled", "out of order", title=f"{kills} × kill -9")
+    table = MarkdownTable(
+        "program", "acknowledged", "events/s", "lost", "doubled", "out of order", title=f"{kills} × kill -9"
+    )
     with TemporaryDirectory() as name:
         stack = Stack(Path(name, "stack"), is_owned=True)
         stack.up(flink=False, kafka_port=0)

@@ -11,9 +11,9 @@ from typing import Any
 
 import orjson
 from confluent_kafka import Consumer, Message, TopicPartition
-from rich.table import Table
 
 from benchmarks.stage import PARTITIONS, feeding, stage
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.config import Pipeline
 from surecount.engine import times
@@ -66,7 +66,7 @@ def run(rate: int, seconds: int, checkpoint: str, batch_time: str) -> None:
         with err.status("reading the input"):
             passed = _watermark_times(pipeline, sorted(results))
     ends = sorted(passed)[_WARM_UP:]
-    table = Table("until", "windows", "results", "p50 s", "p99 s", "max s", title=f"latency at {rate:,}/s")
+    table = MarkdownTable("until", "windows", "results", "p50 s", "p99 s", "max s", title=f"latency at {rate:,}/s")
     for until, index in (("written", 0), (f"readable, interval {checkpoint}", 1)):
         delays = sorted(moments[index] - passed[end] for end in ends for moments in results[end])
         figures = (median(delays), delays[len(delays) * 99 // 100], delays[-1])

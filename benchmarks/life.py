@@ -17,10 +17,10 @@ from typing import Self
 
 import orjson
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from rich.table import Table
 
 from benchmarks.recovery import STEPS, recovery
 from benchmarks.stage import PARTITIONS, Stage, feeding, stage
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.audit import audit
 from surecount.cli.console import err, out
@@ -96,9 +96,9 @@ def run(rate: int, rounds: int) -> None:
         raise SurecountError("the books do not balance", exit_code=1)
 
 
-def _table(measured: dict[str, list[_Gap]], rate: int) -> Table:
+def _table(measured: dict[str, list[_Gap]], rate: int) -> MarkdownTable:
     title = f"{rate:,} events/s, windows of {_WINDOW_MS / 1000:g} s, checkpoints every 2 s"
-    table = Table("event", "count", "median gap s", "gaps s", "median next s", "next s", title=title)
+    table = MarkdownTable("event", "count", "median gap s", "gaps s", "median next s", "next s", title=title)
     for what, found in measured.items():
         columns = []
         for figures in ([one.gap_s for one in found], [one.next_s for one in found if one.next_s is not None]):
@@ -107,8 +107,8 @@ def _table(measured: dict[str, list[_Gap]], rate: int) -> Table:
     return table
 
 
-def _recoveries(measured: dict[str, list[_Gap]]) -> Table:
-    table = Table("s after the kill", *STEPS, "next result", title="Recoveries with a restart of the job")
+def _recoveries(measured: dict[str, list[_Gap]]) -> MarkdownTable:
+    table = MarkdownTable("s after the kill", *STEPS, "next result", title="Recoveries with a restart of the job")
     for what, found in measured.items():
         for one in found:
             if one.steps and one.next_s is not None:

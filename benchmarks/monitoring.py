@@ -10,10 +10,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from statistics import median
 
-from rich.table import Table
-
 from benchmarks.sampling import Usage
 from benchmarks.stage import PARTITIONS, TOTALS, Stage, feeding, stage
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.generator.generate import generate
@@ -34,7 +33,7 @@ def run(events: int, rounds: int, rate: int, seconds: int) -> None:
     out.print(cost)
 
 
-def _speed(stages: dict[str, Stage], events: int, rounds: int) -> Table:
+def _speed(stages: dict[str, Stage], events: int, rounds: int) -> MarkdownTable:
     """Run bounded jobs in turns."""
     options = Options(events=events, keys=_KEYS, per_window=_KEYS, partitions=PARTITIONS)
     for name, on in stages.items():
@@ -46,7 +45,7 @@ def _speed(stages: dict[str, Stage], events: int, rounds: int) -> Table:
         for name in list(stages)[:: -1 if number % 2 else 1]:
             with err.status(f"round {number + 1}: {name}"):
                 took[name].append(_bounded(stages[name]))
-    table = Table("job", "median s", "all s", "speed", title=f"{events:,} events over {_KEYS:,} keys")
+    table = MarkdownTable("job", "median s", "all s", "speed", title=f"{events:,} events over {_KEYS:,} keys")
     first = median(next(iter(took.values())))
     for name, found in took.items():
         each = " ".join(f"{one:.1f}" for one in found)
@@ -62,7 +61,7 @@ def _bounded(on: Stage) -> float:
     return seconds
 
 
-def _cost(on: Stage, rate: int, seconds: int) -> Table:
+def _cost(on: Stage, rate: int, seconds: int) -> MarkdownTable:
     """Watch and audit a job under load."""
     pipeline, file = on.pipeline("live", TOTALS.format(topic="live.events"))
     job = on.start(pipeline, file)
@@ -77,21 +76,23 @@ def _cost(on: Stage, rate: int, seconds: int) -> Table:
         }
         started = {name: running.enter_context(_command(arguments)) for name, arguments in commands.items()}
         pids = {
-            **{name: process.pid for name, process in started.items()},
-            "Prometheus": on.stack.processes()["prometheus"],
-            "the job's TaskManager": on.stack.processes()["taskmanager-1"],
+            **{name: [process.pid] for name, process in started.items()},
+            "Prometheus": [on.stack.processes()["prometheus"]],
+            "the job's TaskManager and workers": on.processes("taskmanager"),
         }
         with err.status(f"warming up for {_WARM_UP_S} s"):
             time.sleep(_WARM_UP_S)  # a fixed time, since nothing tells when the JVMs have compiled the hot code
         began = time.monotonic()
-        usages = {name: running.enter_context(Usage(lambda pid=pid: [pid])) for name, pid in pids.items()}  # type: ignore[misc]
+        usages = {name: running.enter_context(Usage(some.copy)) for name, some in pids.items()}
         with err.status(f"measuring for {seconds} s"):
             feeder.join()
         elapsed_s = time.monotonic() - began
         if ended := [name for name, process in started.items() if process.poll() is not None]:
             raise SurecountError(f"{' and '.join(ended)} ended early", exit_code=1)
     on.flink.cancel(job)
-    table = Table("process", "cores", "peak MB", title=f"{rate:,} events/s over {_KEYS:,} keys, for {elapsed_s:.0f} s")
+    table = MarkdownTable(
+        "process", "cores", "peak MB", title=f"{rate:,} events/s over {_KEYS:,} keys, for {elapsed_s:.0f} s"
+    )
     for name, usage in usages.items():
         table.add_row(name, f"{usage.cpu_s / elapsed_s:.3f}", f"{usage.peak_bytes / 1e6:,.0f}")
     return table

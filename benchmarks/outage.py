@@ -10,9 +10,9 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 
 from confluent_kafka import Consumer, TopicPartition
-from rich.table import Table
 
 from benchmarks.stage import PARTITIONS, feeding, kafka_only, stage
+from benchmarks.tables import MarkdownTable
 from surecount.audit import Report, audit
 from surecount.cli.console import err, out
 from surecount.config import Pipeline
@@ -90,7 +90,7 @@ def run(rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: int) 
     """Print gaps, restarts and the audit."""
     seen = measure(rate, before_s, away_s, after_s, idle_after_s)
     seen.report.print(out)
-    table = Table(
+    table = MarkdownTable(
         "events", "outage s", "gap before", "gap after", "allowed s", "restarts",
         title=f"{rate:,} events/s on each pathway, killed after {before_s} s",
     )  # fmt: skip

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from rich.table import Table
-
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.chaos.request import Listener, Request
 from surecount.chaos.run import run
@@ -115,7 +114,7 @@ def code(planted: Planted | None, file: Path) -> bytes | None:
 
 def measure(names: Sequence[str], seed: int, minutes: float, rate: float) -> None:
     """Print which bugs were detected, and by which check. Raises SurecountError if one was missed."""
-    table = Table("bug", "seed", "faults", "detected by", title=f"{minutes:g} minutes each")
+    table = MarkdownTable("bug", "seed", "faults", "detected by", title=f"{minutes:g} minutes each")
     wrong = []
     with tempfile.TemporaryDirectory(prefix="surecount-planted-") as folder:
         file = Path(folder) / "planted.toml"

@@ -14,9 +14,9 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import requests
-from rich.table import Table
 
 from benchmarks.filling import BATCH, BEGIN, KEYS, fill, pipeline_of, values_of
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.config import Pipeline
 from surecount.http_server import Server, listen
@@ -34,7 +34,9 @@ Question = Callable[[], dict[str, Any]]
 
 def run(rows: int, rounds: int, stores: list[str]) -> None:
     """Print the median and the 99th percentile of each kind of question, in ms."""
-    table = Table(f"{rows:,} windows", *(f"{store} {what}" for store in stores for what in ("p50 ms", "p99 ms")))
+    table = MarkdownTable(
+        f"{rows:,} windows", *(f"{store} {what}" for store in stores for what in ("p50 ms", "p99 ms"))
+    )
     found: dict[str, list[str]] = {}
     for store in stores:
         with TemporaryDirectory() as folder, _filled(store, Path(folder), rows) as pipeline, err.status(store):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -14,6 +15,12 @@ import psutil
 _CPU_EVERY_S = 0.2
 # Reading memory is expensive: the kernel walks through all pages.
 _MEMORY_EVERY_S = 2.0
+
+
+def own_cpu_s() -> float:
+    """Return the CPU seconds of this thread, and of the child processes that have ended."""
+    times = os.times()
+    return time.thread_time() + times.children_user + times.children_system
 
 
 class Usage:
@@ -53,12 +60,12 @@ class Usage:
                 self._sample_memory()
                 memory_at = time.monotonic() + _MEMORY_EVERY_S
 
-    def _tree(self) -> list[psutil.Process]:
-        found: list[psutil.Process] = []
+    def _tree(self) -> set[psutil.Process]:
+        found: set[psutil.Process] = set()
         for pid in self._processes():
             with suppress(psutil.NoSuchProcess):
                 process = psutil.Process(pid)
-                found += [process, *process.children(recursive=True)]
+                found |= {process, *process.children(recursive=True)}
         return found
 
     def _sample_cpu(self) -> None:

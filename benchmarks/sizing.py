@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import psutil
-from rich.table import Table
 
 from benchmarks.stage import PARTITIONS, Stage, stage
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.cli.console import err, out
 from surecount.config import Pipeline
@@ -52,7 +52,7 @@ interval = "2 s"
 
 def run(events: int, limit: int) -> None:
     """Print the highest figures of each job beside the model's. All events are in one window and one horizon."""
-    table = Table("job", "keys", "what", "measured", "model", title=f"{events:,} events, one slot")
+    table = MarkdownTable("job", "keys", "what", "measured", "model", title=f"{events:,} events, one slot")
     for job in _JOBS:
         toml = _PIPELINE.replace("EVENT_ID", 'event_id = "id"' if job == "ingest" else "")
         with stage(slots=1, settings=_memory(toml, events)) as on:

@@ -20,8 +20,8 @@ from tempfile import TemporaryDirectory
 
 import psutil
 import uvloop
-from rich.table import Table
 
+from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.cli.console import err, out
 from surecount.kafka import topics
@@ -63,7 +63,7 @@ CASES = (
 
 def run(seconds: float, spooled_gib: int, folder: Path | None) -> None:
     """Print rates, times of requests, cores and memory of the spool. Events go on to a broker meanwhile."""
-    table = Table("case", "events/s", "p50 ms", "p99 ms", "cores", "MB")
+    table = MarkdownTable("case", "events/s", "p50 ms", "p99 ms", "cores", "MB")
     with TemporaryDirectory(dir=folder) as name:
         place = Path(name)
         stack = Stack(place / "stack", is_owned=True)

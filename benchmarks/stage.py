@@ -27,7 +27,8 @@ from surecount.flink.submit import submit
 from surecount.generator.generate import generate
 from surecount.generator.options import Options
 from surecount.kafka import topics
-from surecount.local.layout import flink_home
+from surecount.local import processes
+from surecount.local.spec import Role, role_of
 from surecount.local.stack import Stack
 
 PARTITIONS = 2
@@ -77,12 +78,23 @@ class Stage:
             wait_until_running(self.flink, job_id)
         return job_id
 
-    def run(self, program: Path, arguments: list[str]) -> str:
-        """Submit another PyFlink program with Flink's command line, and return the job id."""
+    def processes(self, *roles: Role) -> list[int]:
+        """Return the pids of the stack's processes with these roles, and of their helpers.
+
+        Python workers are children of a TaskManager's fork server, not of the TaskManager.
+        """
+        return [one.pid for one in processes.find(self.stack.directory) if role_of(one.name) in roles]
+
+    def run(self, program: Path, arguments: list[str], main_class: str | None = None) -> str:
+        """Submit another PyFlink program, or a jar with its ``main_class``, and return the job id.
+
+        It gets the same client as surecount's jobs. Raises SurecountError with Flink's message.
+        """
         environment = self.stack.flink_env()
         command = [
-            str(flink_home() / "bin" / "flink"), "run", "--detached",
-            "--jobmanager", self.flink.url.removeprefix("http://"), "--python", str(program), *arguments,
+            str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
+            "--jobmanager", self.flink.url.removeprefix("http://"),
+            *(["--class", main_class] if main_class else ["--python"]), str(program), *arguments,
         ]  # fmt: skip
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         found = re.search(r"JobID ([0-9a-f]{32})", done.stdout + done.stderr)

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import time
 
-from rich.table import Table
-
 from benchmarks.stage import PARTITIONS, feeding, stage
+from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.generator.options import Options
 
@@ -46,7 +45,7 @@ def run(rate: int, seconds: int, keys: int) -> None:
                         sizes[row["id"]] = (int(second // _EVERY_S), row["state_size"], row["end_to_end_duration"])
                 status.update(f"{time.time() - began:.0f} of {seconds} s")
                 time.sleep(_POLL_S)
-    table = Table(
+    table = MarkdownTable(
         "minute", "checkpoints", "smallest kB", "largest kB", "longest ms", title=f"{rate:,}/s, {keys:,} keys"
     )
     for minute in sorted({minute for minute, _, _ in sizes.values()}):

@@ -11,9 +11,9 @@ from statistics import median
 
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from rich.table import Table
 
 from benchmarks.stage import PARTITIONS, TOTALS, Stage, stage
+from benchmarks.tables import MarkdownTable
 from surecount.audit import audit
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
@@ -47,7 +47,7 @@ def run(rounds: int, cases: list[Case], peer: Path | None, limit: int) -> None:
                 took[case, "surecount"].append(_run_surecount(on, case, limit))
                 if peer is not None:
                     took[case, peer.stem].append(_run_peer(on, case, peer, limit))
-    table = Table("case", "program", "median s", "all s", "ratio")
+    table = MarkdownTable("case", "program", "median s", "all s", "ratio")
     for (case, program), seconds in took.items():
         ours = median(took[case, "surecount"])
         each = " ".join(f"{second:.1f}" for second in seconds)

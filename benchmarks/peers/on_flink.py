@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
-import re
-import subprocess
 from collections.abc import Iterable
 from dataclasses import dataclass
-from pathlib import Path
 
+from benchmarks.peers.peer import Peer
 from benchmarks.stage import Stage
 from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_until_running
-from surecount.local.layout import flink_home
-from surecount.local.spec import role_of
 from surecount.waiting import wait_until
 
 _ENDED = ("FINISHED", "CANCELED", "FAILED")
 _CANCEL_TIMEOUT_S = 60.0
 # A few restarts are acceptable. A job that fails by itself restarts again and again.
 _MAX_RESTARTS = 3
+
+
+@dataclass(frozen=True)
+class FlinkPeer(Peer):
+    """A program that runs on the Flink of a stage."""
+
+    stage: Stage
+
+    def cluster(self) -> Iterable[int]:
+        """Return the pids of JobManagers, TaskManagers, and the servers that fork Python workers."""
+        return self.stage.processes("jobmanager", "taskmanager")
 
 
 @dataclass(frozen=True)
@@ -29,9 +36,8 @@ class FlinkRun:
     job: str
 
     def processes(self) -> Iterable[int]:
-        """Return the pids of JobManagers and TaskManagers."""
-        found = self.stage.stack.processes()
-        return [pid for name, pid in found.items() if role_of(name) in ("jobmanager", "taskmanager")]
+        """Return no pids: the job runs in the processes of the cluster."""
+        return ()
 
     def check(self) -> None:
         """Raise SurecountError with the root cause if the job has ended or keeps restarting."""
@@ -60,17 +66,3 @@ def running(stage: Stage, job: str) -> FlinkRun:
         run.stop()
         raise
     return run
-
-
-def submit_jar(stage: Stage, jar: Path, main_class: str, arguments: list[str]) -> str:
-    """Submit a Java program, and return the job id. Raises SurecountError with Flink's message."""
-    environment = stage.stack.flink_env()
-    command = [
-        str(flink_home() / "bin" / "flink"), "run", "--detached",
-        "--jobmanager", stage.flink.url.removeprefix("http://"), "--class", main_class, str(jar), *arguments,
-    ]  # fmt: skip
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    found = re.search(r"JobID ([0-9a-f]{32})", done.stdout + done.stderr)
-    if found is None:
-        raise SurecountError(f"Flink refused {jar}:\n{(done.stdout + done.stderr)[-2000:]}", exit_code=1)
-    return found[1]

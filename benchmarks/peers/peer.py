@@ -39,7 +39,7 @@ class Running(Protocol):
     """A program at work."""
 
     def processes(self) -> Iterable[int]:
-        """Return the pids of its main processes, without brokers. Their children are measured, too."""
+        """Return the pids of the processes that it has started. Their children are measured, too."""
 
     def check(self) -> None:
         """Raise SurecountError with the end of its log if it has failed."""
@@ -61,6 +61,10 @@ class Peer(ABC):
 
     def prepare(self) -> None:  # noqa: B027  # nothing, for most
         """Install and build the program in its folder, if it is not up to date."""
+
+    def cluster(self) -> Iterable[int]:
+        """Return the pids of processes that run before its start, and that do its work. Brokers do not count."""
+        return ()
 
     @abstractmethod
     def start(self, work: Work) -> Running:

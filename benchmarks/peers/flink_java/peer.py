@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
 from benchmarks.peers.maven import package
-from benchmarks.peers.on_flink import FlinkRun, running, submit_jar
-from benchmarks.peers.peer import About, Peer
+from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
+from benchmarks.peers.peer import About
 from benchmarks.peers.work import Work, to_json
-from benchmarks.stage import Stage
 
 _PROJECT = Path(__file__).parent
 
 
-@dataclass(frozen=True)
-class FlinkJava(Peer):
+class FlinkJava(FlinkPeer):
     """Windows of the DataStream API in Java, on the Flink of a stage."""
-
-    stage: Stage
 
     @property
     def about(self) -> About:
@@ -33,4 +28,4 @@ class FlinkJava(Peer):
     def start(self, work: Work) -> FlinkRun:
         """Start a run. Raises SurecountError if Flink refuses it."""
         jar = _PROJECT / "target" / "flink-java.jar"
-        return running(self.stage, submit_jar(self.stage, jar, "peer.Windows", [to_json(work)]))
+        return running(self.stage, self.stage.run(jar, [to_json(work)], "peer.Windows"))

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
-from benchmarks.peers.on_flink import FlinkRun, running
-from benchmarks.peers.peer import About, Peer
+from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
+from benchmarks.peers.peer import About
 from benchmarks.peers.work import Work, to_json
-from benchmarks.stage import Stage
 
 
-@dataclass(frozen=True)
-class FlinkSql(Peer):
+class FlinkSql(FlinkPeer):
     """Flink SQL's window aggregation, on the Flink of a stage."""
-
-    stage: Stage
 
     @property
     def about(self) -> About:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from datetime import datetime
 
 import orjson
 
-from benchmarks.peers.on_flink import FlinkRun, running
-from benchmarks.peers.peer import About, Peer, Result
+from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
+from benchmarks.peers.peer import About, Result
 from benchmarks.peers.work import Work, key_fields
-from benchmarks.stage import Stage
 from surecount import __version__
 from surecount.flink.submit import submit
 
@@ -37,14 +36,11 @@ window = "{window_ms} ms"
 """
 
 
-@dataclass(frozen=True)
-class Ours(Peer):
+class Ours(FlinkPeer):
     """surecount on the Flink of a stage. Pipelines are named after their results topic.
 
     Results topics need ``message.timestamp.type=LogAppendTime``, or surecount refuses them.
     """
-
-    stage: Stage
 
     @property
     def about(self) -> About:

@@ -1,4 +1,4 @@
-"""The table that compares benchmark runs: medians, slopes, ratios and wrong results."""
+"""The table that compares benchmark runs: medians, ratios and wrong results."""
 
 from __future__ import annotations
 
@@ -26,30 +26,30 @@ def run(peer: str, count: int, elapsed_s: float | None, cpu_s: float = 0.0, wron
     return Run("few", peer, count, elapsed_s, written_s, cpu_s, 2_000_000, wrong)
 
 
-def row_of(runs: list[Run], peer: str) -> list[str]:
-    lines = [line.strip("| ").split(" | ") for line in table(runs, ABOUTS).splitlines()]
-    return next(line for line in lines if line[1] == peer)
+def rows_of(runs: list[Run], peer: str) -> list[str]:
+    """The rows of a program, from its guarantee on."""
+    return [line.partition(f"| {peer} | ")[2] for line in table(runs, ABOUTS).splitlines() if f"| {peer} |" in line]
 
 
-def test_medians_slopes_and_ratios() -> None:
+def test_medians_and_ratios_of_each_size() -> None:
     runs = [
         *(run("surecount", 1_000_000, s, 10.0) for s in (9.0, 7.0, 30.0)),
         *(run("surecount", 3_000_000, s, 14.0) for s in (14.0, 12.0, 13.0)),
-        run("other", 3_000_000, 26.0, 40.0),
+        replace(run("other", 3_000_000, 26.0, 40.0), started_s=3.0),
     ]
-    # 2,000,000 more events took 5 s and 4 CPU seconds more.
-    assert row_of(runs, "surecount")[2:] == [
-        "exactly-once", "3,000,000", "13.0", "1.00", "10.0", "400,000", "2.0", "2", "exact",
-    ]  # fmt: skip
-    assert row_of(runs, "other")[2:] == ["at-least-once", "3,000,000", "26.0", "2.00", "25.0", "–", "–", "2", "exact"]
+    assert rows_of(runs, "surecount") == [
+        "exactly-once | 0.0 | 5.0 | 1.00 | 9.0 | 10.0 | 2 | exact |",
+        "exactly-once | 0.0 | 10.0 | 1.00 | 13.0 | 14.0 | 2 | exact |",
+    ]
+    assert rows_of(runs, "other") == ["at-least-once | 3.0 | 25.0 | 2.50 | 26.0 | 40.0 | 2 | exact |"]
 
 
 def test_a_size_with_wrong_results_has_no_figures() -> None:
-    runs = [run("surecount", 10, 1.0), run("other", 10, 1.0), run("other", 20, None, wrong="3 missing after 9 s")]
-    assert row_of(runs, "other")[3:5] == ["10", "1.0"]
-    assert row_of(runs, "other")[-1] == "exact; 20 events: 3 missing after 9 s"
-    alone = [run("other", 10, None, wrong="1 more than once")]
-    assert row_of(alone, "other")[3:] == ["–"] * 7 + ["10 events: 1 more than once"]
+    runs = [run("other", 10, 6.0), run("other", 20, 6.0), run("other", 20, None, wrong="3 missing after 9 s")]
+    assert rows_of(runs, "other") == [
+        "at-least-once | 0.0 | 5.0 | – | 6.0 | 0.0 | 2 | exact |",
+        "at-least-once | – | – | – | – | – | – | 3 missing after 9 s |",
+    ]
 
 
 @full_suite_only
@@ -91,12 +91,3 @@ def test_each_case_has_its_own_valid_topic_name() -> None:
     topics = {case.topic for case in cases}
     assert len(topics) == len(cases)
     assert [topic for topic in topics if not re.fullmatch("[A-Za-z0-9._-]{1,200}", topic)] == []
-
-
-def test_the_table_works_without_surecount_and_without_a_slope() -> None:
-    runs = [run("other", 1_000, 9.0), run("other", 2_000, 9.0), run("another", 1_000, 1.0)]
-    lines = table(runs, {**ABOUTS, "another": ABOUTS["other"]}).splitlines()
-    assert [line.strip("| ").split(" | ")[4:8] for line in lines[2:]] == [
-        ["9.0", "–", "5.0", "–"],
-        ["1.0", "–", "0.0", "–"],
-    ]
