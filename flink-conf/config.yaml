@@ -58,6 +58,9 @@ high-availability.zookeeper.client.max-retry-attempts: 29
 job-result-store.delete-on-commit: false
 application-result-store.delete-on-commit: false
 
+# Commands wait for a job's state and checkpoints through the REST API. By default, its answers are up to 3 s old.
+rest.cache.execution-graph.timeout: 100 ms
+rest.cache.checkpoint-statistics.timeout: 100 ms
 # Refuse jar uploads: `flink run`, which surecount uses, submits jobs without them.
 web.submit.enable: false
 # Flink always sends this header. Its default allows every web page to read the answers; no page has this origin.

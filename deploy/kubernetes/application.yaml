@@ -109,6 +109,8 @@ spec:
     cluster.registration.error-delay: "500 ms"
     cluster.registration.max-timeout: "5 s"
     taskmanager.jvm-exit-on-oom: "true"
+    rest.cache.execution-graph.timeout: "100 ms"
+    rest.cache.checkpoint-statistics.timeout: "100 ms"
     web.submit.enable: "false"
     web.access-control-allow-origin: "none"
     metrics.reporter.prom.factory.class: "org.apache.flink.metrics.prometheus.PrometheusReporterFactory"

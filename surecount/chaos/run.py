@@ -82,8 +82,8 @@ def _start_stacks(
     settings = {
         **quickly_compiled(),
         "taskmanager.load-balance.mode": "tasks",
-        # By default Flink's REST API caches answers for up to 3 s, too long to hit a commit.
-        "web.refresh-interval": "10 ms",
+        # To hit a commit, chaos needs newer answers from Flink's REST API than commands do.
+        "rest.cache.execution-graph.timeout": "10 ms",
         "rest.cache.checkpoint-statistics.timeout": "10 ms",
     }
     stack.up(

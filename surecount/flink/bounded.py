@@ -31,7 +31,7 @@ def wait_until_running(flink: Flink, job_id: str) -> float:
         vertices = flink.vertices(job_id)
         return bool(vertices) and all(vertex["status"] in ("RUNNING", "FINISHED") for vertex in vertices)
 
-    wait_until(running, _START_TIMEOUT_S, "all operators of the job to run", poll_s=0.3)
+    wait_until(running, _START_TIMEOUT_S, "all operators of the job to run")
     return time.monotonic() - began
 
 
