@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 import subprocess
 import tomllib
@@ -31,6 +32,15 @@ settings.load_profile("surecount")
 def pytest_configure() -> None:
     # SIGTERM ends pytest like Ctrl-C, so that fixtures stop the processes that they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """Modules and tests stay until the end. Searching them for garbage again and again would take seconds."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -17,6 +17,7 @@ import pytest
 
 from surecount.local.ports import pick
 from surecount.waiting import wait_until
+from tests.support.examples import IS_FAST
 
 _IN_CI = os.environ.get("CI") == "true"
 _FOLDERS = [
@@ -26,9 +27,9 @@ _FOLDERS = [
 BIN = next((folder for folder in _FOLDERS if (folder / "initdb").exists()), None)
 
 needs_postgres = pytest.mark.skipif(
-    not _IN_CI and BIN is None, reason="needs PostgreSQL (Debian: apt install postgresql)"
+    IS_FAST or (not _IN_CI and BIN is None), reason="needs `make test` and PostgreSQL (Debian: apt install postgresql)"
 )
-"""Skips a test if PostgreSQL is missing. In CI the test runs, and fails."""
+"""Skips a test in `make test-fast`, and if PostgreSQL is missing. In CI, the test fails then."""
 
 PASSWORD = "s3cret-of-the-view"
 
@@ -48,7 +49,7 @@ class Postgres:
         for path in (folder, password) if self._user else ():
             shutil.chown(path, "postgres", "postgres")
         self._run("initdb", "-D", str(folder / "data"), "-U", "ada", "-A", "scram-sha-256", "-E", "UTF8",
-                  "--locale", "C.UTF-8", "--pwfile", str(password), "--wal-segsize", "1")  # fmt: skip
+                  "--locale", "C.UTF-8", "--pwfile", str(password), "--wal-segsize", "1", "--no-sync")  # fmt: skip
         self._server: subprocess.Popen[bytes] | None = None
 
     def _run(self, program: str, *arguments: str) -> None:
@@ -110,9 +111,15 @@ class Postgres:
             for backend in backends:
                 with suppress(psutil.NoSuchProcess):
                     backend.kill()
-            _, alive = psutil.wait_procs(backends, timeout=60)
-            assert not alive, alive
+            # They stay zombies until the system's first process collects them, which may take seconds.
+            wait_until(lambda: not any(map(_lives, backends)), 60, "PostgreSQL's processes to end")
             self._server = None
+
+
+def _lives(process: psutil.Process) -> bool:
+    with suppress(psutil.NoSuchProcess):
+        return process.status() != psutil.STATUS_ZOMBIE
+    return False
 
 
 @contextmanager

@@ -246,6 +246,7 @@ def test_an_alert_fires_in_time_and_alone(alert: Alert, tmp_path: Path) -> None:
 
 
 @needs_prometheus
+@full_suite_only
 @pytest.mark.parametrize("harmless", HARMLESS)
 def test_planned_restarts_and_short_faults_raise_no_alert(harmless: str, tmp_path: Path) -> None:
     ever = 'group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[2h]))'
