@@ -46,6 +46,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     java = get_gateway().jvm.surecount
 
     # Read committed records, and gather them into batches: to call Python once per record would be too slow.
+    # JSON values are projected: fields that the pipeline does not use stay in the JVM.
     batches = read_batches(
         environment, pipeline, JOB, input_topics, arguments,
         uid=_SOURCE, projected=pipeline.source.decode is None, batch_time_ms=pipeline.performance.batch_time,
@@ -53,7 +54,8 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
 
     # Decode and check the records of a batch. Those that cannot be used go to rejects. The others are combined into
     # partials: one count and its sums for each key and window. Watermarks begin here, where event times are known.
-    source_topics = tuple(SourceTopic("", topic) for topic in input_topics)
+    source_topics = tuple(SourceTopic("", topic) for topic in input_topics)  # no pathway
+    # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
     event_times: EventTimes = of_ingest if pipeline.has_ingest else OfRecords()
     decode = DecodeAndCombine(f"{pipeline.name}.{JOB}", spec, source_topics, event_times)
     decoded = decode_batches(batches, decode, input_topics, "decode", _watermarks(pipeline, arguments))

@@ -97,6 +97,7 @@ def consumer_properties(pipeline: Pipeline, kafka: Kafka, job: str, arguments: N
         # PollLimit ends a poll by bytes, but does not see the headers of records without key and value.
         "max.poll.records": "1000",
         **dict.fromkeys(("key.deserializer", "value.deserializer", "interceptor.classes"), "surecount.PollLimit"),
+        **{f"surecount.topic.id.{topic}": topic_id for topic, topic_id in arguments.topic_ids.items()},
     }
     if not arguments.bounded:
         properties["partition.discovery.interval.ms"] = str(pipeline.source.discover_partitions_every)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import json
+import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -112,6 +114,8 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
     """Return the job's Flink settings. The cluster's ``config.yaml`` has all others."""
     return _configuration(
         {
+            # Records travel in batches already. By default, a batch's watermark waits up to 100 ms in a network buffer.
+            "execution.buffer-timeout.interval": "20 ms",
             "execution.checkpointing.interval": f"{pipeline.checkpoint.interval} ms",
             "execution.checkpointing.timeout": f"{pipeline.checkpoint.timeout} ms",
             "pipeline.max-parallelism": str(pipeline.state.max_parallelism),
@@ -150,6 +154,10 @@ def _arguments(description: str | None) -> argparse.Namespace:
     parser.add_argument(
         "--moved", action="append", default=[], metavar="TOPIC:PARTITION:OFFSET:TO",
         help="begin a partition at TO instead of the snapshot's OFFSET, which Kafka has deleted",
+    )  # fmt: skip
+    parser.add_argument(
+        "--topic-ids", type=json.loads, default=os.environ.get("SURECOUNT_TOPIC_IDS", "{}"), metavar="JSON",
+        help="fail if an input topic gets another id than these, by name; the default is $SURECOUNT_TOPIC_IDS",
     )  # fmt: skip
     parser.add_argument("--name", help="set the job's name; the default is PIPELINE.JOB")
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")

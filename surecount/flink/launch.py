@@ -53,9 +53,11 @@ def launch(
     the outcome is unknown.
     """
     name = f"{pipeline.name}.{job}"
+    # No argument, since the code may be that of an earlier run, which refuses those that it does not know.
+    topic_ids = {"SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids)}
     done = subprocess.run(
         _command(pipeline, flink, environment, job, run, folder, resets, moved=moved),
-        env=environment, capture_output=True, text=True, check=False,
+        env=environment | topic_ids, capture_output=True, text=True, check=False,
     )  # fmt: skip
     output = done.stdout + done.stderr
     if done.returncode == 0 and f"JobID {run.job_id}" in output:

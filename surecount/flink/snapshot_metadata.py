@@ -14,7 +14,7 @@ from __future__ import annotations
 import json
 import struct
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from surecount.flink.gateway import start_jvm
@@ -22,6 +22,8 @@ from surecount.flink.gateway import start_jvm
 _SOURCE_STATE = "SourceReaderState"
 _MAX_LONG = (1 << 63) - 1
 _COMMITTER_STATE = "streaming_committer_raw_states"
+_KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest"})
+"""The third is of Kafka sinks, the last of ``Decoded.java``."""
 
 
 def main() -> None:
@@ -113,7 +115,9 @@ def _elements(operator: Any, name: str) -> Iterator[bytes]:
     """The elements of an operator's list state from all subtasks, as bytes."""
     for subtask in operator.getStates().toArray():
         for handle in subtask.getManagedOperatorState().toArray():
-            positions = handle.getStateNameToPartitionOffsets().get(name)
+            by_name = handle.getStateNameToPartitionOffsets()
+            check_state_names(by_name.keySet().toArray())
+            positions = by_name.get(name)
             if positions is None:
                 continue
             stream = handle.openInputStream()
@@ -124,6 +128,12 @@ def _elements(operator: Any, name: str) -> Iterator[bytes]:
             for position in positions.getOffsets():
                 (length,) = struct.unpack_from(">i", content, position)
                 yield content[position + 4 : position + 4 + length]
+
+
+def check_state_names(names: Iterable[str]) -> None:
+    """Raise ValueError for operator state of an unknown name. Otherwise its offsets or transactions would be missed."""
+    if unknown := sorted({*names} - _KNOWN_STATES):
+        raise ValueError(f"it has the operator state {unknown[0]!r}, which this version of surecount does not know")
 
 
 def _versioned(element: bytes) -> tuple[int, bytes]:

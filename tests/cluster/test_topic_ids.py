@@ -1,11 +1,15 @@
-"""`status`, `doctor` and `audit` report topics that were deleted and recreated under a job, and `start` refuses."""
+"""Topics that are recreated or overtaken by retention under a running job: it fails, and `start` names the gap."""
 
 from __future__ import annotations
 
+import os
+import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 import pytest
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from surecount.audit import audit
@@ -14,7 +18,7 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.ops.history import history
 from surecount.waiting import wait_until
-from tests.support.pipelines import JOBS, PIPELINE, Running, drain, life_of, results, send, wait_for_checkpoint
+from tests.support.pipelines import JOBS, PIPELINE, Running, life_of, send, wait_for_checkpoint
 
 
 def recreate(run: Running, topic: str) -> None:
@@ -33,8 +37,27 @@ def recreate(run: Running, topic: str) -> None:
     wait_until(has_new_id, 30, f"{topic} to be recreated")
 
 
-def test_recreated_topics_are_reported_and_a_start_is_refused(make: Callable[..., Running]) -> None:
-    # When Flink drains an idle source, it drops the last watermark. So the source must not become idle.
+@contextmanager
+def paused_taskmanager(run: Running) -> Iterator[None]:
+    """Let the job read nothing during the block."""
+    taskmanager = run.stack.processes()["taskmanager-1"]
+    os.kill(taskmanager, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(taskmanager, signal.SIGCONT)
+
+
+def cancel_after_failure(run: Running, job: str, cause: str) -> None:
+    """Wait until a job has failed with this cause, and end its restarts."""
+    flink = run.flink
+    wait_until(lambda: cause in flink.cause(job), 60, "the job to fail", seen=lambda: flink.cause(job))
+    flink.cancel(job)
+    wait_until(lambda: flink.state(job) == "CANCELED", 60, "the job to end")
+
+
+def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
+    # No window closes, so the job writes nothing to the recreated output topic.
     run = make(PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 min"'), partitions=1)
     output, source = run.pipeline.topics.corrections, run.pipeline.source.topics[0]
     at_ms = time.time_ns() // 1_000_000 // 5_000 * 5_000
@@ -63,17 +86,25 @@ def test_recreated_topics_are_reported_and_a_start_is_refused(make: Callable[...
     assert problems() == [] and differences(1) == []
     recreate(run, output)
     check_reported(output)
-    recreate(run, source)
-    send(run, 300, at_ms)
-    wait_for_checkpoint(run, 300)
-    check_reported(output, source)
+    # The job sees the new topic only when that has grown beyond the job's offset.
+    with paused_taskmanager(run):
+        recreate(run, source)
+        send(run, 300, at_ms)
+    cancel_after_failure(run, job, f"{source} was deleted and recreated")
 
-    life_of(run).stop(JOBS)
-    with pytest.raises(SurecountError, match="its records before offset 300 of partition 0 would be skipped"):
+    with pytest.raises(SurecountError, match="its records before offset 100 of partition 0 would be skipped"):
         life_of(run).start(JOBS)
     # If accepted, the job continues at that offset. The new topic's first 100 records stay lost.
     job = life_of(run).start(JOBS, accepted=["topic_made_anew"])["aggregate"]
-    send(run, 10, at_ms)
-    wait_for_checkpoint(run, 310)
-    drain(run, job)
-    assert [result["count"] for result in results(run)] == [100 + 200 + 10]
+    wait_for_checkpoint(run, 300)
+
+    # Retention overtakes the running job. A fetch that is under way gets the first of these records only.
+    with paused_taskmanager(run):
+        send(run, 1, at_ms)
+        send(run, 699, at_ms)
+        admin = AdminClient(clients.properties(run.pipeline.kafka))
+        for deleted in admin.delete_records([TopicPartition(source, 0, 990)]).values():
+            deleted.result(timeout=10)
+    cancel_after_failure(run, job, "out of range")
+    with pytest.raises(SurecountError, match=r"offsets 30[01] to 989 are deleted"):
+        life_of(run).start(JOBS)

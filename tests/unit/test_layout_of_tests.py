@@ -51,7 +51,6 @@ COVERED_ELSEWHERE = {
     "flink/launch.py": "tests/cluster/test_two_operators.py",
     "flink/metrics.py": "tests/cluster/test_doctor.py",
     "flink/restore.py": "tests/cluster/test_refusals.py",
-    "flink/snapshot_metadata.py": "tests/cluster/test_refusals.py",
     "flink/transactions.py": "tests/cluster/test_transactions.py",
     "flink/transactions_admin.py": "tests/cluster/test_transactions.py",
     "rejects/replay_evidence.py": "tests/job/test_replay.py",

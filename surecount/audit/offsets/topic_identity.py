@@ -19,8 +19,8 @@ def made_anew(was: Mapping[str, str], now: Mapping[str, str], reads: Mapping[str
         elif topic in reads:
             yield (
                 topic,
-                f"{topic} was deleted and recreated while the job read it: its old records are gone, and the job skips "
-                "new ones up to the offset that it had reached",
+                f"{topic} was deleted and recreated while the job read it: its old records are gone, and the job would "
+                "skip new ones up to the offset that it had reached",
             )
         else:
             yield (

@@ -53,7 +53,7 @@ public final class AnnouncingSource<T>
     private final KafkaSource<T> source;
     private final Announcer<T> announcer;
     private final HashMap<String, Long> moved;
-    private final String clientIdPrefix;
+    private final HashMap<String, String> properties;
 
     /** Creates the record that announces a partition. Null if no announcements are needed. */
     interface Announcer<T> extends Serializable {
@@ -61,12 +61,12 @@ public final class AnnouncingSource<T>
     }
 
     /**
-     * {@code moved} has new starting offsets, by {@code TOPIC:PARTITION:OFFSET} of a snapshot. {@code clientIdPrefix}
-     * is that of the source's consumers.
+     * {@code moved} has new starting offsets, by {@code TOPIC:PARTITION:OFFSET} of a snapshot. {@code properties}
+     * are those of the source's consumers.
      */
     AnnouncingSource(
-            KafkaSource<T> source, Announcer<T> announcer, Map<String, String> moved, String clientIdPrefix) {
-        this.clientIdPrefix = clientIdPrefix;
+            KafkaSource<T> source, Announcer<T> announcer, Map<String, String> moved, Map<String, String> properties) {
+        this.properties = new HashMap<>(properties);
         this.source = source;
         this.announcer = announcer;
         this.moved = new HashMap<>();
@@ -80,8 +80,9 @@ public final class AnnouncingSource<T>
 
     @Override
     public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context) throws Exception {
-        String clientId = clientIdPrefix + "-" + context.getIndexOfSubtask();
-        return new Reader<>(source.createReader(context), announcer, moved, Reading.begin(clientId));
+        String clientId = properties.get("client.id.prefix") + "-" + context.getIndexOfSubtask();
+        return new Reader<>(
+                source.createReader(context), announcer, moved, Reading.begin(clientId), new TopicIds(properties));
     }
 
     @Override
@@ -116,7 +117,7 @@ public final class AnnouncingSource<T>
         return source.getLineageVertex();
     }
 
-    /** Announces partitions. The reader of Kafka's source does everything else. */
+    /** Announces partitions, and checks topic ids. The reader of Kafka's source does everything else. */
     @SuppressWarnings("try") // Its close() throws what that reader's throws.
     static final class Reader<T> implements SourceReader<T, KafkaPartitionSplit> {
 
@@ -124,6 +125,7 @@ public final class AnnouncingSource<T>
         private final Announcer<T> announcer;
         private final Map<String, Long> moved;
         private final Reading reading;
+        private final TopicIds topicIds;
         private final Queue<T> announcements = new ArrayDeque<>();
 
         /** Flink waits for this future if there are neither records nor announcements. */
@@ -133,7 +135,9 @@ public final class AnnouncingSource<T>
                 SourceReader<T, KafkaPartitionSplit> reader,
                 Announcer<T> announcer,
                 Map<String, Long> moved,
-                Reading reading) {
+                Reading reading,
+                TopicIds topicIds) {
+            this.topicIds = topicIds;
             this.reading = reading;
             this.reader = reader;
             this.announcer = announcer;
@@ -207,7 +211,9 @@ public final class AnnouncingSource<T>
 
         @Override
         public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
-            return reader.snapshotState(checkpoint);
+            List<KafkaPartitionSplit> splits = reader.snapshotState(checkpoint);
+            topicIds.check(splits);
+            return splits;
         }
 
         @Override
@@ -239,6 +245,7 @@ public final class AnnouncingSource<T>
         public void close() throws Exception {
             // Close this first: the consumer's thread may be waiting in it.
             reading.close();
+            topicIds.close();
             reader.close();
         }
     }

@@ -21,8 +21,6 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  */
 public final class Connectors {
 
-    private static final String PREFIX = "client.id.prefix";
-
     private Connectors() {}
 
     /**
@@ -41,7 +39,7 @@ public final class Connectors {
                 kafka(properties, topics, schema, bounded, fromGroup),
                 schema::announcement,
                 moved,
-                properties.get(PREFIX));
+                properties);
     }
 
     /** Creates a source of the records that a relay copies. */
@@ -55,7 +53,7 @@ public final class Connectors {
                 kafka(properties, topics, new RelaySchema(), bounded, fromGroup),
                 null,
                 moved,
-                properties.get(PREFIX));
+                properties);
     }
 
     private static <T> KafkaSource<T> kafka(

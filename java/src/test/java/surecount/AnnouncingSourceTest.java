@@ -29,7 +29,8 @@ class AnnouncingSourceTest {
     private final Reading reading = Reading.begin("announcing-0");
     private final RecordBatchSchema schema = new RecordBatchSchema(List.of("a", "b"));
     private final AnnouncingSource.Reader<byte[]> reader =
-            new AnnouncingSource.Reader<>(fake, schema::announcement, Map.of("a:5:100", 700L, "b:1:-2", 50L), reading);
+            new AnnouncingSource.Reader<>(
+                    fake, schema::announcement, Map.of("a:5:100", 700L, "b:1:-2", 50L), reading, new TopicIds(Map.of()));
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);

@@ -1,0 +1,92 @@
+package surecount;
+
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.TopicDescription;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.Uuid;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Stops a source at its next checkpoint if one of its topics was deleted and recreated.
+ *
+ * <p>Kafka's consumer goes on at its old offset if the new topic has got that far, and so skips its first records. Only
+ * the id of the topic tells the two apart. The consumer's property {@code surecount.topic.id.TOPIC} has the expected one.
+ */
+final class TopicIds implements AutoCloseable {
+
+    private static final Logger LOG = LoggerFactory.getLogger(TopicIds.class);
+    private static final String PREFIX = "surecount.topic.id.";
+
+    /** How long a checkpoint waits for the brokers. If they answer later, the next checkpoint takes the answer. */
+    private static final long WAIT_MS = 1_000;
+
+    private final Map<String, Object> properties;
+    private final Map<String, Uuid> expected = new HashMap<>();
+    private Admin admin;
+    private Future<Map<String, TopicDescription>> asked;
+
+    /** Takes the properties of the source's consumers. */
+    TopicIds(Map<String, String> properties) {
+        this.properties = new HashMap<>(properties);
+        this.properties.remove("metric.reporters");
+        properties.forEach((name, id) -> {
+            if (name.startsWith(PREFIX)) {
+                // librdkafka writes ids in the standard alphabet of Base64, Kafka's Java client in that for URLs.
+                expected.put(name.substring(PREFIX.length()), Uuid.fromString(id.replace('+', '-').replace('/', '_')));
+            }
+        });
+    }
+
+    /** Asks the brokers for the ids. Throws IllegalStateException if one of the splits is of a recreated topic. */
+    void check(List<KafkaPartitionSplit> splits) {
+        if (expected.isEmpty() || splits.isEmpty()) {
+            return;
+        }
+        if (admin == null) {
+            admin = Admin.create(properties);
+        }
+        long waitMs = 0;
+        if (asked == null) {
+            asked = admin.describeTopics(expected.keySet()).allTopicNames();
+            waitMs = WAIT_MS;
+        }
+        try {
+            asked.get(waitMs, TimeUnit.MILLISECONDS).forEach((topic, found) -> compare(topic, found.topicId(), splits));
+            asked = null;
+        } catch (TimeoutException slow) {
+            LOG.debug("The ids of {} are not known yet", expected.keySet());
+        } catch (ExecutionException failed) {
+            // No records arrive from a cluster that is away, or from a topic that is gone.
+            LOG.warn("The ids of {} are unknown: {}", expected.keySet(), failed.getCause().toString());
+            asked = null;
+        } catch (InterruptedException interrupted) {
+            Thread.currentThread().interrupt();
+            throw new IllegalStateException("interrupted while asking for topic ids", interrupted);
+        }
+    }
+
+    /** Throws IllegalStateException if {@code found} is not the expected id of a topic that one of the splits reads. */
+    void compare(String topic, Uuid found, List<KafkaPartitionSplit> splits) {
+        if (!found.equals(expected.get(topic)) && splits.stream().anyMatch(split -> split.getTopic().equals(topic))) {
+            throw new IllegalStateException(topic
+                    + " was deleted and recreated, and its first records would be skipped;"
+                    + " cancel the job, then `surecount start` names their offsets");
+        }
+    }
+
+    @Override
+    public void close() {
+        if (admin != null) {
+            admin.close(Duration.ZERO);
+        }
+    }
+}
