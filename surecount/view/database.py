@@ -7,6 +7,7 @@ import select
 import socket
 import sqlite3
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -174,7 +175,10 @@ class Database:
             register(connection)
             # Readers and the writer do not wait for each other. After a power failure the last commits may be gone, but
             # positions and data together.
-            connection.execute("PRAGMA journal_mode = WAL" if not self._read_only else "PRAGMA query_only = ON")
+            if self._read_only:
+                connection.execute("PRAGMA query_only = ON")
+            else:
+                _switch_to_wal(connection)
             connection.execute("PRAGMA synchronous = NORMAL")
             return connection
 
@@ -185,6 +189,19 @@ class Database:
             connection.exec_driver_sql("BEGIN" if self._read_only else "BEGIN IMMEDIATE")
 
         return engine
+
+
+def _switch_to_wal(connection: sqlite3.Connection) -> None:
+    """If several views do this at once to a new file, SQLite refuses some without waiting for the lock."""
+    until_s = time.monotonic() + _CONNECT_S
+    while True:
+        try:
+            connection.execute("PRAGMA journal_mode = WAL")
+            return
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > until_s:
+                raise
+        time.sleep(0.01)
 
 
 def _limit(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: float) -> threading.Timer:
