@@ -85,13 +85,13 @@ def record_batch_properties(
 
 def client_id(pipeline: Pipeline, job: str, uid: str) -> str:
     """Return the client id of a source's consumers, to which Flink adds the number of the subtask."""
-    return f"{pipeline.group_id(job)}.{uid}"
+    return f"{pipeline.job(job).group_id}.{uid}"
 
 
 def consumer_properties(pipeline: Pipeline, kafka: Kafka, job: str, arguments: Namespace) -> dict[str, str]:
     """Return the properties that all consumers share."""
     properties = for_java(kafka) | {
-        "group.id": pipeline.group_id(job),
+        "group.id": pipeline.job(job).group_id,
         "isolation.level": "read_committed",
         "max.partition.fetch.bytes": str(4 << 20),
         # PollLimit ends a poll by bytes, but does not see the headers of records without key and value.
@@ -189,7 +189,7 @@ def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:
 
 def sink(outgoing: Any, pipeline: Pipeline, job: str, kind: str, topic: str, uid: str, arguments: Namespace) -> None:
     """Write a Java stream of records to a topic, exactly once. ``kind`` is part of the transactional id."""
-    prefix = pipeline.transactional_id_prefix(job, kind)
+    prefix = pipeline.job(job).transactional_id_prefix(kind)
     max_bytes = _MAX_BYTES if kind in _SINKS_OF_ANY_SIZE else 0
     properties = producer_properties(pipeline)
     written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, max_bytes)

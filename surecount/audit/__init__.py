@@ -122,7 +122,7 @@ def _recreated_topics(pipeline: Pipeline, known: Mapping[str, Past]) -> list[Dif
     found: dict[str, Difference] = {}
     for job, past in known.items():
         with suppress(NoBrokerError):
-            now = {**ids_of(pipeline.kafka, pipeline.writes(job)), **ids_of(*pipeline.reads(job))}
+            now = {**ids_of(pipeline.kafka, pipeline.job(job).outputs), **ids_of(*pipeline.job(job).reads)}
             for topic, detail in made_anew({**past.output_ids, **past.topic_ids}, now, past.topic_ids):
                 found.setdefault(topic, Difference("topic_made_anew", detail, topic))
     return list(found.values())

@@ -99,7 +99,7 @@ class Injector:
 
     def _kill_at(self, moment: Moment, step: Step) -> None:
         """Kill a process of a job at a moment, such as a commit; without such a moment, after a deadline."""
-        jobs = [job for job in self.pipeline.jobs if self.pipeline.pathway_of(job) is None]
+        jobs = [job for job in self.pipeline.jobs if not self.pipeline.job(job).is_relay]
         # A fault that loses records hits the first job: it writes all the time, and the loss shows in all outputs.
         job = jobs[0] if step.fault.loses else jobs[step.pick_2 % len(jobs)]
         running = self.flink.running(job_name(self.pipeline, job))

@@ -79,7 +79,7 @@ def submit(
 
 
 def _wait_for_end(pipeline: Pipeline, job: str, cluster: Flink, job_id: str) -> float:
-    total = sum(high - low for low, high in topics.offsets(*pipeline.reads(job)).values())
+    total = sum(high - low for low, high in topics.offsets(*pipeline.job(job).reads).values())
     with progress("records", total) as bar:
         return bounded_runs.wait_for_end(cluster, job_id, bar)
 

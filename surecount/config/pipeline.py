@@ -9,6 +9,7 @@ from pydantic import Field, model_validator
 
 from surecount.config.aggregate import Aggregate
 from surecount.config.base import Model
+from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
 from surecount.config.source import Kafka, Pathway, Source
 from surecount.config.spool import Spool
@@ -156,7 +157,7 @@ class Pipeline(Model):
                     f"set the pathway's bootstrap_servers, or use kafka.{own}"
                 )
         topics = [(self.kafka_of(p).bootstrap_servers, topic) for p in self.pathways for topic in p.topics]
-        topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in self.writes(job)]
+        topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in self.job(job).outputs]
         topics += [(self.kafka.bootstrap_servers, self.topics.replay)] if self.has_ingest else []
         if twice := next((t for t in topics if topics.count(t) > 1), None):
             raise ValueError(f"topic {twice[1]!r} is named twice; every source and every output needs its own topic")
@@ -252,39 +253,25 @@ class Pipeline(Model):
             return ("aggregate",)
         return (*(self.relay_job(p) for p in self.pathways if self.is_relayed(p)), "ingest", "aggregate")
 
-    def pathway_of(self, job: str) -> Pathway | None:
-        """The pathway that a relay copies; None for other jobs."""
-        return next((p for p in self.pathways if self.relay_job(p) == job and self.is_relayed(p)), None)
-
-    def reads(self, job: str) -> tuple[Kafka, list[str]]:
-        """The cluster and the topics that a job reads."""
-        if pathway := self.pathway_of(job):
-            return self.kafka_of(pathway), pathway.topics
-        if job == "ingest":
-            return self.kafka, [*self.ingested_topics, self.topics.replay]
-        return self.kafka, self.aggregated_topics
-
-    def writes(self, job: str) -> list[str]:
-        """The topics that a job writes. ``rejects`` is listed for the job that reads the raw topics only."""
-        topics = self.topics
-        if pathway := self.pathway_of(job):
-            return [self.relay_topic(pathway)]
-        if job == "ingest":
-            return [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
-        return [topics.results, topics.corrections, *([] if self.has_ingest else [topics.rejects])]
+    def job(self, name: str) -> Job:
+        """The job with one of the names in :attr:`jobs`."""
+        topics, group = self.topics, self.group_id(name)
+        for pathway in self.source.pathway:
+            if self.relay_job(pathway) == name and self.is_relayed(pathway):
+                return Job(
+                    group, self.kafka_of(pathway), pathway.topics, [self.relay_topic(pathway)], ["copy"], pathway
+                )
+        if name == "ingest":
+            outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
+            sinks = ["rejects", "clean", *(["duplicate"] if topics.duplicates else [])]
+            return Job(group, self.kafka, [*self.ingested_topics, topics.replay], outputs, sinks)
+        outputs = [topics.results, topics.corrections, *([] if self.has_ingest else [topics.rejects])]
+        return Job(group, self.kafka, self.aggregated_topics, outputs, ["rejects", "results", "corrections"])
 
     @property
     def written(self) -> frozenset[str]:
         """All topics that the pipeline's jobs write."""
-        return frozenset(topic for job in self.jobs for topic in self.writes(job))
-
-    def sinks(self, job: str) -> list[str]:
-        """The kinds of a job's sinks. Each kind has its own transactional ids."""
-        if self.pathway_of(job):
-            return ["copy"]
-        if job == "ingest":
-            return ["rejects", "clean", *(["duplicate"] if self.topics.duplicates else [])]
-        return ["rejects", "results", "corrections"]
+        return frozenset(topic for job in self.jobs for topic in self.job(job).outputs)
 
     @property
     def copies(self) -> list[str]:
@@ -337,17 +324,9 @@ class Pipeline(Model):
         patience: int = source.out_of_orderness + source.max_ahead + source.idle_after + _WATERMARK_MARGIN_MS
         return patience
 
-    def group_id(self, job: str) -> str:
-        """The consumer group to which a job commits its offsets."""
-        return f"surecount.{self.name}.{job}"
-
-    def transactional_id_prefix(self, job: str, kind: str) -> str:
-        """The prefix of one sink's transactional ids.
-
-        No prefix may begin with another, because the sink finds lingering transactions by prefix. Dots after the names,
-        which have none, and distinct kinds ensure it.
-        """
-        return f"surecount.{self.name}.{job}.{kind}"
+    def group_id(self, user: str) -> str:
+        """The consumer group of a job, or of a command that keeps its position in Kafka."""
+        return f"surecount.{self.name}.{user}"
 
 
 def _check_fields(fields: tuple[specs.Field, ...]) -> None:

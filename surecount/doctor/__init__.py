@@ -47,9 +47,9 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
     hidden = [prefix for found in clusters.values() if not isinstance(found, Unknown) for prefix in found.hidden_ids]
     committed, away_from = {}, {}
     for job in pipeline.jobs:
-        pathway, (kafka, names) = pipeline.pathway_of(job), pipeline.reads(job)
+        pathway, (kafka, names) = pipeline.job(job).pathway, pipeline.job(job).reads
         there = clusters[pathway.name if pathway else None]
-        committed[job] = ask_kafka.committed(kafka, pipeline.group_id(job), there, names)
+        committed[job] = ask_kafka.committed(kafka, pipeline.job(job).group_id, there, names)
         away_from[job] = next((found for found in (own, there) if isinstance(found, Away)), None)
     away = _away(flink.free_slots)
     runs = away or ask_flink.runs(pipeline, flink)

@@ -96,7 +96,7 @@ def jobs(pipeline: Pipeline, flink: Flink) -> dict[str, JobFacts | None] | Unkno
             return None
         job, *others = found
         facts = replace(
-            job_facts(flink, job, pipeline.reads(name)[1], stale), other_ids=tuple(other.id for other in others)
+            job_facts(flink, job, pipeline.job(name).inputs, stale), other_ids=tuple(other.id for other in others)
         )
         return (
             facts

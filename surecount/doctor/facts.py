@@ -230,7 +230,7 @@ class Facts:
 
     def cluster_of(self, job: str) -> KafkaFacts | Unknown:
         """The cluster from which a job reads."""
-        pathway = self.pipeline.pathway_of(job)
+        pathway = self.pipeline.job(job).pathway
         return self.kafka if pathway is None else self.remote.get(pathway.name, NOT_ASKED)
 
     @property

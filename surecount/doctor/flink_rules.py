@@ -149,7 +149,7 @@ def worker_versions(facts: Facts) -> Iterator[Finding]:
     if not jobs:
         yield Finding("ok", "no job runs")
     for job in jobs:
-        if facts.pipeline.pathway_of(job.name.partition(".")[2]) is not None:
+        if facts.pipeline.job(job.name.partition(".")[2]).is_relay:
             continue  # a relay has no Python
         if not job.workers:
             yield Finding(

@@ -193,7 +193,7 @@ def check_job(facts: JobFacts, pipeline: Pipeline, name: str, run: Run, now_ms: 
 def _check_job(
     rule: JobRule, facts: JobFacts, pipeline: Pipeline, name: str, run: Run | None, now_ms: int
 ) -> Iterator[Finding]:
-    if pipeline.pathway_of(name) is not None:
+    if pipeline.job(name).is_relay:
         return  # a relay has neither windows nor Python
     if isinstance(facts.flow, Unknown):
         yield Finding("unknown", f"{facts.name}: watermark and rejects were not checked: {facts.flow.why}")

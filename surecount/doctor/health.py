@@ -139,7 +139,7 @@ def _check_running(cluster: _Cluster, job: Job, ledger: Ledger | Unknown) -> lis
         unchecked = Finding("unknown", f"{job.name}: watermark and rejects were not checked: {why}")
         return [*check_job(cluster.facts(job), now_ms), unchecked]
     name = job.name.removeprefix(f"{pipeline.name}.")
-    facts = with_lost_commits(ledger, cluster.facts(job, pipeline.reads(name)[1]))
+    facts = with_lost_commits(ledger, cluster.facts(job, pipeline.job(name).inputs))
     return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, name, run, now_ms)]
 
 

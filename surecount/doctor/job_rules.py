@@ -177,7 +177,7 @@ def _parallelism(facts: Facts, name: str, last: Run) -> Finding:
 def idle_partitions(facts: Facts) -> Iterator[Finding]:
     """Windows do not wait long for empty partitions."""
     # A relay has no windows, and no watermark.
-    names = [name for name in facts.pipeline.jobs if facts.pipeline.pathway_of(name) is None]
+    names = [name for name in facts.pipeline.jobs if not facts.pipeline.job(name).is_relay]
     yield from _per_job(names, lambda name: _idle_partitions(facts, name))
 
 
@@ -207,7 +207,7 @@ def _per_job(jobs: Iterable[str], rule: Callable[[str], Finding]) -> Iterator[Fi
 def _inputs(facts: Facts, job: str) -> list[tuple[str, int]]:
     """The partitions that a job reads, without the replay topic, for which nothing waits."""
     kafka: KafkaFacts = require(facts.cluster_of(job))
-    names = [name for name in facts.pipeline.reads(job)[1] if name != facts.pipeline.topics.replay]
+    names = [name for name in facts.pipeline.job(job).inputs if name != facts.pipeline.topics.replay]
     found = [topic_partition for topic_partition in kafka.partitions if topic_partition[0] in names]
     if not found:
         raise UnknownFactError(f"{', '.join(names)} does not exist")

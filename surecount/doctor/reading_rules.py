@@ -153,7 +153,7 @@ def _group(facts: Facts, prefix: str, job: str | None, members: list[Transaction
 
 def _job_of(pipeline: Pipeline, transactional_id: str) -> str | None:
     """The job that writes under a transactional id. None if it is not the pipeline's."""
-    own = {job: pipeline.transactional_id_prefix(job, "") for job in pipeline.jobs}
+    own = {job: pipeline.job(job).transactional_id_prefix() for job in pipeline.jobs}
     return next((job for job, prefix in own.items() if transactional_id.startswith(prefix)), None)
 
 
@@ -165,7 +165,9 @@ def prefix_of(transactional_id: str) -> str:
 def transactional_ids(facts: Facts) -> Iterator[Finding]:
     """No sink's prefix begins with another one's."""
     pipeline = facts.pipeline
-    prefixes = [pipeline.transactional_id_prefix(job, kind) for job in pipeline.jobs for kind in pipeline.sinks(job)]
+    prefixes = [
+        pipeline.job(job).transactional_id_prefix(kind) for job in pipeline.jobs for kind in pipeline.job(job).sinks
+    ]
     yield from prefixes_apart(prefixes)
 
 

@@ -18,8 +18,8 @@ from surecount.kafka import topics
 def current_ids(pipeline: Pipeline, job: str) -> Mapping[str, str] | Unknown:
     """Read the brokers' ids of the topics that a job reads and writes. Missing topics are left out."""
     try:
-        read = topics.ids_of(*pipeline.reads(job))
-        return {**topics.ids_of(pipeline.kafka, pipeline.writes(job)), **read}
+        read = topics.ids_of(*pipeline.job(job).reads)
+        return {**topics.ids_of(pipeline.kafka, pipeline.job(job).outputs), **read}
     except SurecountError as error:
         return Unknown(error.message)
 

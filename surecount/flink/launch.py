@@ -122,7 +122,7 @@ def _command(
     # A copy of the pipeline that was checked: the user's file may change meanwhile.
     file, code = folder / f"{pipeline.name}.json", folder / "code"
     file.write_text(settings_for(pipeline), encoding="utf-8")
-    pathway = pipeline.pathway_of(job)
+    pathway = pipeline.job(job).pathway
     return [
         str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
         "--jobmanager", rest_address(flink.url),

@@ -30,7 +30,7 @@ def refuse_namesakes(
     new = [job for job in jobs if not Ledger(savepoints, pipeline, job).runs()]
     if not new or NAMESAKE in accepted:
         return
-    prefixes = [pipeline.transactional_id_prefix(job, "") for job in new]
+    prefixes = [pipeline.job(job).transactional_id_prefix() for job in new]
     known = transactions(pipeline.kafka, environment, prefixes)
     found = [refusal for job in new for refusal in unknown_to_ledger(pipeline, job, _committed(pipeline, job), known)]
     if found:
@@ -38,14 +38,16 @@ def refuse_namesakes(
 
 
 def _committed(pipeline: Pipeline, job: str) -> dict[TopicPartition, int]:
-    kafka, names = pipeline.reads(job)
+    kafka, names = pipeline.job(job).reads
     try:
         there = Admin(kafka).metadata(names).topics
         # The clean topic does not exist before the first start.
         topic_partitions = topics.offsets(kafka, [name for name in names if name in there])
-        return consumer_groups.committed(kafka, pipeline.group_id(job), topic_partitions) if topic_partitions else {}
+        return (
+            consumer_groups.committed(kafka, pipeline.job(job).group_id, topic_partitions) if topic_partitions else {}
+        )
     except SurecountError:
-        if pipeline.pathway_of(job) is None:
+        if not pipeline.job(job).is_relay:
             raise
         return {}  # a relay may start before its cluster is there
 
@@ -54,7 +56,7 @@ def unknown_to_ledger(
     pipeline: Pipeline, job: str, committed: Mapping[TopicPartition, int], transactions: Sequence[Transaction]
 ) -> Iterator[Refusal]:
     """Refuse a first start if the job's group has committed offsets, or Kafka knows transactional ids of the job."""
-    prefix, group = pipeline.transactional_id_prefix(job, ""), pipeline.group_id(job)
+    prefix, group = pipeline.job(job).transactional_id_prefix(), pipeline.job(job).group_id
     ids = sorted(found.id for found in transactions if found.id.startswith(prefix))
     offsets = [f"offset {offset} of {topic} partition {p}" for (topic, p), offset in sorted(committed.items())]
     known = []

@@ -72,10 +72,10 @@ def find(
         chosen = replace(chosen, offsets={**earliest, **chosen.offsets})
     known_transactions = []
     if chosen.committables and chosen.run.stopped_with != chosen.path:
-        known_transactions = transactions(pipeline.kafka, environment, [pipeline.transactional_id_prefix(job, "")])
+        known_transactions = transactions(pipeline.kafka, environment, [pipeline.job(job).transactional_id_prefix()])
     ids = None if chosen.moved else ids_of_topics(pipeline, job)
-    group = pipeline.group_id(job)
-    committed = None if available is None else consumer_groups.committed(pipeline.reads(job)[0], group, available)
+    group = pipeline.job(job).group_id
+    committed = None if available is None else consumer_groups.committed(pipeline.job(job).source, group, available)
     check_restore(
         pipeline, job, chosen, newest, available, parallelism, accepted, runs, known_transactions, ids, committed,
         bounded=bounded,
@@ -90,7 +90,7 @@ def _missing(path: str, more: str) -> SurecountError:
 
 def ids_of_topics(pipeline: Pipeline, job: str) -> dict[str, str] | None:
     """The topic ids of the topics that a job reads; None if the job is a relay and its cluster does not answer."""
-    kafka, names = pipeline.reads(job)
+    kafka, names = pipeline.job(job).reads
     return _unless_away(pipeline, job, lambda: Admin(kafka).ids(names))
 
 
@@ -105,14 +105,14 @@ def first_offsets(pipeline: Pipeline, job: str) -> tuple[tuple[str, int, int], .
 
 def _available_offsets(pipeline: Pipeline, job: str) -> dict[TopicPartition, tuple[int, int]] | None:
     """Earliest and next offset of each partition that a job reads; None if a relay's cluster does not answer."""
-    return _unless_away(pipeline, job, lambda: topics.offsets(*pipeline.reads(job)))
+    return _unless_away(pipeline, job, lambda: topics.offsets(*pipeline.job(job).reads))
 
 
 def _unless_away(pipeline: Pipeline, job: str, ask: Callable[[], T]) -> T | None:
     try:
         return ask()
     except SurecountError:
-        if pipeline.pathway_of(job) is None:
+        if not pipeline.job(job).is_relay:
             raise
         return None
 

@@ -117,7 +117,7 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
 
 
 def _unchecked(pipeline: Pipeline, job: str) -> Iterator[Refusal]:
-    kafka, names = pipeline.reads(job)
+    kafka, names = pipeline.job(job).reads
     yield Refusal(
         "unchecked",
         f"{kafka.bootstrap_servers} does not answer, so it is unknown whether {', '.join(names)} still holds the "
@@ -263,7 +263,7 @@ def _namesake(
 
 def refused_changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]:
     """Refuse changes of settings that the stored state depends on: buckets, keys, sums, event id and output topics."""
-    if now.pathway_of(job) is None and was.state.buckets != now.state.buckets:
+    if not now.job(job).is_relay and was.state.buckets != now.state.buckets:
         yield Refusal(
             "buckets",
             f"its state has {was.state.buckets} buckets, but state.buckets is {now.state.buckets}",

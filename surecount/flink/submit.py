@@ -32,7 +32,7 @@ def job_name(pipeline: Pipeline, job: str = "aggregate") -> str:
 
 def check_outputs_empty(pipeline: Pipeline, job: str) -> None:
     """Refuse a start from nothing if the output topics hold records of an earlier run, which would be written again."""
-    found = topics.offsets(pipeline.kafka, pipeline.writes(job))
+    found = topics.offsets(pipeline.kafka, pipeline.job(job).outputs)
     if written := {topic for (topic, _), (low, high) in found.items() if high > low}:
         raise SurecountError(
             f"{', '.join(sorted(written))}: records of an earlier run exist, and a new run would write them again",
@@ -130,10 +130,10 @@ def submit(
                 config_hash=hash_of(config_of(pipeline)),
                 code_hash=hash_of_code(shipped),
                 versions=versions(environment),
-                transactional_id_prefix=pipeline.transactional_id_prefix(job, ""),
+                transactional_id_prefix=pipeline.job(job).transactional_id_prefix(),
                 accepted=tuple(accepted),
                 topic_ids=ids_of_topics(pipeline, job) or (origin.run.topic_ids if origin else {}),
-                output_ids=topics.ids_of(pipeline.kafka, pipeline.writes(job)),
+                output_ids=topics.ids_of(pipeline.kafka, pipeline.job(job).outputs),
                 begins=first_offsets(pipeline, job),
                 generation=origin.generation if origin else last.generation if last else 0,
             )
@@ -147,7 +147,7 @@ def submit(
             offsets = (
                 {partition: offset for partition, offset in origin.offsets.items() if offset >= 0} if origin else {}
             )
-            consumer_groups.commit(pipeline.reads(job)[0], pipeline.group_id(job), offsets)
+            consumer_groups.commit(pipeline.job(job).source, pipeline.job(job).group_id, offsets)
         on_step(Step.SUBMITTING.of(name))
         try:
             launch(
@@ -169,7 +169,7 @@ def offset_resets(pipeline: Pipeline, job: str, run: Run) -> list[str]:
     if not run.offsets or run.generation:
         return []
     try:
-        available = topics.offsets(*pipeline.reads(job))
+        available = topics.offsets(*pipeline.job(job).reads)
     except SurecountError:
         if "unchecked" in run.accepted:
             return []

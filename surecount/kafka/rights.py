@@ -102,15 +102,15 @@ def _jobs(pipeline: Pipeline) -> Iterator[Needed]:
         def of(kafka: Kafka, right: Right, why: str, name: str = name) -> Needed:
             return Needed("jobs", kafka, right, f"{name} {why}")
 
-        kafka, reads = pipeline.reads(job)
+        kafka, reads = pipeline.job(job).reads
         for topic in reads:
             yield of(kafka, Right("topic", topic, ("Read",)), "reads it")
-        yield of(kafka, Right("group", pipeline.group_id(job), ("Read",)), "commits its offsets to it")
+        yield of(kafka, Right("group", pipeline.job(job).group_id, ("Read",)), "commits its offsets to it")
         for topic in _sink_topics(pipeline, job):
             # A starting sink lists open transactions of the topic (DescribeProducers), which needs Read.
             yield of(pipeline.kafka, Right("topic", topic, ("Write", "Read")), "writes it")
-        for kind in pipeline.sinks(job):
-            prefix = pipeline.transactional_id_prefix(job, kind)
+        for kind in pipeline.job(job).sinks:
+            prefix = pipeline.job(job).transactional_id_prefix(kind)
             yield of(
                 pipeline.kafka, Right("transactional-id", prefix, ("Write",), prefixed=True), f"commits its {kind}"
             )
@@ -177,11 +177,11 @@ def raw_topics(pipeline: Pipeline) -> Iterator[tuple[Kafka, list[str]]]:
 
 def _output_topics(pipeline: Pipeline) -> list[str]:
     """The topics that the jobs and `rejects replay` write."""
-    written = [topic for job in pipeline.jobs for topic in pipeline.writes(job)]
+    written = [topic for job in pipeline.jobs for topic in pipeline.job(job).outputs]
     return [*written, *([pipeline.topics.replay] if pipeline.has_ingest else [])]
 
 
 def _sink_topics(pipeline: Pipeline, job: str) -> list[str]:
     """The topics that a job's sinks write, ``rejects`` included: with ingest, both jobs write it."""
-    rejects = [pipeline.topics.rejects] if "rejects" in pipeline.sinks(job) else []
-    return list(dict.fromkeys([*pipeline.writes(job), *rejects]))
+    rejects = [pipeline.topics.rejects] if "rejects" in pipeline.job(job).sinks else []
+    return list(dict.fromkeys([*pipeline.job(job).outputs, *rejects]))

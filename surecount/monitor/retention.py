@@ -66,7 +66,7 @@ def _headrooms(facts: Facts, job: str) -> dict[str, int]:
             first.setdefault(topic_partition[0], {})[topic_partition] = waiting.start
     if not first:
         return {}
-    admin, found = Admin(facts.pipeline.reads(job)[0]), {}
+    admin, found = Admin(facts.pipeline.job(job).source), {}
     for topic, offsets in first.items():
         retention_ms = cluster.topics[topic].retention_ms
         found[topic] = retention_ms - oldest_age(partial(_are_younger, admin, facts.now_ms, offsets), retention_ms)

@@ -157,7 +157,7 @@ class BackupRun:
                     savepoints |= life.stop([job])
             self.on_step("reading the offsets of topics and groups")
             at_ms = now_ms()
-            ends = {job: self._end_offsets(self.pipeline.writes(job)) for job in self.pipeline.jobs}
+            ends = {job: self._end_offsets(self.pipeline.job(job).outputs) for job in self.pipeline.jobs}
             known = topics.offsets(self.pipeline.kafka, self._existing_topics())
             others = filter(self._is_foreign, groups)
             committed = {group: consumer_groups.committed(self.pipeline.kafka, group, known) for group in others}
@@ -198,7 +198,7 @@ class BackupRun:
                     "copy its topics, or repeat the run elsewhere",
                     exit_code=1,
                 )
-            topics.offsets(*self.pipeline.reads(job))
+            topics.offsets(*self.pipeline.job(job).reads)
         if running:
             plans = Upgrade(self.pipeline, self.file, self.flink, self.environment).plans(list(running))
             if changed := [job_name(self.pipeline, plan.job) for plan in plans if plan.changes]:
@@ -226,7 +226,7 @@ class BackupRun:
         """Whether a group belongs neither to a job, nor to ``send`` or a spool, nor to another pipeline."""
         if not group.startswith("surecount."):
             return True
-        jobs = [self.pipeline.group_id(job) for job in self.pipeline.jobs]
+        jobs = [self.pipeline.job(job).group_id for job in self.pipeline.jobs]
         positions = (self.pipeline.group_id("send."), self.pipeline.group_id("spool."))
         return group.startswith(self.pipeline.group_id("")) and not group.startswith(positions) and group not in jobs
 
@@ -278,7 +278,7 @@ class BackupRun:
         snapshots = {snapshot.path: snapshot for snapshot in read(lambda: made, self.environment)}
         jobs = {}
         for job, path in savepoints.items():
-            kafka, names = pipeline.reads(job)
+            kafka, names = pipeline.job(job).reads
             held = topics.offsets(kafka, names)
             # A negative offset is Flink's marker for the earliest one: nothing was read yet.
             wanted = {

@@ -35,7 +35,7 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
 def past(pipeline: Pipeline, job: str, runs: Sequence[Run]) -> Past:
     """Summarise a lineage of one or more runs."""
     # A relay does not use the configuration.
-    found = versions(job, runs) if pipeline.pathway_of(job) is None else []
+    found = versions(job, runs) if not pipeline.job(job).is_relay else []
     last = runs[-1]
     if last.moved is not None:  # recovered from a backup: the copied topics have other ids
         return Past(found, moments(runs), unread=lost_at_start(pipeline, runs))

@@ -135,7 +135,7 @@ class Life:
             ):
                 # The old relay ran without knowing whether its next records still exist, so the new one may start
                 # without.
-                known = ["unchecked"] if self._pipeline.pathway_of(job) else []
+                known = ["unchecked"] if self._pipeline.job(job).is_relay else []
                 ids[job] = self._start(job, path, parallelism, [*accepted, *known])
         return ids
 
@@ -248,7 +248,7 @@ class Troubles:
         try:
             yield
         except SurecountError as error:
-            if self._pipeline.pathway_of(job) is None:
+            if not self._pipeline.job(job).is_relay:
                 raise
             self._found.append(error)
 

@@ -137,7 +137,7 @@ class Recovery:
         reads, writes, groups = {}, {}, {}
         for job, one in self.backup.jobs.items():
             self.on_step(Step.TRANSLATING.of(job_name(self.pipeline, job)))
-            reads[job] = translate(self.pipeline.reads(job)[0], one.reads, count_after=False)
+            reads[job] = translate(self.pipeline.job(job).source, one.reads, count_after=False)
             writes[job] = translate(self.pipeline.kafka, one.writes, count_after=True)
         for group, fingerprints in self.backup.groups.items():
             self.on_step(Step.TRANSLATING.of(f"group {group}"))

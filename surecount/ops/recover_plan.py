@@ -39,7 +39,7 @@ class Translations:
 def plan(pipeline: Pipeline, backup: Backup, there: Mapping[str, Topic], translations: Translations) -> Plan:
     """Plan a recovery. ``there`` are the existing topics on the pipeline's own cluster, with their own settings."""
     made = Plan(notes=list(_topic_changes(backup, there)))
-    read = {topic for job in backup.jobs for topic in pipeline.reads(job)[1]}
+    read = {topic for job in backup.jobs for topic in pipeline.job(job).inputs}
     for job, one in backup.jobs.items():
         made.moved[job] = {}
         for fingerprint in one.reads:

@@ -142,7 +142,7 @@ def seconds_per_record(pipeline: Pipeline, job: str, load: Load) -> float:
     size = BYTE_S * max(0, load.value_bytes - _MEASURED_BYTES)
     if job == "ingest":
         return INGEST_S + size
-    if pipeline.pathway_of(job) is not None:
+    if pipeline.job(job).is_relay:
         return RECORD_S + size
     batch = min(pipeline.performance.batch_records, _MAX_BATCH / max(1, load.value_bytes))
     # How many different keys are expected among the records of a batch.

@@ -124,7 +124,7 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
         producer.produce(f"{run.pipeline.name}.in", b'{"ts":%d,"customer":"c","amount":1}' % at_ms)
         producer.flush(30)
 
-    results = run.pipeline.transactional_id_prefix("aggregate", "results")
+    results = run.pipeline.job("aggregate").transactional_id_prefix("results")
 
     def sink_transactions() -> list[Transaction]:
         send(began + 8_000)  # closes the first window once the clock has passed its end

@@ -152,7 +152,7 @@ def test_status_reports_a_changed_password_and_a_revoked_right(stack: Stack, fol
     surecount = partial(run_command, folder)
     pipeline = config.load(folder / "shop.toml")
     assert pipeline.kafka.security is not None
-    ids = Right("transactional-id", pipeline.transactional_id_prefix("ingest", "clean"), ("Write",), prefixed=True)
+    ids = Right("transactional-id", pipeline.job("ingest").transactional_id_prefix("clean"), ("Write",), prefixed=True)
     _revoke(stack, ids, WHO)
     _set_password(stack, "surecount", "another")
     os.kill(stack.taskmanagers()["taskmanager-1"], signal.SIGKILL)

@@ -97,7 +97,7 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
     assert ids
 
     def states() -> set[str]:
-        prefix = run.pipeline.transactional_id_prefix("aggregate", "")
+        prefix = run.pipeline.job("aggregate").transactional_id_prefix()
         found = transactions(run.pipeline.kafka, run.stack.flink_env(), [prefix])
         return {transaction.state for transaction in found if transaction.id in ids}
 

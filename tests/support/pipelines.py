@@ -238,7 +238,7 @@ def wait_for_checkpoint(
     run: Running, offset: int, *, job: str = "aggregate", topic: str = "in", kafka: Kafka | None = None
 ) -> None:
     """Wait until the source has committed ``offset`` in partition 0 of a source topic, which it does at checkpoints."""
-    group, topic_partition = run.pipeline.group_id(job), (f"{run.pipeline.name}.{topic}", 0)
+    group, topic_partition = run.pipeline.job(job).group_id, (f"{run.pipeline.name}.{topic}", 0)
 
     def committed() -> int:
         return consumer_groups.committed(kafka or run.pipeline.kafka, group, [topic_partition]).get(topic_partition, 0)

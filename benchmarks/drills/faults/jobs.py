@@ -31,7 +31,7 @@ def id_taken(scene: Scene) -> Iterator[None]:
     raw = producer(pipeline.kafka)
     raw.produce(pipeline.source.topics[0], b"no JSON", partition=0)
     raw.flush(30)
-    prefix = pipeline.transactional_id_prefix("aggregate", "rejects")
+    prefix = pipeline.job("aggregate").transactional_id_prefix("rejects")
 
     def opened() -> str:
         found = transactions(pipeline.kafka, scene.environment)

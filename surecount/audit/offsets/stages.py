@@ -51,4 +51,4 @@ def aggregate_stage(pipeline: Pipeline) -> Stage:
 
 def _on_one_cluster(pipeline: Pipeline, job: str, sources: Sequence[str], outputs: Sequence[str]) -> Stage:
     kafka = pipeline.kafka
-    return Stage(pipeline.group_id(job), kafka, sources, kafka, outputs, pipeline.checkpoint.interval)
+    return Stage(pipeline.job(job).group_id, kafka, sources, kafka, outputs, pipeline.checkpoint.interval)

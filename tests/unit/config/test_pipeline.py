@@ -21,7 +21,7 @@ def test_transactional_id_prefixes_never_begin_with_one_another() -> None:
     names = ["shop", "shop2", "shop-2", "shop_"]
     pipelines = [config.parse({**SHOP, "name": name}, "x") for name in names]
     prefixes = [
-        p.transactional_id_prefix("aggregate", kind)
+        p.job("aggregate").transactional_id_prefix(kind)
         for p in pipelines
         for kind in ("results", "corrections", "rejects")
     ]

@@ -1,0 +1,45 @@
+"""One Flink job of a pipeline: what it reads and writes, and its names in Kafka."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from surecount.config.source import Kafka, Pathway
+
+
+@dataclass(frozen=True)
+class Job:
+    """A job, as :meth:`surecount.config.Pipeline.job` derives it from the pipeline file.
+
+    - ``group_id``: the consumer group to which it commits its offsets.
+    - ``source``, ``inputs``: the cluster and the topics that it reads.
+    - ``outputs``: the topics that it writes, on the pipeline's cluster. ``rejects`` is listed only for the job that
+      reads the raw topics.
+    - ``sinks``: the kinds of its sinks. Each kind has its own transactional ids.
+    - ``pathway``: what a relay copies; None for other jobs.
+    """
+
+    group_id: str
+    source: Kafka
+    inputs: list[str]
+    outputs: list[str]
+    sinks: list[str]
+    pathway: Pathway | None = None
+
+    @property
+    def is_relay(self) -> bool:
+        """Whether it copies the topics of another cluster."""
+        return self.pathway is not None
+
+    @property
+    def reads(self) -> tuple[Kafka, list[str]]:
+        """``source`` and ``inputs``, as the functions of :mod:`surecount.kafka.topics` take them."""
+        return self.source, self.inputs
+
+    def transactional_id_prefix(self, sink: str = "") -> str:
+        """The prefix of one sink's transactional ids, or of those of all sinks.
+
+        No sink's prefix may begin with another's, because a sink finds lingering transactions by prefix. Dots after the
+        names, which have none, and distinct kinds ensure it.
+        """
+        return f"{self.group_id}.{sink}"
