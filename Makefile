@@ -32,18 +32,18 @@ chaos: setup ## breaks things on purpose for 10 minutes, and judges every record
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)
 
-STACK_TESTS := $(BIN)/python -m pytest tests/cluster tests/job -n 2 --dist loadfile --no-loadscope-reorder --durations 25
+STACK_TESTS := $(BIN)/python -m pytest tests/cluster tests/job --dist loadfile --no-loadscope-reorder --durations 25
 
 test: setup ## all tests but the long ones: about 25 minutes on 2 cores; with ARGS="PATH …" what they choose
 ifeq ($(ARGS),)
 	@$(BIN)/python -m pytest tests/unit -q -n auto
-	@$(STACK_TESTS) -m "not long"
+	@$(STACK_TESTS) -n 3 -m "not long"
 else
 	@$(BIN)/python -m pytest $(ARGS)
 endif
 
 test-long: setup ## backups, two operators, pathways, tutorials: minutes each; before a release
-	@$(STACK_TESTS) -m long
+	@$(STACK_TESTS) -n 2 -m long
 
 test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: 1.5 minutes on 2 cores
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto $(ARGS)

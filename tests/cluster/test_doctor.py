@@ -13,7 +13,6 @@ from collections.abc import Callable
 from typing import Any
 from uuid import uuid4
 
-import requests
 from confluent_kafka import Producer
 
 from surecount.doctor import health
@@ -24,7 +23,7 @@ from surecount.local.flink import artifact
 from surecount.local.layout import FLINK_JARS
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.support.pipelines import PIPELINE, Running, alter, repeated
+from tests.support.pipelines import PIPELINE, Running, alter, repeated, take_checkpoint
 
 
 def command(run: Running, *arguments: str, expect: int) -> str:
@@ -113,7 +112,7 @@ def test_doctor_reports_open_transactions_and_wrong_topic_settings(make: Callabl
 
 
 def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]) -> None:
-    # The only checkpoint is the one that is triggered below, and only the first window closes. Another write after the
+    # The only checkpoints are those triggered below, and only the first window closes. Another write after the
     # abort would fail, and restart the job before its commit does.
     settings = PIPELINE.replace('interval = "1 s"', 'interval = "1 h"').replace("5 s", "1 h", 1)
     run = make(settings, partitions=1)
@@ -132,6 +131,7 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
         return [transaction for transaction in found if transaction.id.startswith(results)]
 
     job = start(run)
+    take_checkpoint(run, job)
     send(began)
     (ongoing,) = wait_until(sink_transactions, 60, "a transaction of the sink")
     topic = run.pipeline.topics.results
@@ -140,8 +140,7 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
     # Another producer with this transactional id makes Kafka abort the sink's transaction, so the commit fails.
     Producer({**clients.properties(run.pipeline.kafka), "transactional.id": ongoing.id}).init_transactions(30)
 
-    trigger = {"checkpointType": "FULL"}
-    requests.post(f"{run.flink.url}/jobs/{job}/checkpoints", json=trigger, timeout=10).raise_for_status()
+    take_checkpoint(run, job)
 
     def problems() -> tuple[str, ...]:
         return next(seen.problems for seen in health.of_jobs(run.flink) if seen.id == job)
@@ -153,6 +152,7 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
     assert run.flink.state(job) == "RUNNING"  # Flink does not notice
     assert f"problem: {failed_commits[0]}" in command(run, "status", expect=1)
 
+    take_checkpoint(run, job)  # a restart from the one before would repeat the commit, which would fail and count again
     os.kill(run.stack.taskmanagers()["taskmanager-1"], signal.SIGKILL)
     # The job may restart several times until the TaskManager is back.
     restarted = re.compile(rf"{run.pipeline.name}\.aggregate restarted [1-9]\d* time\(s\), the last ")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-import requests
 from confluent_kafka import Producer
 
 from surecount.audit import audit
@@ -15,7 +14,7 @@ from surecount.flink.transactions import transactions
 from surecount.kafka import clients, topics
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.support.pipelines import Running, read_committed, wait_for_checkpoint
+from tests.support.pipelines import Running, read_committed, take_checkpoint, wait_for_checkpoint
 
 # Checkpoints are only triggered by the test. Every 10 s, brokers abort transactions that exceed their timeout.
 PIPELINE = """
@@ -44,11 +43,6 @@ def send_rejects(run: Running) -> None:
     producer.flush()
 
 
-def trigger_checkpoint(run: Running, job: str) -> None:
-    url = f"{run.flink.url}/jobs/{job}/checkpoints"
-    requests.post(url, json={"checkpointType": "CONFIGURED"}, timeout=10).raise_for_status()
-
-
 def failed_commits(run: Running, job: str) -> dict[str, int]:
     metrics.refresh(run.flink)
     return metrics.failed_commits(run.flink, job, [vertex["id"] for vertex in run.flink.vertices(job)])
@@ -58,10 +52,11 @@ def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits
     run = make(PIPELINE.replace("10 s", "15 min"), partitions=1)
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
     job = life.start(["aggregate"])["aggregate"]
+    take_checkpoint(run, job)
     send_rejects(run)
     rejects = run.pipeline.topics.rejects
     wait_until(lambda: sum(high for _, high in topics.offsets(run.pipeline.kafka, [rejects]).values()), 60, "rejects")
-    trigger_checkpoint(run, job)
+    take_checkpoint(run, job)
     wait_until(lambda: len(run.read(rejects)) == BAD, 60, "the commit")
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
@@ -81,6 +76,7 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
     run = make(PIPELINE, partitions=1)
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
     job = life.start(["aggregate"])["aggregate"]
+    take_checkpoint(run, job)
     send_rejects(run)
 
     def read() -> int:
@@ -112,7 +108,7 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
     assert life.ledger("aggregate").runs()[-1].accepted == ("transactions_gone",)
     wait_until(lambda: failed_commits(run, job).get("rejects"), 60, "the failed commit")
     # The source commits its offsets after a checkpoint. After the savepoint of `stop`, it may end before the commit.
-    trigger_checkpoint(run, job)
+    take_checkpoint(run, job)
     wait_for_checkpoint(run, BAD)
     life.stop(["aggregate"])
     assert run.read(run.pipeline.topics.rejects) == []

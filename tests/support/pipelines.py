@@ -67,7 +67,7 @@ def running_stack(
         yield
     finally:
         if request.session.stash.get(FAILED, False):
-            # Two pytest workers run at once, each with its own stacks.
+            # Several pytest workers run at once, each with its own stacks.
             kept = KEPT_LOGS / f"{os.environ.get('PYTEST_XDIST_WORKER', 'main')}-{stack.directory.name}"
             shutil.copytree(stack.logs_dir, kept, dirs_exist_ok=True)
         stack.down(purge=True)
@@ -244,6 +244,14 @@ def wait_for_checkpoint(
         return consumer_groups.committed(kafka or run.pipeline.kafka, group, [topic_partition]).get(topic_partition, 0)
 
     wait_until(lambda: committed() >= offset, 60, f"a checkpoint at offset {offset}", seen=committed)
+
+
+def take_checkpoint(run: Running, job_id: str) -> None:
+    """Take a checkpoint now, and wait for it. Those that Flink takes at a job's start are complete by then, too."""
+    path = f"/jobs/{job_id}/checkpoints"
+    request = requests.post(run.flink.url + path, json={"checkpointType": "FULL"}, timeout=10).json()["request-id"]
+    outcome = wait_until(lambda: run.flink.get(f"{path}/{request}").get("operation"), 60, "the checkpoint")
+    assert outcome.get("checkpointId"), outcome
 
 
 def drain(run: Running, job_id: str) -> None:
