@@ -112,7 +112,9 @@ class Session:
             assigned, self._assigned = self._assigned, None
             self._begin(assigned)
             return False
-        if time.monotonic() - self._looked_s >= _LOOK_EVERY_S:
+        # Only when the last ends are reached. A view that stays a little behind would never reach the newest ones.
+        has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
+        if has_reached and time.monotonic() - self._looked_s >= _LOOK_EVERY_S:
             self._look()
         with rare_garbage_collection():
             is_written = self._write(messages)
@@ -128,7 +130,7 @@ class Session:
 
     def _begin(self, assigned: Sequence[TopicPartition]) -> None:
         """Read the partitions from the positions in the database."""
-        self.positions, self._held_since, gaps = {}, {}, Batch()
+        self.positions, self._committed, self._held_since, gaps = {}, (0, {}), {}, Batch()
         # In this order: another view may still write, and no position may be newer than the end of its partition.
         known = self.store.positions() if assigned else {}
         kept = topics.offsets(self._pipeline.kafka, self._topics) if assigned else {}

@@ -321,3 +321,21 @@ def test_a_view_is_not_complete_without_the_partitions_of_others(shop: tuple[Pip
         assert not session.is_complete and Answers(pipeline).as_of().complete_until is None
     fill_once(pipeline, database)
     assert held(pipeline, pipeline.view) == totals(committed(pipeline))
+
+
+def test_a_view_that_stays_behind_says_how_far_it_is(
+    shop: tuple[Pipeline, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pipeline, _ = shop
+    monkeypatch.setattr("surecount.view.fill._BATCH_RECORDS", 1)  # one poll, of 1,000 records
+    monkeypatch.setattr("surecount.view.fill._LOOK_EVERY_S", 0)
+    job = Job(pipeline)
+    job.checkpoint(5_000)
+    with Session(pipeline, members(pipeline)[0].database) as session:
+        wait_until(session.step, 60, "the first commit", poll_s=0)
+
+        def has_the_first_records() -> bool:
+            job.checkpoint(1_100)
+            return session.step() and session.is_complete
+
+        wait_until(has_the_first_records, 60, "all that was there at the start", poll_s=0)

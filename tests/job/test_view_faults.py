@@ -90,9 +90,10 @@ def test_no_number_is_ever_wrong(count: int, world: tuple[World, Pipeline]) -> N
     (REPORTS / f"view-{seed}.md").write_text(table(seed, len(written), happened, asked))
     check_answers(asked, written, readable)
     check_stores(pipeline)
-    assert len(written) >= RATE * (happened[-1][0] - happened[0][0]), "the faults came under less load"
     assert codes == [128 + signal.SIGTERM] * len(codes)
     assert "Traceback" not in broken.log and PASSWORD not in broken.log
+    # Transactions fail while the broker is away.
+    assert len(written) >= 0.9 * RATE * (happened[-1][0] - happened[0][0]), "the faults came under less load"
 
 
 def table(seed: int, records: int, happened: list[tuple[float, str]], asked: list[Asked]) -> str:

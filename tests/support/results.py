@@ -24,6 +24,7 @@ from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
+from surecount.garbage import rare_garbage_collection
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
@@ -145,6 +146,7 @@ def keep_writing(pipeline: Pipeline, rate: int, seed: int, readable: list[Readab
             readable.append((time.time_ns() // 1_000_000, ends))
 
 
+@rare_garbage_collection()
 def committed(pipeline: Pipeline) -> list[Written]:
     """All results and corrections that can be read."""
     messages = (one for topic in pipeline.topics.all[:2] for one in read_committed(pipeline, topic))
@@ -179,13 +181,17 @@ def held(pipeline: Pipeline, setting: config.Store) -> Totals:
     [entry] = store.entries.values()
     names = ("customer", "window_start", "count", "late", "amount", "tax", "weight")
     try:
-        with store._database.begin(store._connection):
-            rows = store._connection.execute(select(*store.tables.windows(entry).c[names])).all()
+        with store._database.begin(store._connection, 600):
+            # In parts: PostgreSQL ends a transaction whose client is silent while it converts millions of rows.
+            rows = store._connection.execution_options(yield_per=10_000).execute(
+                select(*store.tables.windows(entry).c[names])
+            )
+            return {(row[0], row[1]): tuple(row[2:]) for row in rows}  # type: ignore[misc]
     finally:
         store.close()
-    return {(row[0], row[1]): tuple(row[2:]) for row in rows}  # type: ignore[misc]
 
 
+@rare_garbage_collection()
 def check_stores(pipeline: Pipeline) -> None:
     """Fill both databases to the end, and compare them with the topics: here, and by the audit."""
     expected = totals(committed(pipeline))
