@@ -223,12 +223,13 @@ def sizing_command(
 
 @app.command("spool")
 def spool_command(
+    rate: Rate = 5_000,
     seconds: Annotated[float, typer.Option(help="Send for this many seconds in each case.")] = 20.0,
     spooled: Annotated[int, typer.Option(help="Also measure with this many GiB in the spool.")] = 0,
     folder: Annotated[Path | None, typer.Option("--dir", help="Use a folder on this disk.")] = None,
 ) -> None:
     """Measure how many events a spool accepts, how long requests take, and its memory."""
-    spool.run(seconds, spooled, folder)
+    spool.run(seconds, rate, spooled, folder)
 
 
 @app.command("state")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import platform
+import timeit
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
@@ -100,10 +101,11 @@ def keep(to: Path, name: str, runs: Sequence[Run], text: str, picture: str = "")
 
 
 def machine() -> str:
-    """Return date and machine, in a line."""
+    """Return date and machine, in a line. Virtual machines of one size differ much, so a loop tells its speed."""
+    loop_s = min(timeit.repeat("sum(i * i for i in range(1_000_000))", number=1, repeat=3))
     memory = psutil.virtual_memory().total / 2**30
     where = f"{psutil.cpu_count()} cores, {memory:.0f} GiB, {platform.system()}, Python {platform.python_version()}"
-    return f"{datetime.now(UTC):%Y-%m-%d}, {where}"
+    return f"{datetime.now(UTC):%Y-%m-%d}, {where}, {loop_s * 1000:.0f} ms to add a million squares"
 
 
 def _compare(driver: Driver, peers: Mapping[str, Peer], sizes: Sequence[int], rounds: int) -> Iterator[Run]:

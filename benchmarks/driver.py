@@ -142,7 +142,7 @@ class Driver:
             started_s, client_s = time.monotonic() - began, own_cpu_s() - before_s
             pids.extend(running.processes())
             readable_s, written_s, wrong = self._watch(peer, running, work, results, began)
-        times = (None, None) if wrong else (readable_s, written_s)
+        times: tuple[float | None, float | None] = (None, None) if wrong else (readable_s, written_s)
         return Run(self._case.name, name, count, *times, usage.cpu_s + client_s, usage.peak_bytes, wrong, started_s)
 
     def _watch(

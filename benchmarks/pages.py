@@ -11,11 +11,9 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
-from pathlib import Path
 
 from benchmarks.compare import machine
 from surecount.cli.console import err, out
@@ -25,7 +23,6 @@ from surecount.local.layout import PROJECT
 PAGES = (PROJECT / "docs/results.md", PROJECT / "docs/growth.md")
 _PLACE = re.compile(r"^<!-- bench ([^\n]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 _TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
-_CHART = re.compile(r"^written to (.*growth-(\w+)-\w+)\.\*$", re.MULTILINE)
 
 
 def run(only: Sequence[str]) -> None:
@@ -41,8 +38,6 @@ def run(only: Sequence[str]) -> None:
         err.print(f"{number} of {len(chosen)}: {arguments}", soft_wrap=True)
         where, printed = machine(), _output(arguments)
         page.write_text(with_tables(page.read_text(encoding="utf-8"), arguments, printed, where), encoding="utf-8")
-        for stem, axis in _CHART.findall(printed):
-            shutil.copyfile(Path(f"{stem}.svg"), PROJECT / "docs/growth" / f"{axis}.svg")
 
 
 def commands(page: str) -> list[str]:

@@ -46,7 +46,7 @@ window = "1 min"
 
 @dataclass(frozen=True)
 class Case:
-    """``connections`` clients send ``batch`` events at a time. Without a ``rate`` they send as fast as they can."""
+    """``connections`` clients send ``batch`` events at a time. ``rate`` limits requests a second."""
 
     name: str
     batch: int
@@ -57,12 +57,16 @@ class Case:
 CASES = (
     Case("100 events a request", 100, 16),
     Case("1 event a request", 1, 64),
-    Case("1 event a request, 5,000/s", 1, 64, 5_000),
+    Case("10 events a request, 5,000 events/s", 10, 64, 500),
 )
 
 
-def run(seconds: float, spooled_gib: int, folder: Path | None) -> None:
-    """Print rates, times of requests, cores and memory of the spool. Events go on to a broker meanwhile."""
+def run(seconds: float, rate: int, spooled_gib: int, folder: Path | None) -> None:
+    """Print rates, times of requests, cores and memory of the spool. Events go on to a broker meanwhile.
+
+    ``rate`` is that of single events a second in the last cases.
+    """
+    steady = Case(f"1 event a request, {rate:,}/s", 1, 64, rate)
     table = MarkdownTable("case", "events/s", "p50 ms", "p99 ms", "cores", "MB")
     with TemporaryDirectory(dir=folder) as name:
         place = Path(name)
@@ -72,7 +76,7 @@ def run(seconds: float, spooled_gib: int, folder: Path | None) -> None:
             file = place / "bench.toml"
             file.write_text(_PIPELINE.format(stack.bootstrap_servers), encoding="utf-8")
             topics.ensure_source(config.load(file), 4)
-            for number, case in enumerate(CASES):
+            for number, case in enumerate((*CASES, steady)):
                 # Without events that an earlier case has left.
                 with _running(file, place / f"spool-{number}") as (process, port), err.status(case.name):
                     table.add_row(case.name, *_measure(case, process, port, seconds))
@@ -80,7 +84,7 @@ def run(seconds: float, spooled_gib: int, folder: Path | None) -> None:
                 with err.status(f"writing {spooled_gib} GiB"):
                     _fill(place / "large", spooled_gib << 30)
                 with _running(file, place / "large") as (process, port), err.status("sending them"):
-                    case = Case(f"the same, with {spooled_gib} GiB to send", 1, 64, 5_000)
+                    case = Case(f"the same, with {spooled_gib} GiB to send", 1, 64, rate)
                     table.add_row(case.name, *_measure(case, process, port, seconds))
         finally:
             stack.down(purge=True)
