@@ -204,7 +204,7 @@ def test_starts_of_ingest_and_relay_that_would_lose_records_are_refused(
         assert deleted.result(timeout=10).low_watermark == 18
 
     # A pathway whose cluster is down stops only its relay. The ingest job is started.
-    monkeypatch.setattr(topics, "TIMEOUT_S", 2.0)
+    monkeypatch.setattr(clients, "TIMEOUT_S", 2.0)
     with paused_broker(far):
         with pytest.raises(SurecountError, match=r"does not answer(?s:.*)--accept unchecked(?s:.*)ingest was started"):
             life_of(run).start(jobs)
