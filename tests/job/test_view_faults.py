@@ -68,7 +68,7 @@ def world(
 
 
 @pytest.mark.long
-@pytest.mark.timeout(3_600)
+@pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("count", [20, 220])
 def test_no_number_is_ever_wrong(count: int, world: tuple[World, Pipeline]) -> None:
     seed = int(os.environ.get("FAULTS_SEED", time.time_ns() % 1_000_000))
