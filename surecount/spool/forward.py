@@ -244,7 +244,7 @@ class Forwarder:
         )
 
     def _end_of(self, run: str) -> int:
-        """The number before which a process can have sent events of this folder."""
+        """The highest position that a process can have committed for this folder."""
         return self._log.end if run == self._run else min(self._opened_at, self._known.ends.get(run, self._opened_at))
 
     def _mark(self, position: int) -> Mark:

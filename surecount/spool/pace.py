@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from surecount.spool.reader import MOST_EVENTS
 
 _BUSY = 1_000
-"""Requests a second from which they need more time than sending at full speed leaves them."""
+"""Above this many requests a second, sending slows down to leave time for them."""
 
 
 @dataclass

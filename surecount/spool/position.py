@@ -21,7 +21,7 @@ class Known:
     - ``position``: the number of the next event to send. All before it are in Kafka or put aside.
     - ``is_exact``: whether no later event can be in Kafka.
     - ``runs``: for each pathway, the processes whose position may be there. Any other has a copy of the folder.
-    - ``ends``: for those that have ended, the number before which they can have sent events of this folder.
+    - ``ends``: for each earlier process, the end of the log after it stopped. It cannot have sent later events.
     """
 
     position: int = 0
