@@ -54,6 +54,8 @@ def test_copies_on_other_pathways_are_removed(make: Callable[..., Running], stac
     name, outputs = run.pipeline.name, run.pipeline.topics
     for topic in ("two", "three"):
         alter(run.pipeline.kafka, f"{name}.{topic}", "compression.type", "zstd")
+    # A broker reports a setting just before it applies it, and applies it before it reports the next one.
+    alter(run.pipeline.kafka, f"{name}.one", "segment.jitter.ms", "1")
     # The producers send at flush(), each one batch a partition, which every codec can compress.
     producers = [producer(run, codec) for codec in CODECS]
     for number in range(300):

@@ -153,12 +153,18 @@ def read_committed(pipeline: Pipeline, topic: str, settle_s: float = 5) -> list[
 
 
 def alter(kafka: Kafka, topic: str, name: str, value: str) -> None:
-    """Set a topic's configuration."""
+    """Set a topic's configuration, and wait until a broker reports it: the controller answers before brokers know."""
     entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic, incremental_configs=[entry])
     admin = AdminClient(clients.properties(kafka))
     for altered in admin.incremental_alter_configs([resource]).values():
         altered.result(timeout=10)
+
+    def reported() -> object:
+        (described,) = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, topic)]).values()
+        return described.exception(timeout=10) or described.result()[name].value
+
+    wait_until(lambda: reported() == value, 60, f"{name}={value} of {topic}", seen=reported)
 
 
 def keep_forever(pipeline: Pipeline) -> None:
