@@ -27,7 +27,6 @@ from surecount.cli.console import err, out
 from surecount.config import Pipeline
 from surecount.engine import times
 from surecount.errors import SurecountError
-from surecount.flink.submit import job_name
 from surecount.generator.options import Options
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
@@ -270,7 +269,7 @@ class _Run:
             wait_until(done, _TIMEOUT_S, "two checkpoints", poll_s=0.2)
 
     def _job_id(self) -> str:
-        job = self.on.flink.running(job_name(self.pipeline, _JOB))
+        job = self.on.flink.running(self.pipeline.job(_JOB).name)
         assert job is not None
         return job.id
 

@@ -57,7 +57,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     source_topics = tuple(SourceTopic("", topic) for topic in input_topics)  # no pathway
     # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
     event_times: EventTimes = of_ingest if pipeline.has_ingest else OfRecords()
-    decode = DecodeAndCombine(f"{pipeline.name}.{JOB}", spec, source_topics, event_times)
+    decode = DecodeAndCombine(pipeline.job(JOB).name, spec, source_topics, event_times)
     decoded = decode_batches(batches, decode, input_topics, "decode", _watermarks(pipeline, arguments))
 
     # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a

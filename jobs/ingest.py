@@ -46,7 +46,7 @@ def main() -> None:
 
 def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments: Namespace) -> None:
     """Connect the operators of the job, from Kafka to Kafka."""
-    job, topics, spec = f"{pipeline.name}.{JOB}", pipeline.topics, pipeline.spec()
+    job, topics, spec = pipeline.job(JOB).name, pipeline.topics, pipeline.spec()
     input_topics, replay_topics = sources(pipeline.source_topics), [topics.replay]
     java = get_gateway().jvm.surecount
     batch_time_ms = _BATCH_TIMES * pipeline.performance.batch_time

@@ -50,7 +50,7 @@ def run(
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
     environment.set_parallelism(arguments.parallelism)
     build(environment, pipeline, arguments)
-    execute(environment, arguments.name or f"{pipeline.name}.{job}", bundles(pipeline))
+    execute(environment, arguments.name or pipeline.job(job).name, bundles(pipeline))
 
 
 def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping[str, Bundle]) -> None:

@@ -23,7 +23,6 @@ from surecount.chaos.spool_process import SpoolProcess
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.flink.submit import job_name
 from surecount.local.spec import SUPERVISOR
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
@@ -102,9 +101,9 @@ class Injector:
         jobs = [job for job in self.pipeline.jobs if not self.pipeline.job(job).is_relay]
         # A fault that loses records hits the first job: it writes all the time, and the loss shows in all outputs.
         job = jobs[0] if step.fault.loses else jobs[step.pick_2 % len(jobs)]
-        running = self.flink.running(job_name(self.pipeline, job))
+        running = self.flink.running(self.pipeline.job(job).name)
         if running is None:
-            raise SurecountError(f"{job_name(self.pipeline, job)} has ended", exit_code=1)
+            raise SurecountError(f"{self.pipeline.job(job).name} has ended", exit_code=1)
 
         if moment == "commit" and (step.fault.loses or step.pick % 2):
             self._in_commit(job, running.id, step)
@@ -280,7 +279,7 @@ class Injector:
 
     def _taskmanagers_of(self, job: str) -> set[str]:
         """Return the TaskManagers that run subtasks of a job."""
-        running = self.flink.running(job_name(self.pipeline, job))
+        running = self.flink.running(self.pipeline.job(job).name)
         if running is None:
             return set()
         vertices = [self.flink.get(f"/jobs/{running.id}/vertices/{v['id']}") for v in self.flink.vertices(running.id)]

@@ -27,7 +27,6 @@ from surecount.config import Pipeline
 from surecount.doctor import diagnose
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.flink.submit import job_name
 from surecount.generator.answers import expected
 from surecount.generator.generate import Summary
 from surecount.generator.options import Options
@@ -250,7 +249,7 @@ class _Run:
     def _last_checkpoint_ms(self, job: str) -> int:
         """Return the start time of the last completed checkpoint, or 0."""
         try:
-            running = self._flink.running(job_name(self._pipeline, job))
+            running = self._flink.running(self._pipeline.job(job).name)
             found = running and self._flink.checkpoints(running.id)["latest"]["completed"]
         except SurecountError:  # while a JobManager takes over
             return 0

@@ -14,7 +14,6 @@ from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, prepare
 from surecount.flink.storage import Folder, uri_of
-from surecount.flink.submit import job_name
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops import backup as backups
 from surecount.ops.life import Life, noted
@@ -86,7 +85,7 @@ def recover(
         print_json(
             {
                 "created": created,
-                "jobs": {job_name(loaded, job): job_id for job, job_id in ids.items()},
+                "jobs": {loaded.job(job).name: job_id for job, job_id in ids.items()},
                 "refusals": [asdict(refusal) for refusal in made.refusals],
                 "notes": made.notes,
             }
@@ -97,12 +96,12 @@ def recover(
     for refusal in made.refusals if dry_run else ():
         out.print(f"would be refused: {refusal}", soft_wrap=True)
     if dry_run and not made.refusals:
-        names = ", ".join(job_name(loaded, job) for job in loaded.jobs)
+        names = ", ".join(loaded.job(job).name for job in loaded.jobs)
         out.print(f"{names} can start from the backup without loss or duplicates")
     for note in made.notes:
         out.print(f"note: {note}", soft_wrap=True)
     for job, job_id in ids.items():
-        out.print(f"{job_name(loaded, job)} runs as {job_id}")
+        out.print(f"{loaded.job(job).name} runs as {job_id}")
 
 
 def _folder(path: str) -> Folder:

@@ -22,7 +22,6 @@ from surecount.flink.rest import Flink
 from surecount.flink.restore import LATEST, check_accepted
 from surecount.flink.restore_rules import ACCEPTABLE
 from surecount.flink.run_ledger import config_of, hash_of, newest
-from surecount.flink.submit import job_name
 from surecount.kafka import topics
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.life import Life
@@ -79,7 +78,7 @@ def start(
         for name in ids:
             if (last := newest(life.ledger(name).runs())) and last.config_hash != hash_of(config_of(loaded)):
                 err.print(
-                    f"note: another command started run {last.number} of {job_name(loaded, name)} with another version "
+                    f"note: another command started run {last.number} of {loaded.job(name).name} with another version "
                     "of the pipeline file\n  → `surecount upgrade` applies the present version",
                     style="yellow",
                 )
@@ -169,12 +168,12 @@ def opened(file: Path, directory: Path, flink: str | None) -> Iterator[tuple[Pip
 def _print_unchanged(pipeline: Pipeline, jobs: Iterable[str], changed: Collection[str], state: str) -> None:
     for job in jobs:
         if job not in changed:
-            out.print(f"{job_name(pipeline, job)} {state}")
+            out.print(f"{pipeline.job(job).name} {state}")
 
 
 def _print(pipeline: Pipeline, found: dict[str, str], kind: str, words: str, *, as_json: bool) -> None:
     if as_json:
-        print_json([{"name": job_name(pipeline, job), kind: value} for job, value in found.items()])
+        print_json([{"name": pipeline.job(job).name, kind: value} for job, value in found.items()])
         return
     for job, value in found.items():
-        out.print(f"{job_name(pipeline, job)} {words} {value}", soft_wrap=True)
+        out.print(f"{pipeline.job(job).name} {words} {value}", soft_wrap=True)

@@ -16,7 +16,6 @@ from surecount.cli.life import OnlyJob, chosen_jobs, opened
 from surecount.config import Pipeline
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Snapshot
-from surecount.flink.submit import job_name
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.life import Listed
 from surecount.ops.prune import find
@@ -50,7 +49,7 @@ def list_(
         print_json([_to_dict(loaded, listed) for listed in found])
         return
     for listed in found:
-        for line in view(job_name(loaded, listed.job), listed):
+        for line in view(loaded.job(listed.job).name, listed):
             out.print(line, soft_wrap=True)
 
 
@@ -77,7 +76,7 @@ def prune(
                 size = one.folder.size()
                 if not dry_run:
                     one.folder.remove()
-                rows.append((job_name(loaded, name), one, size))
+                rows.append((loaded.job(name).name, one, size))
     if as_json:
         keys = ("name", "path", "run", "what", "bytes")
         print_json([dict(zip(keys, (n, o.folder.uri, o.run, o.what, size), strict=True)) for n, o, size in rows])
@@ -114,7 +113,7 @@ def _time(ms: int) -> str:
 
 def _to_dict(pipeline: Pipeline, listed: Listed) -> dict[str, Any]:
     return {
-        "name": job_name(pipeline, listed.job),
+        "name": pipeline.job(listed.job).name,
         "newest": listed.newest.path if listed.newest else None,
         "runs": [
             {

@@ -18,7 +18,6 @@ from surecount.flink import submit as submitting
 from surecount.flink.rest import Flink
 from surecount.flink.restore import LATEST
 from surecount.flink.steps import Step
-from surecount.flink.submit import job_name
 from surecount.kafka import topics
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.life import Troubles
@@ -64,18 +63,18 @@ def submit(
                     on_step=status.update,
                 )  # fmt: skip
                 if not bounded:
-                    status.update(Step.AWAITING.of(job_name(loaded, name)))
+                    status.update(Step.AWAITING.of(loaded.job(name).name))
                     seconds = bounded_runs.wait_until_running(cluster, job_id)
                 submitting.confirm(loaded, name, cluster, job_id, status.update)
             if bounded:
                 seconds = _wait_for_end(loaded, name, cluster, job_id)
             state = cluster.state(job_id)
-            done.append({"job": job_id, "name": job_name(loaded, name), "state": state, "seconds": seconds})
+            done.append({"job": job_id, "name": loaded.job(name).name, "state": state, "seconds": seconds})
             if not as_json:
-                out.print(f"{job_name(loaded, name)} {state} after {seconds:.1f} s, job {job_id}")
+                out.print(f"{loaded.job(name).name} {state} after {seconds:.1f} s, job {job_id}")
     if as_json:
         print_json(done)
-    troubles.check([name for name in names if any(job["name"] == job_name(loaded, name) for job in done)])
+    troubles.check([name for name in names if any(job["name"] == loaded.job(name).name for job in done)])
 
 
 def _wait_for_end(pipeline: Pipeline, job: str, cluster: Flink, job_id: str) -> float:

@@ -13,7 +13,6 @@ from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cli.life import Accept, OnlyJob, chosen_jobs, prepare
 from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
-from surecount.flink.submit import job_name
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.upgrade import Upgrade, as_json, refused
 from surecount.ops.upgrade_plan import Plan
@@ -66,12 +65,12 @@ def upgrade(
         print_json(as_json(plans, ids))
         return
     for name, job_id in ids.items():
-        out.print(f"{job_name(loaded, name)} runs as {job_id}")
+        out.print(f"{loaded.job(name).name} runs as {job_id}")
 
 
 def _show(pipeline: Pipeline, plans: Sequence[Plan]) -> None:
     for one in plans:
-        name = job_name(pipeline, one.job)
+        name = pipeline.job(one.job).name
         if not one.changes:
             out.print(f"{name} stays as it is")
             continue

@@ -23,7 +23,6 @@ from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.flink.submit import job_name
 from surecount.kafka import clients, topics
 from surecount.local.stack import DEFAULT_DIRECTORY
 
@@ -185,7 +184,7 @@ class Watch:
         self._reported = now
 
     def _states(self) -> dict[str, str]:
-        names = [job_name(self._pipeline, job) for job in self._pipeline.jobs]
+        names = [self._pipeline.job(job).name for job in self._pipeline.jobs]
         try:
             found = {name: self._flink.running(name) for name in names}
         except SurecountError as error:  # keep watching while a JobManager restarts
@@ -193,7 +192,7 @@ class Watch:
         return {name: job.state if job else "not running" for name, job in found.items()}
 
     def _job(self, name: str) -> JobProgress:
-        job = self._flink.running(job_name(self._pipeline, name))
+        job = self._flink.running(self._pipeline.job(name).name)
         if job is None:
             return JobProgress(name, "not running")
         read = self._flink.records_read(job.id)

@@ -1,4 +1,4 @@
-"""One Flink job of a pipeline: what it reads and writes, and its names in Kafka."""
+"""One Flink job of a pipeline: what it reads and writes, and its names in Flink and Kafka."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from surecount.config.source import Kafka, Pathway
 class Job:
     """A job, as :meth:`surecount.config.Pipeline.job` derives it from the pipeline file.
 
+    - ``name``: its name in Flink, such as ``shop.aggregate``.
     - ``group_id``: the consumer group to which it commits its offsets.
     - ``source``, ``inputs``: the cluster and the topics that it reads.
     - ``outputs``: the topics that it writes, on the pipeline's cluster. ``rejects`` is listed only for the job that
@@ -19,6 +20,7 @@ class Job:
     - ``pathway``: what a relay copies; None for other jobs.
     """
 
+    name: str
     group_id: str
     source: Kafka
     inputs: list[str]

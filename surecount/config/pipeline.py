@@ -255,18 +255,18 @@ class Pipeline(Model):
 
     def job(self, name: str) -> Job:
         """The job with one of the names in :attr:`jobs`."""
-        topics, group = self.topics, self.group_id(name)
+        topics, names = self.topics, (f"{self.name}.{name}", self.group_id(name))
         for pathway in self.source.pathway:
             if self.relay_job(pathway) == name and self.is_relayed(pathway):
                 return Job(
-                    group, self.kafka_of(pathway), pathway.topics, [self.relay_topic(pathway)], ["copy"], pathway
+                    *names, self.kafka_of(pathway), pathway.topics, [self.relay_topic(pathway)], ["copy"], pathway
                 )
         if name == "ingest":
             outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
             sinks = ["rejects", "clean", *(["duplicate"] if topics.duplicates else [])]
-            return Job(group, self.kafka, [*self.ingested_topics, topics.replay], outputs, sinks)
+            return Job(*names, self.kafka, [*self.ingested_topics, topics.replay], outputs, sinks)
         outputs = [topics.results, topics.corrections, *([] if self.has_ingest else [topics.rejects])]
-        return Job(group, self.kafka, self.aggregated_topics, outputs, ["rejects", "results", "corrections"])
+        return Job(*names, self.kafka, self.aggregated_topics, outputs, ["rejects", "results", "corrections"])
 
     @property
     def written(self) -> frozenset[str]:

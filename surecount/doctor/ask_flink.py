@@ -20,7 +20,6 @@ from surecount.flink import metrics
 from surecount.flink.rest import Flink, Job
 from surecount.flink.run_ledger import Ledger, Lost, Run
 from surecount.flink.snapshots import Folders
-from surecount.flink.submit import job_name
 
 WORKER_METRIC = "surecount_worker"
 """The metric group in which Python workers report their versions: see udfs/worker.py."""
@@ -92,7 +91,7 @@ def jobs(pipeline: Pipeline, flink: Flink) -> dict[str, JobFacts | None] | Unkno
     folders, stale = or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink))
 
     def look(name: str) -> JobFacts | None:
-        if not (found := flink.all_running(job_name(pipeline, name))):
+        if not (found := flink.all_running(pipeline.job(name).name)):
             return None
         job, *others = found
         facts = replace(
@@ -156,7 +155,7 @@ def slots(
         needed = {
             name: parallelism or (known[name][-1].parallelism if known.get(name) else 1)
             for name in wanted
-            if flink.running(job_name(pipeline, name)) is None
+            if flink.running(pipeline.job(name).name) is None
         }
         return Slots(flink.free_slots(), needed)
 

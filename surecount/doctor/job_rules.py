@@ -9,7 +9,6 @@ from surecount.doctor.facts import Facts, JobFacts, KafkaFacts, Unknown, Unknown
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import rough_duration, timestamp
 from surecount.flink.run_ledger import Lost, Run, begun
-from surecount.flink.submit import job_name
 
 RECENT_MS = 600_000
 """A restart is an alarm for this long."""
@@ -141,7 +140,7 @@ def failed_commits(facts: Facts) -> Iterator[Finding]:
             yield check_commits(job)
         elif lost := facts.lost.get(name):
             told = True
-            yield check_lost_commits(job_name(facts.pipeline, name), lost)
+            yield check_lost_commits(facts.pipeline.job(name).name, lost)
     if not told:
         yield from _NONE_RUNS
 

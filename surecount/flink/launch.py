@@ -52,7 +52,7 @@ def launch(
     Raises TakenError if another command has submitted the run, RefusedError with Flink's cause, and UnsettledError if
     the outcome is unknown.
     """
-    name = f"{pipeline.name}.{job}"
+    name = pipeline.job(job).name
     # No argument, since the code may be that of an earlier run, which refuses those that it does not know.
     topic_ids = {"SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids)}
     done = subprocess.run(
@@ -133,7 +133,7 @@ def _command(
         "--pyFiles", str(code),
         "--pipeline", str(file),
         "--parallelism", str(run.parallelism),
-        "--name", f"{pipeline.name}.{job}",
+        "--name", pipeline.job(job).name,
         *(["--pathway", pathway.name] if pathway else []),
         *(["--bounded"] if run.bounded else []),
         *(["--generation", str(run.generation)] if run.generation else []),

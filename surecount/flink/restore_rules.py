@@ -89,13 +89,13 @@ def check_restore(
         *_parallelism(pipeline, snapshot, parallelism),
         *_bounds(snapshot, bounded=bounded),
         *_transactions(snapshot, transactions),
-        *_namesake(f"{pipeline.name}.{job}", newest or snapshot, runs, committed or {}),
+        *_namesake(pipeline.job(job).name, newest or snapshot, runs, committed or {}),
         *refused_changes(snapshot.run.pipeline(), pipeline, job),
         *names_again(pipeline, job, snapshot.run, runs),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
         raise SurecountError(
-            f"{pipeline.name}.{job} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
+            f"{pipeline.job(job).name} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
             exit_code=1,
         )
 

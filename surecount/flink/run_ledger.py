@@ -139,7 +139,7 @@ class Ledger:
     """The run ledger of one job, in Flink's savepoint folder."""
 
     def __init__(self, savepoints: Folder, pipeline: Pipeline, job: str) -> None:
-        self._open(savepoints, f"{pipeline.name}.{job}")
+        self._open(savepoints, pipeline.job(job).name)
 
     def _open(self, savepoints: Folder, name: str) -> None:
         self._name = name

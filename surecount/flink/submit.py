@@ -25,11 +25,6 @@ from surecount.flink.unfinished import Outcome, check_not_finished, check_same, 
 from surecount.kafka import consumer_groups, topics
 
 
-def job_name(pipeline: Pipeline, job: str = "aggregate") -> str:
-    """The name of a pipeline's job in Flink."""
-    return f"{pipeline.name}.{job}"
-
-
 def check_outputs_empty(pipeline: Pipeline, job: str) -> None:
     """Refuse a start from nothing if the output topics hold records of an earlier run, which would be written again."""
     found = topics.offsets(pipeline.kafka, pipeline.job(job).outputs)
@@ -71,7 +66,7 @@ def submit(
     check_accepted(accepted)
     if code is None:
         check_decode(pipeline_file, pipeline)
-    name = job_name(pipeline, job)
+    name = pipeline.job(job).name
     on_step(Step.CHECKING.of(name))
     folders = Folders.of(flink)
     ledger = Ledger(folders.savepoints, pipeline, job)
@@ -195,7 +190,7 @@ def confirm(pipeline: Pipeline, job: str, flink: Flink, job_id: str, on_step: On
 
     Otherwise cancel it and raise TakenError.
     """
-    name = job_name(pipeline, job)
+    name = pipeline.job(job).name
     on_step(Step.CONFIRMING.of(name))
     runs = Ledger(Folders.of(flink).savepoints, pipeline, job).runs()
     top = [run.job_id for run in runs if run.number == runs[-1].number]
@@ -216,7 +211,7 @@ def confirm(pipeline: Pipeline, job: str, flink: Flink, job_id: str, on_step: On
 
 def _has_earlier_runs(pipeline: Pipeline, job: str, last: Run) -> SurecountError:
     return SurecountError(
-        f"the run ledger has {last.number} run(s) of {job_name(pipeline, job)}: a start from nothing would count "
+        f"the run ledger has {last.number} run(s) of {pipeline.job(job).name}: a start from nothing would count "
         "records again, and miss those that Kafka has deleted",
         "continue the last run with `surecount start` (--from PATH selects a snapshot), or give the pipeline another "
         "name",

@@ -97,7 +97,7 @@ def needed(pipeline: Pipeline, roles: Collection[Role] = tuple(ROLES)) -> list[N
 
 def _jobs(pipeline: Pipeline) -> Iterator[Needed]:
     for job in pipeline.jobs:
-        name = f"{pipeline.name}.{job}"
+        name = pipeline.job(job).name
 
         def of(kafka: Kafka, right: Right, why: str, name: str = name) -> Needed:
             return Needed("jobs", kafka, right, f"{name} {why}")

@@ -28,7 +28,6 @@ from surecount.flink.run_ledger import LEDGER, now_ms
 from surecount.flink.snapshots import Folders, maker, read
 from surecount.flink.steps import OnStep, unheard
 from surecount.flink.storage import Folder
-from surecount.flink.submit import job_name
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
@@ -176,7 +175,7 @@ class BackupRun:
         for job in self.pipeline.jobs:
             if job in running:
                 continue
-            runs, name = life.ledger(job).runs(), job_name(self.pipeline, job)
+            runs, name = life.ledger(job).runs(), self.pipeline.job(job).name
             if not runs or runs[-1].stopped_with is None:
                 raise SurecountError(
                     f"{name} does not run, and was not stopped with a savepoint",
@@ -201,7 +200,7 @@ class BackupRun:
             topics.offsets(*self.pipeline.job(job).reads)
         if running:
             plans = Upgrade(self.pipeline, self.file, self.flink, self.environment).plans(list(running))
-            if changed := [job_name(self.pipeline, plan.job) for plan in plans if plan.changes]:
+            if changed := [self.pipeline.job(plan.job).name for plan in plans if plan.changes]:
                 raise SurecountError(
                     f"the pipeline file or the code has changed since {', '.join(changed)} was started",
                     "run `surecount upgrade` first, or back up with the old file and code",
@@ -214,7 +213,7 @@ class BackupRun:
             try:
                 life.start([job])
             except SurecountError as error:
-                failed.append(f"{job_name(self.pipeline, job)}: {error.message}")
+                failed.append(f"{self.pipeline.job(job).name}: {error.message}")
         if failed:
             raise SurecountError(
                 "\n".join(["stopped for the backup, but could not be started again:", *failed, *filter(None, [why])]),
@@ -233,7 +232,7 @@ class BackupRun:
     def _copy_ledgers(self) -> None:
         ledgers = Folders.of(self.flink).savepoints.folder(LEDGER)
         for job in self.pipeline.jobs:
-            name = job_name(self.pipeline, job)
+            name = self.pipeline.job(job).name
             ledgers.folder(name).copy(self.target.folder(SAVEPOINTS).folder(LEDGER).folder(name), private=True)
 
     def _end_offsets(self, names: Sequence[str]) -> dict[TopicPartition, int]:

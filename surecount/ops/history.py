@@ -12,7 +12,6 @@ from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
-from surecount.flink.submit import job_name
 
 History = Mapping[str, Past]
 """What the ledger knows about each job."""
@@ -26,7 +25,7 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
     folders = Folders.of(flink)
     ledgers = {job: Ledger(folders.savepoints, pipeline, job) for job in pipeline.jobs}
     for job, ledger in ledgers.items():
-        if running := flink.running(job_name(pipeline, job)):
+        if running := flink.running(pipeline.job(job).name):
             note_failed_commits(flink, ledger, running.id)
     lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
     return {job: past(pipeline, job, runs) for job, runs in lineages.items() if runs}

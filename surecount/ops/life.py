@@ -16,7 +16,7 @@ from surecount.flink.restore import LATEST
 from surecount.flink.run_ledger import Ledger, Run, newest
 from surecount.flink.snapshots import Folders, Snapshot, latest, read
 from surecount.flink.steps import OnStep, Step, unheard
-from surecount.flink.submit import confirm, job_name, submit
+from surecount.flink.submit import confirm, submit
 from surecount.waiting import wait_until
 
 _END_TIMEOUT_S = 120.0
@@ -56,7 +56,7 @@ class Life:
         """Find the ``jobs`` that run. Raises SurecountError if one of them runs twice."""
         found = {}
         for job in jobs:
-            name = job_name(self._pipeline, job)
+            name = self._pipeline.job(job).name
             running = self._flink.all_running(name)
             if len(running) > 1:
                 ids = ", ".join(one.id for one in running)
@@ -129,7 +129,7 @@ class Life:
         ids = {}
         for job, old in running.items():
             path = self._stop(job, old)
-            stopped = f"{job_name(self._pipeline, job)} is stopped, with savepoint {path}"
+            stopped = f"{self._pipeline.job(job).name} is stopped, with savepoint {path}"
             with noted(
                 f"{stopped}; `surecount start --parallelism {parallelism}` starts it, unless another command has"
             ):
@@ -148,12 +148,12 @@ class Life:
 
     def _all_running(self, jobs: Sequence[str], hint: str = "see `surecount jobs`") -> dict[str, Job]:
         running = self.running(jobs)
-        if missing := [job_name(self._pipeline, job) for job in jobs if job not in running]:
+        if missing := [self._pipeline.job(job).name for job in jobs if job not in running]:
             raise SurecountError(f"{', '.join(missing)} does not run", hint, exit_code=1)
         return running
 
     def _check_newest(self, job: str, running: Job) -> None:
-        last, name = newest(self.ledger(job).runs()), job_name(self._pipeline, job)
+        last, name = newest(self.ledger(job).runs()), self._pipeline.job(job).name
         if last is None or last.job_id != running.id:
             known = (
                 f"the ledger's newest run is {last.number}, job {last.job_id}" if last else "the ledger knows no run"
@@ -165,7 +165,7 @@ class Life:
             )
 
     def _savepoint(self, job: str, running: Job, *, stop: bool) -> str:
-        name = job_name(self._pipeline, job)
+        name = self._pipeline.job(job).name
         self._on_step((Step.STOPPING if stop else Step.SAVEPOINT).of(name))
         wait_until_running(self._flink, running.id)  # during a failover Flink refuses savepoints
         timeout_s = self._pipeline.checkpoint.timeout / 1000 + 10
@@ -196,12 +196,12 @@ class Life:
         found = self.snapshots(job).newest
         if found is None or found.run.job_id != last.job_id or not found.savepoint:
             return None
-        self._on_step(Step.STOPPED.of(job_name(self._pipeline, job)))
+        self._on_step(Step.STOPPED.of(self._pipeline.job(job).name))
         self.ledger(job).stopped(last, found.path)
         return found.path
 
     def _start(self, job: str, snapshot: str, parallelism: int | None, accepted: Collection[str]) -> str:
-        name = job_name(self._pipeline, job)
+        name = self._pipeline.job(job).name
         if parallelism is None:
             parallelism = self._parallelism(job)
         job_id = submit(
@@ -222,7 +222,7 @@ class Life:
         found = next((run for run in self.ledger(job).runs() if run.job_id == job_id), None)
         if found is None:
             raise SurecountError(
-                f"the ledger does not know job {job_id}, which runs as {job_name(self._pipeline, job)}",
+                f"the ledger does not know job {job_id}, which runs as {self._pipeline.job(job).name}",
                 "surecount did not start it; stop it in Flink's UI, or with `flink cancel ID`",
             )
         return found
@@ -256,7 +256,7 @@ class Troubles:
         """Raise the errors that were kept, with the names of the ``started`` jobs."""
         if not self._found:
             return
-        names = ", ".join(job_name(self._pipeline, job) for job in started) or "nothing"
+        names = ", ".join(self._pipeline.job(job).name for job in started) or "nothing"
         messages = "\n".join(error.message for error in self._found)
         first = self._found[0]
         first.exit_code = 1

@@ -15,7 +15,6 @@ from surecount.flink.run_ledger import LEDGER, Ledger, Moved
 from surecount.flink.snapshots import Folders
 from surecount.flink.steps import OnStep, Step, unheard
 from surecount.flink.storage import Folder, uri_of
-from surecount.flink.submit import job_name
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from surecount.ops.backup import SAVEPOINTS, Backup, folder_of
@@ -112,7 +111,7 @@ class Recovery:
             for one in self.backup.jobs.values():
                 here.folder(one.savepoint).copy(there.folder(one.savepoint))
             for job, one in self.backup.jobs.items():
-                self.on_step(Step.LEDGER.of(job_name(self.pipeline, job)))
+                self.on_step(Step.LEDGER.of(self.pipeline.job(job).name))
                 kept, ledger = Ledger(here, self.pipeline, job), Ledger(there, self.pipeline, job)
                 moved = tuple((*at, offset) for at, offset in made.moved[job].items())
                 ledger.moved(kept.runs()[-1], Moved(one.savepoint, moved))
@@ -123,7 +122,7 @@ class Recovery:
         repeated."""
         here, there = Folders.of(self.flink).savepoints, self.folder.folder(SAVEPOINTS)
         for job in self.pipeline.jobs:
-            name = job_name(self.pipeline, job)
+            name = self.pipeline.job(job).name
             more = Ledger(here, self.pipeline, job).known() - Ledger(there, self.pipeline, job).known()
             if self.flink.running(name) or more:
                 raise SurecountError(
@@ -136,7 +135,7 @@ class Recovery:
         """Translate the offsets of jobs, outputs and groups."""
         reads, writes, groups = {}, {}, {}
         for job, one in self.backup.jobs.items():
-            self.on_step(Step.TRANSLATING.of(job_name(self.pipeline, job)))
+            self.on_step(Step.TRANSLATING.of(self.pipeline.job(job).name))
             reads[job] = translate(self.pipeline.job(job).source, one.reads, count_after=False)
             writes[job] = translate(self.pipeline.kafka, one.writes, count_after=True)
         for group, fingerprints in self.backup.groups.items():

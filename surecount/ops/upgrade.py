@@ -14,7 +14,7 @@ from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, Job
 from surecount.flink.run_ledger import Run, TakenError
 from surecount.flink.steps import OnStep, Step, unheard
-from surecount.flink.submit import job_name, versions
+from surecount.flink.submit import versions
 from surecount.ops.life import Life, noted
 from surecount.ops.upgrade_plan import Downtime, Plan, plan
 from surecount.waiting import wait_until
@@ -46,7 +46,7 @@ class Upgrade:
             runs = life.ledger(job).runs()
             if runs and job not in running:
                 raise SurecountError(
-                    f"{job_name(self.pipeline, job)} does not run",
+                    f"{self.pipeline.job(job).name} does not run",
                     "`surecount start` starts it with the current pipeline file and code",
                     exit_code=1,
                 )
@@ -83,7 +83,7 @@ class Upgrade:
         return ids
 
     def _upgrade(self, job: str, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]) -> str:
-        life, name = self._life(), job_name(self.pipeline, job)
+        life, name = self._life(), self.pipeline.job(job).name
         path = life.stop([job])[job]
         try:
             with noted(f"{name} was stopped with savepoint {path}"):
@@ -100,7 +100,7 @@ class Upgrade:
         return new
 
     def _await_checkpoints(self, job: str, job_id: str, within_s: float) -> None:
-        name = job_name(self.pipeline, job)
+        name = self.pipeline.job(job).name
         self.on_step(Step.WATCHING.of(name))
 
         def completed() -> bool:
@@ -115,7 +115,7 @@ class Upgrade:
 
     def _roll_back(self, job: str, old: Run) -> str:
         """Start the old version again. Returns a sentence that says what runs now."""
-        name = job_name(self.pipeline, job)
+        name = self.pipeline.job(job).name
         self.on_step(Step.GOING_BACK.of(name))
         life = self._life()
         running = life.running([job]).get(job)
@@ -149,7 +149,7 @@ class Upgrade:
 
 def refused(plans: Sequence[Plan], pipeline: Pipeline) -> None:
     """Raise SurecountError with every change that a job's state does not allow."""
-    lines = [f"{job_name(pipeline, one.job)}: {refusal}" for one in plans for refusal in one.refusals]
+    lines = [f"{pipeline.job(one.job).name}: {refusal}" for one in plans for refusal in one.refusals]
     if lines:
         raise SurecountError("\n".join(lines), exit_code=1)
 

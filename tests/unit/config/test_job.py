@@ -17,7 +17,8 @@ def test_each_job_reads_what_the_one_before_writes() -> None:
     assert aggregate.outputs == ["shop.results", "shop.corrections"]
 
 
-def test_names_in_kafka() -> None:
+def test_names_in_flink_and_kafka() -> None:
     relay = SHOP.job("relay.west")
+    assert relay.name == "shop.relay.west"
     assert relay.group_id == "surecount.shop.relay.west"
     assert [*map(relay.transactional_id_prefix, relay.sinks)] == ["surecount.shop.relay.west.copy"]
