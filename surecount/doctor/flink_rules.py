@@ -22,7 +22,8 @@ SAFE_TRANSACTIONS = 2
 """From this level on, each transaction has its own producer epoch."""
 
 _OUR_JAR = "surecount-flink-"
-SURECOUNT_JAR = f"{_OUR_JAR}{record_batches.LAYOUT}.jar"
+_REVISION = 1  # as in java/pom.xml
+SURECOUNT_JAR = f"{_OUR_JAR}{record_batches.LAYOUT}.{_REVISION}.jar"
 
 JAVA = 17
 """The Java version for which surecount's jar is compiled."""
