@@ -50,7 +50,20 @@ def run(
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
     environment.set_parallelism(arguments.parallelism)
     build(environment, pipeline, arguments)
+    if arguments.await_savepoint:
+        _await_savepoint(environment)
     execute(environment, arguments.name or pipeline.job(job).name, bundles(pipeline))
+
+
+def _await_savepoint(environment: StreamExecutionEnvironment) -> None:
+    """Report that the job is built, and read the path of its savepoint. Exit if the input ends without one."""
+    print("waiting for the savepoint", flush=True)
+    # Flink's command line does not pass its standard input on to Python.
+    java = get_gateway().jvm.java
+    line = java.io.BufferedReader(java.io.InputStreamReader(getattr(java.lang.System, "in"))).readLine()
+    if line is None:
+        raise SystemExit("no savepoint was given, so the job is not submitted")
+    environment.configure(_configuration({"execution.state-recovery.path": json.loads(line)}))
 
 
 def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping[str, Bundle]) -> None:
@@ -158,6 +171,10 @@ def _arguments(description: str | None) -> argparse.Namespace:
     parser.add_argument(
         "--topic-ids", type=json.loads, default=os.environ.get("SURECOUNT_TOPIC_IDS", "{}"), metavar="JSON",
         help="fail if an input topic gets another id than these, by name; the default is $SURECOUNT_TOPIC_IDS",
+    )  # fmt: skip
+    parser.add_argument(
+        "--await-savepoint", action="store_true",
+        help="build the job, then read the path of its savepoint from standard input, as a JSON string",
     )  # fmt: skip
     parser.add_argument("--name", help="set the job's name; the default is PIPELINE.JOB")
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -16,6 +18,10 @@ from surecount.flink.run_ledger import Run, TakenError
 from surecount.waiting import WaitTimeoutError, wait_until
 
 _SHOWN_LINES = 12
+
+_WAITING = "waiting for the savepoint"  # printed by jobs/submission.py
+# If a version of Flink ignored the path that follows, the job would fail on this one, and not start without state.
+_NO_SAVEPOINT = "file:///the-savepoint-was-not-passed-to-flink"
 
 # Flink's Duplicate(Application|Job)SubmissionException: a job with this id is being submitted, runs, or has ended.
 _SUBMITTED = re.compile(r"(Application|Job) has already been submitted\.")
@@ -33,6 +39,50 @@ class UnsettledError(SurecountError):
     """It is unknown whether Flink has accepted the job."""
 
 
+@dataclass(frozen=True)
+class WaitingClient:
+    """Flink's command line, which has built the job of the ``expected`` run and waits for its savepoint."""
+
+    process: subprocess.Popen[str]
+    expected: Run
+
+    def can_submit(self, run: Run) -> bool:
+        """Whether it still waits, and has built the job that ``run`` describes."""
+        built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "generation", "topic_ids")
+        is_same = all(getattr(run, name) == getattr(self.expected, name) for name in built_from)
+        return is_same and run.snapshot is not None and self.process.poll() is None
+
+    def submit(self, run: Run) -> tuple[int, str]:
+        """Submit the job from the run's snapshot. Returns the command line's exit code and output."""
+        output, _ = self.process.communicate(json.dumps(run.snapshot) + "\n")
+        return self.process.returncode, output
+
+
+@contextmanager
+def build_ahead(
+    pipeline: Pipeline, flink: Flink, environment: dict[str, str], job: str, run: Run, folder: Path
+) -> Iterator[WaitingClient]:
+    """Build the job of a run whose savepoint does not exist yet, with the code in ``folder``/code.
+
+    The client exits without submitting when the block ends, or when this process is killed. Raises SurecountError if
+    the job cannot be built.
+    """
+    command = _command(pipeline, flink, environment, job, replace(run, snapshot=_NO_SAVEPOINT), folder, (), moved=False)
+    with subprocess.Popen(
+        [*command, "--await-savepoint"], env=environment | _variables(run),
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+    ) as process:  # fmt: skip
+        output = ""
+        for line in process.stdout or ():
+            if line.strip() == _WAITING:
+                break
+            output += line
+        else:
+            why = _error_lines(output) or f"Flink's command line ended with exit code {process.wait()}"
+            raise SurecountError(f"the new job cannot be built:\n{why}", exit_code=1)
+        yield WaitingClient(process, run)
+
+
 def launch(
     pipeline: Pipeline,
     flink: Flink,
@@ -43,32 +93,35 @@ def launch(
     *,
     moved: bool,
     resets: Collection[str] = (),
+    waiting: WaitingClient | None = None,
 ) -> None:
     """Submit a run with the code in ``folder``/code. Flink accepts each job id only once, whoever submits it.
 
     ``moved`` allows state of the snapshot to be left out, as after a recovery from a backup. ``resets`` replace offsets
-    of the snapshot that no longer exist, each as TOPIC:PARTITION:OFFSET:NEW_OFFSET.
+    of the snapshot that no longer exist, each as TOPIC:PARTITION:OFFSET:NEW_OFFSET. A ``waiting`` client is used if it
+    has built this very job.
 
     Raises TakenError if another command has submitted the run, RefusedError with Flink's cause, and UnsettledError if
     the outcome is unknown.
     """
     name = pipeline.job(job).name
-    # No argument, since the code may be that of an earlier run, which refuses those that it does not know.
-    topic_ids = {"SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids)}
-    done = subprocess.run(
-        _command(pipeline, flink, environment, job, run, folder, resets, moved=moved),
-        env=environment | topic_ids, capture_output=True, text=True, check=False,
-    )  # fmt: skip
-    output = done.stdout + done.stderr
-    if done.returncode == 0 and f"JobID {run.job_id}" in output:
+    if waiting and waiting.can_submit(run) and not moved and not resets:
+        exit_code, output = waiting.submit(run)
+    else:
+        done = subprocess.run(
+            _command(pipeline, flink, environment, job, run, folder, resets, moved=moved),
+            env=environment | _variables(run), capture_output=True, text=True, check=False,
+        )  # fmt: skip
+        exit_code, output = done.returncode, done.stdout + done.stderr
+    if exit_code == 0 and f"JobID {run.job_id}" in output:
         return
     if _SUBMITTED.search(output):
         raise _submitted(flink, run, name)
     if flink.remembered(run.job_id):
         return  # the command line was killed after Flink had accepted the job
-    killed = done.returncode < 0 or done.returncode > 128
+    killed = exit_code < 0 or exit_code > 128
     if killed or _UNANSWERED.search(output):
-        ended = f"was killed ({done.returncode})" if killed else "got no answer"
+        ended = f"was killed ({exit_code})" if killed else "got no answer"
         raise UnsettledError(
             f"Flink's command line {ended}: it is unknown whether Flink has accepted run {run.number} of {name}"
             + ("" if killed else f"\n{_error_lines(output)}"),
@@ -106,6 +159,11 @@ def _submitted(flink: Flink, run: Run, name: str) -> SurecountError:
             exit_code=1,
         )
     return TakenError(f"another command has submitted run {run.number} of {name}: job {run.job_id} is {state}")
+
+
+def _variables(run: Run) -> dict[str, str]:
+    # No argument, since the code may be that of an earlier run, which refuses those that it does not know.
+    return {"SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids)}
 
 
 def _command(

@@ -67,8 +67,8 @@ def unknown_to_ledger(
     if known:
         yield Refusal(
             NAMESAKE,
-            f"{pipeline.job(job).name} has no run in this Flink cluster's run ledger, but a job of that name was active "
-            "in the last 7 days: " + "; ".join(known),
+            f"{pipeline.job(job).name} has no run in this Flink cluster's run ledger, but a job of that name was "
+            "active in the last 7 days: " + "; ".join(known),
             "if it runs on another Flink cluster, stop it there or give this pipeline another name; to continue it, "
             "run `surecount start` on that cluster",
         )

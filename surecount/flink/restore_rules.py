@@ -86,12 +86,12 @@ def check_restore(
         *_order(snapshot, newest),
         *(_unchecked(pipeline, job) if available is None else _offsets(pipeline, snapshot, available)),
         *_recreated_topics(snapshot, ids or {}),
-        *_parallelism(pipeline, snapshot, parallelism),
+        *_parallelism(pipeline, snapshot.max_parallelism, parallelism),
         *_bounds(snapshot, bounded=bounded),
         *_transactions(snapshot, transactions),
         *_namesake(pipeline.job(job).name, newest or snapshot, runs, committed or {}),
-        *refused_changes(snapshot.run.pipeline(), pipeline, job),
-        *names_again(pipeline, job, snapshot.run, runs),
+        *_changes(snapshot.run.pipeline(), pipeline, job),
+        *_names_again(pipeline, job, snapshot.run, runs),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
         raise SurecountError(
@@ -209,8 +209,8 @@ def _transactions(snapshot: Snapshot, transactions: Sequence[Transaction]) -> It
         )
 
 
-def _parallelism(pipeline: Pipeline, snapshot: Snapshot, parallelism: int) -> Iterator[Refusal]:
-    was = snapshot.max_parallelism
+def _parallelism(pipeline: Pipeline, was: int, parallelism: int) -> Iterator[Refusal]:
+    """Refuse what does not fit keyed state whose max parallelism is ``was``; 0 stands for no keyed state."""
     if was and was != pipeline.state.max_parallelism:
         yield Refusal(
             "max_parallelism",
@@ -261,7 +261,17 @@ def _namesake(
         )
 
 
-def refused_changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]:
+def refused_successor(
+    pipeline: Pipeline, job: str, run: Run, runs: Sequence[Run], parallelism: int
+) -> Iterator[Refusal]:
+    """Refuse what will not fit the state of ``run``, as far as that is known before it is stopped."""
+    was = run.pipeline()
+    yield from _changes(was, pipeline, job)
+    yield from _names_again(pipeline, job, run, runs)
+    yield from _parallelism(pipeline, 0 if pipeline.job(job).is_relay else was.state.max_parallelism, parallelism)
+
+
+def _changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]:
     """Refuse changes of settings that the stored state depends on: buckets, keys, sums, event id and output topics."""
     if not now.job(job).is_relay and was.state.buckets != now.state.buckets:
         yield Refusal(
@@ -288,7 +298,7 @@ def refused_changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]
             )
 
 
-def names_again(pipeline: Pipeline, job: str, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
+def _names_again(pipeline: Pipeline, job: str, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
     """Refuse to reuse the name of a removed aggregate.
 
     The new aggregate would find remaining state of the old one, and their results could not be told apart.

@@ -16,6 +16,7 @@ class Step(StrEnum):
     """A step, with its text for the status line."""
 
     SAVEPOINT = "taking a savepoint of"
+    BUILDING = "building the next job of"
     STOPPING = "stopping"
     STOPPED = "recording the savepoint of"
     CHECKING = "checking"

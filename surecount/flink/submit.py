@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import platform
 import tempfile
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
 from importlib import metadata
 from pathlib import Path
 
@@ -13,10 +15,10 @@ from surecount import __version__
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, hash_of_code, package, unzip_code, zip_code
-from surecount.flink.launch import RefusedError, launch
+from surecount.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.flink.restore import LATEST, check_accepted, find, first_offsets, ids_of_topics
-from surecount.flink.restore_rules import EARLIEST
+from surecount.flink.restore_rules import EARLIEST, refused_successor
 from surecount.flink.run_ledger import Ledger, Run, TakenError, begun, config_of, hash_of, newest, now_ms
 from surecount.flink.snapshots import Folders
 from surecount.flink.steps import OnStep, Step, unheard
@@ -49,6 +51,7 @@ def submit(
     snapshot: str | None = None,
     accepted: Collection[str] = (),
     code: bytes | None = None,
+    waiting: WaitingClient | None = None,
     on_step: OnStep = unheard,
 ) -> str:
     """Submit one job of a pipeline and return its id.
@@ -57,6 +60,7 @@ def submit(
     - ``snapshot``: path of a savepoint or checkpoint to start from, or ``LATEST`` for the newest one, if there is any.
     - ``accepted``: codes of refusals to override.
     - ``code``: archived code of an earlier run, to use instead of the present code.
+    - ``waiting``: the client that :func:`build_successor` has started.
 
     If the newest run in the ledger was recorded but never reached Flink, that run is submitted, as it was recorded.
 
@@ -147,12 +151,37 @@ def submit(
         try:
             launch(
                 pipeline, flink, environment, job, run, Path(folder),
-                moved=origin is not None and origin.moved, resets=offset_resets(pipeline, job, run),
+                moved=origin is not None and origin.moved, resets=offset_resets(pipeline, job, run), waiting=waiting,
             )  # fmt: skip
         except RefusedError as refused:
             ledger.refused(run, refused.message)
             raise
     return run.job_id
+
+
+@contextmanager
+def build_successor(
+    pipeline: Pipeline, pipeline_file: Path, flink: Flink, environment: dict[str, str], job: str, parallelism: int
+) -> Iterator[WaitingClient]:
+    """Build the job that is to follow the newest run, while that still runs. Nothing is recorded or submitted.
+
+    Raises SurecountError if the run's state does not fit the pipeline, or if the job cannot be built.
+    """
+    ledger = Ledger(Folders.of(flink).savepoints, pipeline, job)
+    runs = ledger.runs()
+    last = runs[-1]
+    if refusals := [*refused_successor(pipeline, job, last, runs, parallelism)]:
+        raise SurecountError("\n".join(map(str, refusals)), exit_code=1)
+    check_decode(pipeline_file, pipeline)
+    with tempfile.TemporaryDirectory(prefix="surecount-submit-") as folder:
+        shipped = Path(folder) / "code"
+        package(shipped, pipeline_file, pipeline.source.decode)
+        expected = replace(
+            last, job_id=ledger.job_id(last.number + 1), parallelism=parallelism, bounded=False,
+            config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped),
+        )  # fmt: skip
+        with build_ahead(pipeline, flink, environment, job, expected, Path(folder)) as client:
+            yield client
 
 
 def offset_resets(pipeline: Pipeline, job: str, run: Run) -> list[str]:

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_until_running
+from surecount.flink.launch import WaitingClient
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink, Job
 from surecount.flink.restore import LATEST
 from surecount.flink.run_ledger import Ledger, Run, newest
 from surecount.flink.snapshots import Folders, Snapshot, latest, read
 from surecount.flink.steps import OnStep, Step, unheard
-from surecount.flink.submit import confirm, submit
+from surecount.flink.submit import build_successor, confirm, submit
 from surecount.waiting import wait_until
 
 _END_TIMEOUT_S = 120.0
@@ -96,11 +97,12 @@ class Life:
         snapshot: str = LATEST,
         parallelism: int | None = None,
         accepted: Collection[str] = (),
+        waiting: WaitingClient | None = None,
     ) -> dict[str, str]:
         """Start each job that does not run, from ``snapshot``, by default its newest. Returns job ids by job.
 
         ``parallelism`` defaults to that of the job's last run. Errors of relays are raised after the other jobs were
-        started.
+        started. ``waiting`` is the client of :meth:`successor`.
         """
         running = self.running(jobs)
         for job, one in running.items():
@@ -110,7 +112,7 @@ class Life:
         for job in jobs:
             if job not in running:
                 with troubles.of(job):
-                    ids[job] = self._start(job, snapshot, parallelism, accepted)
+                    ids[job] = self._start(job, snapshot, parallelism, accepted, waiting)
         troubles.check(ids)
         return ids
 
@@ -128,16 +130,30 @@ class Life:
             )
         ids = {}
         for job, old in running.items():
-            path = self._stop(job, old)
-            stopped = f"{self._pipeline.job(job).name} is stopped, with savepoint {path}"
-            with noted(
-                f"{stopped}; `surecount start --parallelism {parallelism}` starts it, unless another command has"
-            ):
-                # The old relay ran without knowing whether its next records still exist, so the new one may start
-                # without.
-                known = ["unchecked"] if self._pipeline.job(job).is_relay else []
-                ids[job] = self._start(job, path, parallelism, [*accepted, *known])
+            self._run(job, old.id)  # refuses a job that the ledger does not know
+            # The old relay ran without knowing whether its next records still exist, so the new one may start without.
+            known = ["unchecked"] if self._pipeline.job(job).is_relay else []
+            with self.successor(job, parallelism) as waiting:
+                path = self._stop(job, old)
+                with noted(
+                    f"{old.name} is stopped, with savepoint {path}; `surecount start --parallelism {parallelism}` "
+                    "starts it, unless another command has"
+                ):
+                    ids[job] = self._start(job, path, parallelism, [*accepted, *known], waiting)
         return ids
+
+    @contextmanager
+    def successor(self, job: str, parallelism: int | None) -> Iterator[WaitingClient]:
+        """Build the next job while the present one runs. That shortens the downtime, and finds errors before it."""
+        name = self._pipeline.job(job).name
+        self._on_step(Step.BUILDING.of(name))
+        building = build_successor(
+            self._pipeline, self._file, self._flink, self._environment, job, parallelism or self._parallelism(job)
+        )
+        with ExitStack() as stack:
+            with noted(f"{name} was not stopped"):
+                waiting = stack.enter_context(building)
+            yield waiting
 
     def snapshots(self, job: str) -> Listed:
         """List the snapshots of a job."""
@@ -200,14 +216,16 @@ class Life:
         self.ledger(job).stopped(last, found.path)
         return found.path
 
-    def _start(self, job: str, snapshot: str, parallelism: int | None, accepted: Collection[str]) -> str:
+    def _start(
+        self, job: str, snapshot: str, parallelism: int | None, accepted: Collection[str], waiting: WaitingClient | None
+    ) -> str:
         name = self._pipeline.job(job).name
         if parallelism is None:
             parallelism = self._parallelism(job)
         job_id = submit(
             self._pipeline, self._file, self._flink, self._environment,
             job=job, parallelism=parallelism, snapshot=snapshot, accepted=accepted, code=self._code,
-            on_step=self._on_step,
+            waiting=waiting, on_step=self._on_step,
         )  # fmt: skip
         self._on_step(Step.AWAITING.of(name))
         wait_until_running(self._flink, job_id)

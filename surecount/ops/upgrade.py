@@ -84,19 +84,20 @@ class Upgrade:
 
     def _upgrade(self, job: str, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]) -> str:
         life, name = self._life(), self.pipeline.job(job).name
-        path = life.stop([job])[job]
-        try:
-            with noted(f"{name} was stopped with savepoint {path}"):
-                ids = life.start([job], snapshot=path, parallelism=parallelism, accepted=accepted)
-            if job not in ids:
-                raise TakenError(f"another command has started {name}")
-            new = ids[job]
-            self._await_checkpoints(job, new, within_s)
-        except (TakenError, UnsettledError):
-            raise  # another command's job, or the new version, may run: leave it
-        except (SurecountError, KeyboardInterrupt) as error:
-            why = error.message if isinstance(error, SurecountError) else "interrupted"
-            raise SurecountError(f"{why}\n{self._roll_back(job, old)}", exit_code=1) from error
+        with life.successor(job, parallelism) as waiting:
+            path = life.stop([job])[job]
+            try:
+                with noted(f"{name} was stopped with savepoint {path}"):
+                    ids = life.start([job], snapshot=path, parallelism=parallelism, accepted=accepted, waiting=waiting)
+                if job not in ids:
+                    raise TakenError(f"another command has started {name}")
+                new = ids[job]
+                self._await_checkpoints(job, new, within_s)
+            except (TakenError, UnsettledError):
+                raise  # another command's job, or the new version, may run: leave it
+            except (SurecountError, KeyboardInterrupt) as error:
+                why = error.message if isinstance(error, SurecountError) else "interrupted"
+                raise SurecountError(f"{why}\n{self._roll_back(job, old)}", exit_code=1) from error
         return new
 
     def _await_checkpoints(self, job: str, job_id: str, within_s: float) -> None:

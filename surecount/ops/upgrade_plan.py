@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from surecount.config import Pipeline, format_duration
-from surecount.flink.restore_rules import Refusal, names_again, refused_changes
+from surecount.flink.restore_rules import Refusal, refused_successor
 from surecount.flink.run_ledger import Run, config_of
 
 
@@ -70,7 +70,7 @@ def plan(
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
     )
-    refusals = (*refused_changes(was, pipeline, job), *names_again(pipeline, job, run, runs))
+    refusals = tuple(refused_successor(pipeline, job, run, runs, parallelism or run.parallelism))
     return Plan(job, run, changes, refusals, downtime)
 
 

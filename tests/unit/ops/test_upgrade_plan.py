@@ -98,6 +98,11 @@ def test_changes_that_the_state_does_not_allow_are_refused() -> None:
     assert [refusal.code for refusal in found.refusals] == ["buckets", "aggregate_key"]
 
 
+def test_a_parallelism_that_the_state_does_not_allow_is_refused_before_the_stop() -> None:
+    found = planned(pipeline(state={"max_parallelism": 64}), parallelism=65)
+    assert [refusal.code for refusal in found.refusals] == ["max_parallelism", "parallelism"]
+
+
 def test_a_job_without_a_run_is_listed_as_new() -> None:
     assert plan(pipeline(), "ingest", None, "code", VERSIONS).changes == ("the job is new",)
 
