@@ -23,6 +23,7 @@ from benchmarks import (
     questions,
     sizing,
     spool,
+    start,
     state,
     throughput,
 )
@@ -111,6 +112,12 @@ def latency_command(
 ) -> None:
     """Measure the time from the watermark to written and to readable results."""
     latency.run(rate, seconds, checkpoint, batch_time)
+
+
+@app.command("start")
+def start_command(rounds: Annotated[int, typer.Option(min=1, help="Repeat the start this often.")] = 7) -> None:
+    """Measure the phases of a start, from the submission until all tasks run."""
+    start.run(rounds)
 
 
 @app.command("deduplication")
