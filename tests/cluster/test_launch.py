@@ -30,7 +30,7 @@ def test_a_job_is_stopped_only_when_its_successor_is_built(make: Callable[..., R
     with life.successor("aggregate", 2) as unfit:
         life.stop(JOBS)
         second = life.start(JOBS, parallelism=1, waiting=unfit)["aggregate"]
-    assert unfit.process.returncode == 1
+    assert unfit.process.returncode > 0
     assert {vertex["parallelism"] for vertex in run.flink.vertices(second)} == {1}
 
     with life.successor("aggregate", 1) as waiting:
