@@ -162,7 +162,7 @@ def _submitted(flink: Flink, run: Run, name: str) -> SurecountError:
 
 
 def _variables(run: Run) -> dict[str, str]:
-    # No argument, since the code may be that of an earlier run, which refuses those that it does not know.
+    # An environment variable, because the code of an earlier run would refuse an unknown argument.
     return {"SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids)}
 
 

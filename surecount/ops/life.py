@@ -144,7 +144,7 @@ class Life:
 
     @contextmanager
     def successor(self, job: str, parallelism: int | None) -> Iterator[WaitingClient]:
-        """Build the next job while the present one runs. That shortens the downtime, and finds errors before it."""
+        """Build the next job while the present one runs. Errors show before the stop, and the pause is shorter."""
         name = self._pipeline.job(job).name
         self._on_step(Step.BUILDING.of(name))
         building = build_successor(
