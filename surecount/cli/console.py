@@ -118,7 +118,8 @@ def run(app: typer.Typer) -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, stop)
     try:
-        app(standalone_mode=True)
+        with _repeating_dropped_interrupts():
+            app(standalone_mode=True)
     except BaseException as error:
         if stopped_by:  # whatever the type: confluent_kafka turns an interrupt in a constructor into a TypeError
             err.print("interrupted")
@@ -127,6 +128,26 @@ def run(app: typer.Typer) -> None:
             raise
         err.print(f"error: {error}", style="red", soft_wrap=True)
         sys.exit(error.exit_code)
+
+
+@contextmanager
+def _repeating_dropped_interrupts() -> Iterator[None]:
+    """Raise KeyboardInterrupt again if it was raised in a finalizer, where Python only prints it and goes on."""
+    report = sys.unraisablehook
+
+    def on_dropped(dropped: sys.UnraisableHookArgs) -> None:
+        if isinstance(dropped.exc_value, KeyboardInterrupt):
+            signal.signal(signal.SIGALRM, signal.default_int_handler)
+            signal.setitimer(signal.ITIMER_REAL, 0.1)  # later, since Python also drops what this hook raises
+        else:
+            report(dropped)
+
+    sys.unraisablehook = on_dropped
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        sys.unraisablehook = report
 
 
 @contextmanager

@@ -107,3 +107,22 @@ print("the command goes on")
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (128 + signal.SIGTERM, "", "interrupted\n")
+
+
+def test_a_signal_during_a_finalizer_ends_the_command_after_its_clean_up() -> None:
+    program = """
+import signal, threading, typer, weakref
+from surecount.cli.console import run
+app = typer.Typer()
+@app.command()
+def follow():
+    try:
+        weakref.finalize(set(), lambda: signal.raise_signal(signal.SIGTERM))
+        threading.Event().wait(20)
+        print("the command goes on")
+    finally:
+        print("cleaned up")
+run(app)
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (128 + signal.SIGTERM, "cleaned up\n", "interrupted\n")
