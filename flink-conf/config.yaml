@@ -61,6 +61,9 @@ application-result-store.delete-on-commit: false
 # Commands wait for a job's state and checkpoints through the REST API. By default, its answers are up to 3 s old.
 rest.cache.execution-graph.timeout: 100 ms
 rest.cache.checkpoint-statistics.timeout: 100 ms
+# If a TaskManager dies while the JobManager fetches its metrics, all metrics of the REST API stay as they are until that
+# request times out: by default, for 10 min. Savepoints are not limited by this.
+web.timeout: 30 s
 # Refuse jar uploads: `flink run`, which surecount uses, submits jobs without them.
 web.submit.enable: false
 # Flink always sends this header. Its default allows every web page to read the answers; no page has this origin.

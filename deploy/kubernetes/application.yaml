@@ -111,6 +111,7 @@ spec:
     taskmanager.jvm-exit-on-oom: "true"
     rest.cache.execution-graph.timeout: "100 ms"
     rest.cache.checkpoint-statistics.timeout: "100 ms"
+    web.timeout: "30 s"
     web.submit.enable: "false"
     web.access-control-allow-origin: "none"
     metrics.reporter.prom.factory.class: "org.apache.flink.metrics.prometheus.PrometheusReporterFactory"

@@ -63,7 +63,7 @@ def job_facts(flink: Flink, job: Job, topics: Collection[str] = (), stale: Unkno
         timeout_ms=config["timeout"] if config else None,
         restarts=restarts,
         restarted_ms=restarted,
-        cause=flink.cause(job.id) if restarts or details["state"] != "RUNNING" else "",
+        cause=flink.cause(job.id) if restarts or restarted or details["state"] != "RUNNING" else "",
         completed_ms=completed["latest_ack_timestamp"] if completed else None,
         # Not Flink's counts, which include checkpoints that could not begin while tasks were starting.
         failed_lately=sum(checkpoint["status"] == "FAILED" for checkpoint in found["history"]),

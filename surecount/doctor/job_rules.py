@@ -24,12 +24,13 @@ def check_job(job: JobFacts, now_ms: int) -> list[Finding]:
 
 def check_restarts(job: JobFacts, now_ms: int) -> Finding:
     """A restart is an alarm for ten minutes, and until a checkpoint completes."""
-    if not job.restarts:
+    if not job.restarts and job.restarted_ms is None:
         return Finding("ok", f"{job.name} did not restart")
     if job.restarted_ms is None:
         return Finding("warn", f"{job.name} restarted {job.restarts} time(s){_because(job.cause)}")
     age = now_ms - job.restarted_ms
-    told = f"{job.name} restarted {job.restarts} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
+    restarts_ = max(job.restarts, 1)  # the number is a metric, which may be older than the restart
+    told = f"{job.name} restarted {restarts_} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
     if job.completed_ms is None or job.completed_ms < job.restarted_ms:
         return Finding("fail", f"{told}; it has completed no checkpoint since")
     return Finding("fail" if age < RECENT_MS else "warn", told)

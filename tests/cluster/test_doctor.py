@@ -16,6 +16,7 @@ from uuid import uuid4
 from confluent_kafka import Producer
 
 from surecount.doctor import health
+from surecount.flink import metrics
 from surecount.flink.transactions import Transaction, transactions
 from surecount.generator.generate import Options, generate
 from surecount.kafka import clients
@@ -111,6 +112,21 @@ def test_doctor_reports_open_transactions_and_wrong_topic_settings(make: Callabl
     assert rows["last_stable_offset"]["state"] == "ok"
 
 
+def kill_taskmanager_during_a_fetch_of_metrics(run: Running) -> None:
+    """Leave the JobManager waiting for an answer, during which it fetches no metrics at all."""
+
+    def cpu_time() -> Any:
+        return run.flink.get("/jobmanager/metrics?get=Status.JVM.CPU.Time")
+
+    pid = run.stack.taskmanagers()["taskmanager-1"]
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        before = cpu_time()
+        wait_until(lambda: cpu_time() != before, 60, "a fetch of metrics")
+    finally:
+        os.kill(pid, signal.SIGKILL)
+
+
 def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]) -> None:
     # The only checkpoints are those triggered below, and only the first window closes. Another write after the
     # abort would fail, and restart the job before its commit does.
@@ -153,11 +169,12 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
     assert f"problem: {failed_commits[0]}" in command(run, "status", expect=1)
 
     take_checkpoint(run, job)  # a restart from the one before would repeat the commit, which would fail and count again
-    os.kill(run.stack.taskmanagers()["taskmanager-1"], signal.SIGKILL)
+    kill_taskmanager_during_a_fetch_of_metrics(run)
     # The job may restart several times until the TaskManager is back.
     restarted = re.compile(rf"{run.pipeline.name}\.aggregate restarted [1-9]\d* time\(s\), the last ")
     wait_until(lambda: restarted.search("\n".join(problems())), 60, "the restart", seen=problems)
     wait_until(lambda: run.stack.status().ok, 60, "the stack to be healthy again", seen=run.stack.status)
+    wait_until(lambda: metrics.restarts(run.flink, job), 90, "Flink to fetch metrics again", poll_s=1)
     status = json.loads(command(run, "status", "--json", expect=1))
     (restart_problem,) = [problem for problem in status["problems"] if restarted.match(problem)]
     assert "ago: " in restart_problem  # followed by the exception

@@ -77,6 +77,7 @@ def test_an_empty_replay_topic_is_not_an_idle_partition() -> None:
         # A restart long ago, with checkpoints since: shown, no alarm.
         ({"restarts": 1, "restarted_ms": NOW - 700_000}, ["warn", "ok", "ok"]),
         ({"restarts": 1, "restarted_ms": NOW - 500_000}, ["fail", "ok", "ok"]),
+        ({"restarts": 0, "restarted_ms": NOW - 500_000}, ["fail", "ok", "ok"]),  # the metric is outdated
         ({"restarts": 1, "restarted_ms": NOW - 700_000, "completed_ms": NOW - 800_000}, ["fail", "fail", "ok"]),
         ({"failed_lately": 3}, ["ok", "ok", "ok"]),
         ({"failed_in_a_row": 1, "failed_lately": 3}, ["ok", "fail", "ok"]),
