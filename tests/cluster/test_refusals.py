@@ -197,6 +197,7 @@ def test_starts_of_ingest_and_relay_that_would_lose_records_are_refused(
     wait_for_checkpoint(run, 5, job="ingest")
     send(run, 10, now, keys=5, topic="far", kafka=far_kafka)
     wait_for_checkpoint(run, 10, job="relay.far", topic="far", kafka=far_kafka)
+    assert tuple(life_of(run).rescale(jobs, 2)) == jobs  # the counts below show that offsets and ids are kept
     life_of(run).stop(jobs)
     send(run, 10, now, keys=10, topic="far", kafka=far_kafka)
     admin = AdminClient(clients.properties(far_kafka))

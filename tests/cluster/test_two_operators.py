@@ -95,6 +95,8 @@ KILLED_COMMANDS = [
     Killed(UPGRADE, Step.SUBMITTING, "`surecount start` starts it with the current pipeline file and code", 1),
     Killed(("start", "--parallelism", "2"), Step.CONFIRMING, "runs already"),
     Killed(UPGRADE, Step.WATCHING, "stays as it is"),
+    Killed(("rescale", "--parallelism", "1"), "client:1", "runs as"),  # while it builds the next job
+    Killed(("rescale", "--parallelism", "2"), Step.STOPPING, "runs as"),  # while the built job waits
 ]
 """Run in this order on one pipeline. Its file changes before each upgrade."""
 
@@ -112,7 +114,7 @@ def test_a_killed_command_can_be_repeated_or_names_the_next_command(make: Callab
         print(number, killed.command, output)
         assert killed.output in output, f"{killed.command}, killed at {killed.step!r}"
     runs = life_of(run).ledger("aggregate").runs()
-    assert [one.parallelism for one in runs] == [1, 1, 2, 2, 2]
+    assert [one.parallelism for one in runs] == [1, 1, 2, 2, 2, 1, 2]
     assert life_of(run).running(["aggregate"])["aggregate"].id == runs[-1].job_id
     check_each_result_once(run, 10 * len(KILLED_COMMANDS), at_ms)
 
