@@ -92,12 +92,13 @@ EXPECTED_FILES = {
 """Patterns for files of the stack that the search must include, each with text that is in one of them."""
 
 
-def files_of(folder: Path) -> Iterator[Path]:
-    """Yield the regular files of a folder. Files may vanish meanwhile."""
-    for path in folder.rglob("*"):
-        with suppress(OSError):
-            if path.is_file():
-                yield path
+def read_files(folder: Path) -> Iterator[tuple[str, bytes]]:
+    """Yield the relative path and content of each regular file. A running job deletes files and folders meanwhile."""
+    for parent, _, names in os.walk(folder):
+        for path in (Path(parent, name) for name in names):
+            with suppress(FileNotFoundError):
+                if path.is_file():
+                    yield str(path.relative_to(folder)), path.read_bytes()
 
 
 @pytest.fixture(scope="module")
@@ -260,7 +261,7 @@ def test_no_file_output_process_or_rest_answer_contains_the_password(
         for line in ("check", "doctor", "audit", "submit"):
             commands.run(f"{line} PIPELINE", expect=2)
 
-    written = {str(path.relative_to(stack.directory)): path.read_bytes() for path in files_of(stack.directory)}
+    written = dict(read_files(stack.directory))
     found = [
         name for texts in (written, answers, commands.printed) for name, content in texts.items() if shows(content)
     ]
