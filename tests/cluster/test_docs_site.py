@@ -67,8 +67,10 @@ def test_each_page_loads_completely_and_fits_phones_and_screens(browser: Browser
     assert {"doctor", "reference/settings"} <= {*names}
     with browser.new_context() as context:
         context.set_default_timeout(TIMEOUT_MS)
-        page = context.new_page()
-        faults = {name: [*_faults(page, address, f"{address}{name}/")] for name in names}
+        faults = {}
+        for name in names:
+            with context.new_page() as page:  # in one tab, requests of the page before would be cancelled and count
+                faults[name] = [*_faults(page, address, f"{address}{name}/")]
     assert {name: found for name, found in faults.items() if found} == {}
 
 
@@ -87,7 +89,7 @@ def _faults(page: Page, address: str, url: str) -> Iterator[str]:
         if not request.url.startswith((address, "data:", "blob:")):
             yield f"loads {request.url}"
         elif request.failure or ((response := request.response()) and response.status >= 400):
-            yield f"cannot load {request.url}"
+            yield f"cannot load {request.url}: {request.failure or 'HTTP error'}"
 
 
 @pytest.mark.parametrize(
