@@ -34,7 +34,7 @@ interleavings: setup ## two operators at once, whose commands are killed: make i
 
 STACK_TESTS := $(BIN)/python -m pytest tests/cluster tests/job --dist loadfile --no-loadscope-reorder --durations 25
 
-test: setup ## all tests but the long ones: 25 to 40 minutes on 2 cores; with ARGS="PATH …" what they choose
+test: setup ## all tests but the long ones: 25 to 45 minutes on 2 cores; with ARGS="PATH …" what they choose
 ifeq ($(ARGS),)
 	@$(BIN)/python -m pytest tests/unit -q -n auto
 	@$(STACK_TESTS) -n 3 -m "not long"
@@ -92,6 +92,6 @@ java/target/.fetched: java/pom.xml $(wildcard java/src/*/java/surecount/*.java) 
 	@echo "fetching the jars, and building our own …"
 	@rm -rf java/target
 	@mvn --batch-mode --quiet --file java/pom.xml package
-	@echo "running a job on a stack, so that starts need not load their classes anew …"
+	@echo "running a job on a stack, to archive Java classes for quicker starts …"
 	@$(BIN)/python -m surecount.ops.class_archive
 	@touch $@
