@@ -29,8 +29,8 @@ def check_restarts(job: JobFacts, now_ms: int) -> Finding:
     if job.restarted_ms is None:
         return Finding("warn", f"{job.name} restarted {job.restarts} time(s){_because(job.cause)}")
     age = now_ms - job.restarted_ms
-    restarts_ = max(job.restarts, 1)  # the number is a metric, which may be older than the restart
-    told = f"{job.name} restarted {restarts_} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
+    count = max(job.restarts, 1)  # Flink's numRestarts metric may not include this restart yet
+    told = f"{job.name} restarted {count} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
     if job.completed_ms is None or job.completed_ms < job.restarted_ms:
         return Finding("fail", f"{told}; it has completed no checkpoint since")
     return Finding("fail" if age < RECENT_MS else "warn", told)

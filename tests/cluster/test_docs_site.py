@@ -69,7 +69,7 @@ def test_each_page_loads_completely_and_fits_phones_and_screens(browser: Browser
         context.set_default_timeout(TIMEOUT_MS)
         faults = {}
         for name in names:
-            with context.new_page() as page:  # in one tab, requests of the page before would be cancelled and count
+            with context.new_page() as page:  # a new tab, so that no request of the previous page is counted
                 faults[name] = [*_faults(page, address, f"{address}{name}/")]
     assert {name: found for name, found in faults.items() if found} == {}
 

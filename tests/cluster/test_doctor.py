@@ -113,7 +113,7 @@ def test_doctor_reports_open_transactions_and_wrong_topic_settings(make: Callabl
 
 
 def kill_taskmanager_during_a_fetch_of_metrics(run: Running) -> None:
-    """Leave the JobManager waiting for an answer, during which it fetches no metrics at all."""
+    """Pause the TaskManager until a fetch begins, then kill it. Flink fetches no metrics until ``web.timeout``."""
 
     def cpu_time() -> Any:
         return run.flink.get("/jobmanager/metrics?get=Status.JVM.CPU.Time")
