@@ -55,7 +55,13 @@ def find_java() -> Path:
 
 @cache
 def _version_of(java: Path) -> int | None:
-    return parse_java_version(subprocess.run([java, "-version"], capture_output=True, text=True, check=False).stderr)
+    done = subprocess.run([java, "-version"], capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise SurecountError(
+            f"{java} does not start:\n{(done.stdout + done.stderr).strip()}",
+            "check the options in JAVA_TOOL_OPTIONS and JDK_JAVA_OPTIONS",
+        )
+    return parse_java_version(done.stderr)
 
 
 def parse_java_version(printed: str) -> int | None:

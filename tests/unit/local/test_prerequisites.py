@@ -55,6 +55,13 @@ def test_another_java_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         prerequisites.find_java()
 
 
+def test_a_java_that_does_not_start_is_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    _fake_java(tmp_path, "17.0.1").write_text("#!/bin/sh\necho \"Unrecognized VM option 'Typo'\" >&2\nexit 1\n")
+    monkeypatch.setenv("JAVA_HOME", str(tmp_path))
+    with pytest.raises(SurecountError, match="does not start:\nUnrecognized VM option 'Typo'"):
+        prerequisites.find_java()
+
+
 def test_a_java_home_without_java_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(SurecountError, match="no bin/java"):
