@@ -19,11 +19,14 @@ def wait_until(
     condition: Callable[[], T],
     timeout_s: float,
     what: str,
-    poll_s: float = 0.1,
+    poll_s: float | None = None,
     *,
     seen: Callable[[], object] | None = None,
 ) -> T:
     """Call ``condition`` every ``poll_s`` seconds until its result is truthy, and return that result.
+
+    Without ``poll_s``, the pause is a twentieth of the time waited so far, from 0.1 to 0.5 s. A long wait often means
+    a busy machine, which frequent requests would slow down further.
 
     ``condition`` is called at least once, and once more after the deadline: on a slow machine it may have become true
     in the meantime. Its exceptions are not caught.
@@ -31,13 +34,13 @@ def wait_until(
     After ``timeout_s`` seconds, raises :class:`WaitTimeoutError`. The message contains ``what`` and the result of
     ``seen()`` or, without ``seen``, the last result of ``condition``.
     """
-    deadline = time.monotonic() + timeout_s
+    began = time.monotonic()
     while True:
-        late = time.monotonic() >= deadline
+        waited_s = time.monotonic() - began
         value = condition()
         if value:
             return value
-        if late:
+        if waited_s >= timeout_s:
             last = seen() if seen is not None else value
             raise WaitTimeoutError(f"waited {timeout_s:g} s for {what}; last seen: {last!r}")
-        time.sleep(poll_s)
+        time.sleep(min(max(0.1, waited_s / 20), 0.5) if poll_s is None else poll_s)

@@ -9,7 +9,10 @@ names and summaries in :data:`COMMANDS`.
 
 from __future__ import annotations
 
+import gc
+from functools import cache
 from importlib import import_module
+from types import ModuleType
 from typing import Annotated, Any
 
 import typer
@@ -58,13 +61,24 @@ def load(name: str) -> Any:
     path, summary = COMMANDS[name]
     module, _, attribute = path.partition(".")
     with ending_at_once():
-        found = getattr(import_module(f"surecount.cli.{module}"), attribute)
+        found = getattr(_import_without_gc(f"surecount.cli.{module}"), attribute)
     holder = typer.Typer()
     if isinstance(found, typer.Typer):
         holder.add_typer(found, name=name, help=summary)
     else:
         holder.command(name)(with_rest_tls(found))
     return typer.main.get_group(holder).commands[name]
+
+
+@cache
+def _import_without_gc(name: str) -> ModuleType:
+    """Imported objects are never freed, so keep the garbage collector from searching them, now and at exit."""
+    gc.disable()
+    try:
+        return import_module(name)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 class _Commands(TyperGroup):

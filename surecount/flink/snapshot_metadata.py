@@ -15,6 +15,7 @@ import json
 import struct
 import sys
 from collections.abc import Iterable, Iterator
+from functools import cache
 from typing import Any
 
 from surecount.flink.gateway import start_jvm
@@ -75,10 +76,9 @@ def _is_keyed(operator: Any) -> bool:
 
 def _splits(jvm: Any, operator: Any) -> Iterator[tuple[str, int, int]]:
     """Topic, partition and next offset of each split of a Kafka source."""
-    serializer = jvm.org.apache.flink.connector.kafka.source.split.KafkaPartitionSplitSerializer()
     for element in _elements(operator, _SOURCE_STATE):
         version, split = _versioned(element)
-        found = serializer.deserialize(version, split)
+        found = _split_serializer(jvm).deserialize(version, split)
         yield found.getTopic(), found.getPartition(), found.getStartingOffset()
 
 
@@ -94,6 +94,12 @@ def _committables(jvm: Any, operator: Any) -> Iterator[tuple[str, int, int]]:
                 yield found.getTransactionalId(), found.getProducerId(), found.getEpoch()
 
 
+@cache  # each part of a Java name is a request to the JVM
+def _split_serializer(jvm: Any) -> Any:
+    return jvm.org.apache.flink.connector.kafka.source.split.KafkaPartitionSplitSerializer()
+
+
+@cache
 def _collector_serializer(jvm: Any) -> Any:
     """Flink's serializer for the state of sink committers, with the connector's serializer for a transaction."""
     name = "org.apache.flink.connector.kafka.sink.KafkaCommittableSerializer"
