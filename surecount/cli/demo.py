@@ -114,7 +114,9 @@ def _pipeline_file(folder: Path, stack: Stack) -> Path:
 
 
 def _run(stack: Stack, pipeline: Pipeline, file: Path, seconds: int) -> None:
-    options = Options(events=RATE * seconds, keys=KEYS, rate=RATE, late=0.01, bad=0.005, disorder_ms=1500, partitions=2)
+    options = Options(
+        events=RATE * seconds, keys=KEYS, rate=RATE, late=0.01, bad=0.005, disorder_ms=1500, partitions=2, pace_ms=250
+    )
     topics.ensure_source(pipeline, options.partitions)
     topics.ensure_outputs(pipeline)
     flink = Flink(stack.flink_url)

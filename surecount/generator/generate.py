@@ -35,8 +35,6 @@ __all__ = ["Expected", "Options", "Summary", "generate", "parse_start"]
 _SLICE = 4_096
 _POLL_S = 0.1
 _CALLBACKS_S = 10.0
-# With a rate, records are sent in groups, to save a system call for each.
-_PACE_S = 0.01
 
 _SPEED = {
     "compression.type": "lz4",
@@ -108,7 +106,7 @@ def generate(
 ) -> Summary:
     """Create missing source topics, and send the same events to each pathway.
 
-    ``on_progress`` gets the number of records sent to a pathway so far, some dozens of times a second. Ctrl-C or
+    ``on_progress`` gets the number of records sent to a pathway so far, after each group of records. Ctrl-C or
     ``stop`` ends the run early, after all sent records are delivered. Raise SurecountError if the counts and sums would
     not be known, or if a record was not delivered.
     """
@@ -130,6 +128,8 @@ def generate(
         for records in _paced(run, options, ways.poll):
             if stop.is_set():
                 break
+            if not len(records):
+                continue
             ways.send(batches.of(records))
             # Count bad records by the index of their kind.
             kind = np.where(records.kind < 0, records.kind, batches.kind_of(records.kind))
@@ -222,7 +222,7 @@ class _Pathways:
 
 
 def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterator[Records]:
-    """Yield slices of the records: at once, or with a rate when the clock reaches their send times."""
+    """Yield slices of the records: at once, or with a rate those whose send times are in the last ``pace_ms``."""
     chances = Chances.of(options)
     began = time.monotonic()
     for records in stream(run, chances):
@@ -230,7 +230,8 @@ def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterat
             yield from (records.cut(slice(i, i + _SLICE)) for i in range(0, len(records), _SLICE))
             continue
         # Late events that are left at the end are sent at once.
-        due = (np.minimum(records.send_ms, run.end_ms) - run.start_ms) / 1_000
+        due_ms = np.minimum(records.send_ms, run.end_ms) - run.start_ms
+        due = np.ceil(due_ms / options.pace_ms) * options.pace_ms / 1_000
         first = 0
         while first < len(records):
             elapsed = time.monotonic() - began
@@ -239,7 +240,7 @@ def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterat
                 yield records.cut(slice(first, last))
                 first = last
             else:
-                poll(min(_POLL_S, max(_PACE_S, due[first] - elapsed)))
+                poll(min(_POLL_S, due[first] - elapsed + 0.001))  # the client rounds down to whole ms
                 # An empty slice lets the caller check for an interrupt.
                 yield records.cut(slice(0, 0))
 

@@ -20,6 +20,8 @@ class Options:
     - ``events``: the number of events, without duplicates and bad records.
     - ``keys``: the number of keys of the first aggregate; by default a number that suits the events.
     - ``rate``: events a second; by default they are sent at full speed.
+    - ``pace_ms``: with a ``rate``, the time between two groups of records. At low rates, the CPU time of generator,
+      broker and job depends on the number of groups, hardly on that of records.
     - ``per_window``: events of a key in a window, if there is no ``rate``.
     - ``late``, ``bad``, ``duplicates``: fractions of the events.
     - ``disorder_ms``: how far events are out of order.
@@ -47,6 +49,7 @@ class Options:
     pathway: str | None = None
     skew_ms: int = 0
     spool: str | None = None
+    pace_ms: int = 10
 
     def __post_init__(self) -> None:
         _within("--events", self.events, 1, MAX_EVENTS)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
 from surecount.errors import SurecountError
-from surecount.generator.generate import Options, Summary, _check_times, _chosen, generate
+from surecount.generator.generate import Options, Summary, _check_times, _chosen, _paced, generate
 from surecount.generator.plan import plan
 from surecount.kafka.topic_rules import Topic
 from tests.support.generated import MINUTE, NOW, PATHWAYS, pipeline
@@ -24,6 +26,18 @@ def test_one_or_all_pathways_get_the_records() -> None:
     assert [pathway.name for pathway in _chosen(shop, "west")] == ["west"]
     with pytest.raises(SurecountError, match="--pathway north: shop has no such pathway\n  → its pathways: east, west"):
         generate(shop, Options(10, pathway="north"))
+
+
+def test_with_a_rate_records_come_in_groups_and_never_early() -> None:
+    options = Options(events=2_000, keys=10, rate=10_000, pace_ms=50)
+    run, began = plan(pipeline(), options, NOW), time.monotonic()
+    groups = []
+    for records in filter(len, _paced(run, options, time.sleep)):
+        assert records.send_ms.max() - run.start_ms <= (time.monotonic() - began) * 1_000
+        groups.append(len(records))
+        time.sleep(0.002)  # a sender that takes so long that further records are due afterwards
+    assert sum(groups) == 2_000
+    assert len(groups) <= 6
 
 
 def source(**settings: str) -> Topic:
