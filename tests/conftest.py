@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 import subprocess
 import tomllib
@@ -21,6 +22,7 @@ from surecount.generator.generate import Options
 from surecount.kafka import topics
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
+from tests.support.environment import LESS_CPU
 from tests.support.examples import examples
 from tests.support.pipelines import FAILED, Load, Running, keep_forever, running_stack
 
@@ -32,6 +34,13 @@ settings.load_profile("surecount")
 def pytest_configure() -> None:
     # SIGTERM ends pytest like Ctrl-C, so that fixtures stop the processes that they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    os.environ.update({name: value for name, value in LESS_CPU.items() if name not in os.environ})
+
+
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    """Run the files that use the shared stack last. It takes CPU time from its start on, also while it is idle."""
+    sharing = {item.path for item in items if "stack" in item.fixturenames and not hasattr(item.module, "stack")}
+    items.sort(key=lambda item: item.path in sharing)
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -9,7 +9,7 @@ import threading
 from pathlib import Path
 
 from surecount.local import processes
-from tests.support.commands import COMMAND, QUICK_JVMS, run_command
+from tests.support.commands import COMMAND, run_command
 
 
 def test_usage_errors_exit_with_code_2(tmp_path: Path) -> None:
@@ -26,7 +26,7 @@ def test_a_terminated_demo_leaves_no_process_and_no_file(tmp_path: Path) -> None
     scratch.mkdir()
     demo = subprocess.Popen(
         [*COMMAND, "demo"], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        env={**os.environ, **QUICK_JVMS, "TMPDIR": str(scratch), "COLUMNS": "200"}, start_new_session=True,
+        env={**os.environ, "TMPDIR": str(scratch), "COLUMNS": "200"}, start_new_session=True,
     )  # fmt: skip
     assert demo.stdout is not None
     watchdog = threading.Timer(120, demo.kill)

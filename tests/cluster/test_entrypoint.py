@@ -17,7 +17,6 @@ from surecount.local.layout import PROJECT
 from surecount.local.processes import is_alive
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.support.commands import QUICK_JVMS
 from tests.support.pipelines import Running
 
 NAME = "127.0.0.1"
@@ -46,7 +45,7 @@ def entrypoint(stack: Stack, tmp_path: Path) -> Iterator[subprocess.Popen[bytes]
     }
     properties = "\n".join(f"{key}: {value}" for key, value in settings.items())
     environ = {
-        **os.environ, **QUICK_JVMS, "SURECOUNT_ROLE_DIR": str(tmp_path / "role"), "FLINK_PROPERTIES": properties,
+        **os.environ, "SURECOUNT_ROLE_DIR": str(tmp_path / "role"), "FLINK_PROPERTIES": properties,
     }  # fmt: skip
     with (tmp_path / "out").open("wb") as output:
         process = subprocess.Popen(

@@ -21,7 +21,6 @@ from surecount.local.layout import PROJECT
 from surecount.local.ports import HOST
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.support.commands import QUICK_JVMS
 from tests.support.pipelines import PIPELINE, Running
 
 ENTRYPOINT = str(PROJECT / "deploy" / "entrypoint.sh")
@@ -92,7 +91,7 @@ def properties(keys: Path, who: str, **ports: int) -> str:
 def running(folder: Path, role: str, settings: str) -> Iterator[Callable[[], str]]:
     """Run a role of the image's entrypoint. Yields a function that returns its output."""
     folder.mkdir()
-    environ = {**os.environ, **QUICK_JVMS, "SURECOUNT_ROLE_DIR": str(folder / "role"), "FLINK_PROPERTIES": settings}
+    environ = {**os.environ, "SURECOUNT_ROLE_DIR": str(folder / "role"), "FLINK_PROPERTIES": settings}
     with (folder / "out").open("wb") as output:
         process = subprocess.Popen([ENTRYPOINT, role, HOST], env=environ, stdout=output, stderr=subprocess.STDOUT)
         try:
@@ -125,7 +124,6 @@ def test_a_job_runs_with_tls_and_clients_without_a_valid_certificate_are_refused
         wait_until(lambda: health.taskmanager(HOST, [url]), 90, "a TaskManager to be registered over TLS", seen=output)
 
         client = {
-            **QUICK_JVMS,
             "SURECOUNT_ROLE_DIR": str(tmp_path / "client"),
             "FLINK_PROPERTIES": properties(keys, "client", **chosen_ports),
         }

@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 from surecount.local.layout import PROJECT
-from tests.support.commands import QUICK_JVMS
 
 PAGES = sorted((PROJECT / "docs" / "tutorials").glob("*.md"))
 _BLOCK = re.compile(r'^```(\w+)(?: title="([^"]+)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)
@@ -53,7 +52,7 @@ class Shell:
         self._folder = folder
         self._servers = "localhost:9092"
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-        self._environment = {**os.environ, **QUICK_JVMS, "PATH": path, "COLUMNS": "200"}
+        self._environment = {**os.environ, "PATH": path, "COLUMNS": "200"}
 
     def write(self, name: str, text: str) -> None:
         path = self._folder / name

@@ -14,7 +14,7 @@ import pytest
 
 from surecount.local import processes
 from surecount.local.layout import PROJECT
-from tests.support.commands import QUICK_JVMS
+from tests.support.environment import LESS_CPU
 
 _LONG_S = 300
 _PORTS = ("--kafka-port", "0", "--flink-port", "0")
@@ -43,7 +43,7 @@ class Installed:
         environment = {name: os.environ[name] for name in ("PATH", "JAVA_HOME", "HOME", "TMPDIR") if name in os.environ}
         done = subprocess.run(
             [self._venv / "bin" / "surecount", *arguments], cwd=self.folder, text=True, timeout=_LONG_S, check=False,
-            env={**environment, **QUICK_JVMS, "COLUMNS": "200"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            env={**environment, **LESS_CPU, "COLUMNS": "200"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         )  # fmt: skip
         assert done.returncode == expect, f"{arguments}: exit {done.returncode}\n{done.stdout}"
         return done.stdout

@@ -10,12 +10,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from surecount.local import jvm
 from tests.support.pipelines import Running
 
 COMMAND = [sys.executable, "-m", "surecount.cli.main"]
-QUICK_JVMS = {"JAVA_TOOL_OPTIONS": jvm.QUICK_COMPILER}
-"""For the environment of short-lived stacks: the JVM's optimizing compiler would take almost half of the CPU time."""
 
 
 def run_command(folder: Path, *arguments: str, expect: int = 0, stdin: str | None = None) -> str:

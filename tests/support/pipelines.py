@@ -28,7 +28,6 @@ from surecount.generator.generate import Options, Summary, generate
 from surecount.kafka import clients, consumer_groups, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.reader import open_consumer
-from surecount.local.flink import quickly_compiled
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import WaitTimeoutError, wait_until
@@ -62,7 +61,7 @@ def running_stack(
     **options: Any,
 ) -> Iterator[None]:
     """Start a stack on free ports, and remove it at the end. Keep its logs if a test failed."""
-    stack.up(kafka_port=0, flink_port=0, flink_settings=quickly_compiled(), **options)
+    stack.up(kafka_port=0, flink_port=0, **options)
     try:
         yield
     finally:
@@ -175,12 +174,17 @@ def keep_forever(pipeline: Pipeline) -> None:
 
 
 class Load:
-    """Generated events at a steady rate, from now until :meth:`end`."""
+    """Generated events at a steady rate, from now until :meth:`end`.
+
+    They come in groups, two or three between checkpoints. An even trickle would keep more than a core busy.
+    """
 
     def __init__(self, pipeline: Pipeline, options: Options) -> None:
         print(f"seed {options.seed}")
         self._stop = threading.Event()
-        self._sending = ThreadPoolExecutor(1).submit(generate, pipeline, options, None, self._stop)
+        self._sending = ThreadPoolExecutor(1).submit(
+            generate, pipeline, replace(options, pace_ms=400), None, self._stop
+        )
 
     def stop(self) -> None:
         """Stop sending."""
