@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
+import requests
+
 from surecount import config
 from surecount.config import Pipeline
+from surecount.http_server import Server, listen
 from surecount.rejects.reading import Reject
+from surecount.view.answers import Answers
 from surecount.view.database import Database
 from surecount.view.fill import shapes
 from surecount.view.records import Batch
+from surecount.view.server import application
 from surecount.view.store import Position, Store
 
 
@@ -93,3 +99,14 @@ SOME = [
     window("ada", 7, 2, -5, late=True),
 ]
 """Two days of ada, three hours of bob, and a correction."""
+
+
+@contextmanager
+def served(pipeline: Pipeline) -> Iterator[str]:
+    listener = listen("127.0.0.1", 0)
+    with Server(application(Answers(pipeline)), [listener], max_connections=64):
+        yield listener.url
+
+
+def get(url: str, **how: Any) -> requests.Response:
+    return requests.get(url, timeout=20, **how)

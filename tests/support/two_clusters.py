@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -217,3 +217,36 @@ SENT = st.builds(
     headers=OWN,
 )
 """Any records, sent to either cluster."""
+
+
+SOME_SENT = [
+    Sent(n, far=far, topic_partition=("b", 0), bad=n == 2, headers=(("x", b"1"),))
+    for n in range(3)
+    for far in (False, True)
+]
+
+
+def change(topic: str, **changed: Any) -> Callable[[Clusters], None]:
+    """Change the first record of a topic; a callable changes its headers."""
+
+    def mutate(clusters: Clusters) -> None:
+        topic_partition = next(
+            topic_partition
+            for topic_partition, log in clusters.main.messages.items()
+            if topic_partition[0] == topic and log
+        )
+        with_headers = dict(changed)
+        if callable(headers := with_headers.get("headers")):
+            given = dict(clusters.main.messages[topic_partition][0].headers() or [])
+            with_headers["headers"] = list(headers(given).items())
+        clusters.main.change(topic_partition, 0, **with_headers)
+
+    return mutate
+
+
+def with_surecount_headers(**texts: str) -> dict[str, Any]:
+    return {"headers": lambda given: {**given, **{f"surecount.{name}": text.encode() for name, text in texts.items()}}}
+
+
+def without_header(name: str) -> dict[str, Any]:
+    return {"headers": lambda given: {other: value for other, value in given.items() if other != name}}

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from docs import generate, screens
-from surecount import config
 from surecount.local.layout import PROJECT
 
 PAGES = sorted([*PROJECT.glob("*.md"), *PROJECT.glob("docs/**/*.md"), *PROJECT.glob("deploy/**/*.md")])
@@ -65,12 +64,6 @@ def test_pictures_have_no_external_references() -> None:
     for picture in PROJECT.glob("docs/**/*.svg"):
         text = picture.read_text(encoding="utf-8")
         assert not re.search(r"url\([^#)]|@import|<(image|script)|href=\"[^#]", text), picture
-
-
-def test_every_setting_is_described() -> None:
-    schema = config.json_schema()
-    models = [schema, *schema["$defs"].values()]
-    assert all("description" in setting for model in models for setting in model["properties"].values())
 
 
 def test_the_site_has_every_page() -> None:

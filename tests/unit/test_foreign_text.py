@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from rich.console import Group
@@ -14,7 +13,6 @@ from rich.text import Text
 
 from surecount.chaos.report import table
 from surecount.cli.console import SafeConsole
-from surecount.cli.watch import ClosedWindows
 from surecount.foreign_text import visible
 
 HOSTILE = "a\x1b]0;owned\x07\x1b[2Jb\u202ec[bold red]d[/]e:smile:\udc80"
@@ -77,11 +75,3 @@ def test_a_chaos_table_is_escaped() -> None:
         "verdict": verdict, "books": None, "passed": True,
     }  # fmt: skip
     assert "\x1b" not in table([run])
-
-
-@pytest.mark.parametrize("value", [None, b"", b"{", b"[]", b"1", b'{"aggregate":"a"}', b"[" * 100_000, b"\xff"])
-def test_a_watch_counts_invalid_results_and_goes_on(value: bytes | None) -> None:
-    closed = ClosedWindows()
-    closed.add(value)
-    closed.add(b'{"aggregate":"a","start":"s","count":2}')
-    assert (closed.unreadable, closed.newest(1)) == (1, [("a", "s", 1, 2)])

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-import orjson
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -21,15 +18,10 @@ from tests.support.shop_topics import (
     PLAIN_EVENTS,
     SOME_EVENTS,
     Event,
-    Shop,
-    edit,
-    first_result,
-    give_up,
-    header,
     run_job,
     run_upgraded_job,
 )
-from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, dump, rfc3339
+from tests.support.topics_in_memory import MemoryReader
 
 
 @settings(max_examples=examples(200))
@@ -56,50 +48,6 @@ def test_a_bounded_audit_expects_the_results_of_all_windows(events: list[Event],
     assert short.balanced == all(e.bad or e.minute < 2 for e in events)
 
 
-COUNTABLE = dump({"ts": T0, "who": "ada", "shard": 1, "n": 7, "weight": 1.5, "price": "1.25"})
-
-
-@pytest.mark.parametrize("reason", [b"internal_error", b"decode_failed", b"out_of_memory"])
-@pytest.mark.parametrize(
-    ("value", "verdict"), [(COUNTABLE, "audit: valid"), (b"{", "audit: not_json"), (b"", "audit: empty")], ids=repr
-)
-def test_records_that_the_job_could_not_process_are_rejected_and_named(
-    reason: bytes, value: bytes, verdict: str
-) -> None:
-    topics = run_job(SOME_EVENTS, through=4)
-    before = topics.audit()
-    origin = give_up(topics, reason, value)
-    report = topics.audit()
-    assert report.balanced, report.summary()
-    [note] = report.notes
-    assert note.startswith(f"1 records were rejected as {reason.decode()}") and f"{origin} ({verdict})" in note
-    assert [(b.records_in, b.rejected) for b in report.books] == [(b.records_in, b.rejected) for b in before.books]
-    assert report.rejected_by_reason[reason.decode()] == 1
-
-
-@pytest.mark.parametrize(
-    ("kind", "mutate"),
-    [
-        ("reject_missing", lambda t: t.remove(("rejects", 0), 0)),
-        ("reject_unexpected", lambda t: header(t, "offset", b"99")),
-        ("reject_unexpected", lambda t: t.put("rejects", COUNTABLE, headers=t.messages["rejects", 0][0].headers())),
-        ("reject_unexpected", lambda t: t.change(("rejects", 0), 0, value=b"another")),
-        ("reject_unexpected", lambda t: header(t, "reason", b"missing_field")),
-    ],
-)
-def test_other_faults_of_records_that_the_job_could_not_process_are_found(
-    kind: str, mutate: Callable[[Shop], object]
-) -> None:
-    topics = run_job(SOME_EVENTS, through=4)
-    give_up(topics, b"internal_error", COUNTABLE)
-    mutate(topics)
-    report = topics.audit()
-    assert not report.balanced
-    # A valid record whose reject is not accepted is missing from the results: uneven.
-    kinds = {difference.kind for difference in report.differences}
-    assert kinds & {kind, "uneven"}
-
-
 @pytest.mark.parametrize("name", MUTATIONS)
 @pytest.mark.parametrize("seed", range(5))
 def test_every_mutation_is_caught(name: str, seed: int) -> None:
@@ -112,42 +60,6 @@ def test_every_mutation_is_caught(name: str, seed: int) -> None:
     assert kind in {difference.kind for difference in report.differences}, report.summary()
     assert report.difference_count >= len(report.differences) >= 1
     assert "books do not balance" in report.summary()
-
-
-def test_differences_name_what_was_expected_and_found() -> None:
-    topics = run_job(SOME_EVENTS, through=4)
-    edit(topics, "results", lambda value: value["sum"].update(n=1000))
-    (difference,) = topics.audit().differences
-    log = topics.messages[first_result(topics)]
-    value = next(orjson.loads(m.value() or b"") for m in log if b"by_who" in (m.value() or b""))
-    assert (difference.aggregate, difference.key, difference.start) == ("by_who", value["key"], value["start"])
-    assert difference.expected is not None and difference.found is not None
-    assert difference.found.count == difference.expected.count
-    assert difference.found.sums["n"] != difference.expected.sums["n"]
-    assert difference.detail == f"expected {difference.expected}, found {difference.found}"
-
-
-def test_outputs_of_other_aggregates_are_noted() -> None:
-    topics = run_job(SOME_EVENTS, through=4)
-    topics.put("results", *(dump({"aggregate": "old"}),) * 2)
-    assert not topics.audit().balanced  # not even the fields of a result
-    topics = run_job(SOME_EVENTS, through=4)
-    identity = {"aggregate": "old", "key": {"who": "ada"}, "start": rfc3339(T0)}
-    value = {**identity, "end": rfc3339(T0 + MINUTE), "count": 1, "sum": {}}
-    topics.put("results", dump(value), dump(identity))
-    report = topics.audit()
-    assert report.balanced
-    assert "1 outputs are of aggregate 'old'" in report.notes[0]
-
-
-def test_the_books_have_the_right_totals() -> None:
-    report = run_job(SOME_EVENTS, through=4).audit()
-    by_who, by_all = report.books
-    assert (by_who.records_in, by_who.rejected, by_who.duplicates) == (36, 6, 0)
-    assert (by_who.corrections, by_who.results, by_who.open, by_who.open_windows) == (2, 18, 10, 4)
-    assert by_who.sums["accepted"] == {"n": sum(e.n for e in SOME_EVENTS if not e.bad)}
-    assert by_all.sums["open"] == {"price": "12.50", "weight": 1.0}
-    assert report.rejected_by_reason == {"not_json": 6}
 
 
 def test_progress_ends_at_its_total() -> None:

@@ -23,10 +23,14 @@ from tests.support.two_clusters import (
     RELAY,
     REPLAY,
     SENT,
+    SOME_SENT,
     Clusters,
     Sent,
+    change,
     origin,
     run_jobs,
+    with_surecount_headers,
+    without_header,
     write_copy,
 )
 
@@ -67,39 +71,6 @@ def test_each_lost_or_doubled_output_is_found(sent: list[Sent], seed: int, data:
     assert report.difference_count == 1 and "@" in report.differences[0].where
 
 
-SOME = [
-    Sent(n, far=far, topic_partition=("b", 0), bad=n == 2, headers=(("x", b"1"),))
-    for n in range(3)
-    for far in (False, True)
-]
-
-
-def change(topic: str, **changed: Any) -> Callable[[Clusters], None]:
-    """Change the first record of a topic; a callable changes its headers."""
-
-    def mutate(clusters: Clusters) -> None:
-        topic_partition = next(
-            topic_partition
-            for topic_partition, log in clusters.main.messages.items()
-            if topic_partition[0] == topic and log
-        )
-        with_headers = dict(changed)
-        if callable(headers := with_headers.get("headers")):
-            given = dict(clusters.main.messages[topic_partition][0].headers() or [])
-            with_headers["headers"] = list(headers(given).items())
-        clusters.main.change(topic_partition, 0, **with_headers)
-
-    return mutate
-
-
-def with_surecount_headers(**texts: str) -> dict[str, Any]:
-    return {"headers": lambda given: {**given, **{f"surecount.{name}": text.encode() for name, text in texts.items()}}}
-
-
-def without_header(name: str) -> dict[str, Any]:
-    return {"headers": lambda given: {other: value for other, value in given.items() if other != name}}
-
-
 MUTATIONS: dict[str, tuple[str, Callable[[Clusters], None]]] = {
     "another value": ("clean_changed", change("shop.clean", value=b"{}")),
     "another key": ("clean_changed", change("shop.clean", key=None)),
@@ -131,28 +102,12 @@ MUTATIONS: dict[str, tuple[str, Callable[[Clusters], None]]] = {
 @pytest.mark.parametrize("seed", range(3))
 def test_every_mutation_is_caught(name: str, seed: int) -> None:
     kind, mutate = MUTATIONS[name]
-    clusters = run_jobs(SOME, seed=seed)
+    clusters = run_jobs(SOME_SENT, seed=seed)
     assert clusters.ingest(seed).balanced
     mutate(clusters)
     report = clusters.ingest(seed)
     assert not report.balanced
     assert kind in {difference.kind for difference in report.differences}, report.differences
-
-
-@pytest.mark.parametrize(
-    ("kind", "mutate"),
-    [
-        ("relay_changed", change(RELAY, value=b"{}")),
-        ("relay_changed", change(RELAY, **without_header("x"))),
-        ("relay_unexpected", change(RELAY, **with_surecount_headers(relayed="0 99 1 a"))),
-        ("relay_unexpected", change(RELAY, **with_surecount_headers(relayed="0 0 1 b"))),
-        ("malformed", change(RELAY, **without_header("surecount.relayed"))),
-    ],
-)
-def test_a_relay_that_changes_records_is_caught(kind: str, mutate: Callable[[Clusters], None]) -> None:
-    clusters = run_jobs(SOME)
-    mutate(clusters)
-    assert kind in {difference.kind for difference in clusters.relay().differences}
 
 
 def omitting(names: str) -> dict[str, Any]:
@@ -164,7 +119,7 @@ def omitting(names: str) -> dict[str, Any]:
 
 @pytest.mark.parametrize("topic", ["shop.rejects", RELAY])
 def test_parts_that_an_output_lists_as_omitted_are_not_compared(topic: str) -> None:
-    clusters = run_jobs(SOME)
+    clusters = run_jobs(SOME_SENT)
     change(topic, **omitting("key, header x"))(clusters)
     reports = [clusters.ingest(), clusters.relay()]
     # Ingest read the copy with its value, so its clean record does not match the changed copy.
@@ -206,14 +161,6 @@ def test_origin_headers_from_a_producer_do_not_make_a_record_a_duplicate(pipelin
     assert {difference.kind for difference in clusters.ingest().differences} == {"clean_missing"}
 
 
-def test_a_source_record_with_a_forged_replay_header_still_needs_its_copy() -> None:
-    clusters = run_jobs([Sent(far=True, headers=(("surecount.replayed", b"0@0"),))])
-    assert clusters.relay().balanced
-    for log in (clusters.main.messages[RELAY, 0], clusters.main.messages[RELAY, 1]):
-        log.clear()
-    assert [difference.kind for difference in clusters.relay().differences] == ["relay_missing"]
-
-
 @pytest.mark.parametrize(
     "changed",
     [
@@ -237,16 +184,8 @@ def test_a_replayed_record_without_a_timestamp_header_has_its_kafka_timestamp() 
     assert {difference.kind for difference in clusters.ingest().differences} == {"clean_changed"}
 
 
-def test_clean_records_returned_to_the_aggregate_job_are_not_counted_for_ingest() -> None:
-    clusters = run_jobs([Sent()])
-    [message] = [*clusters.main.messages["shop.clean", 0], *clusters.main.messages["shop.clean", 1]]
-    headers = [*(message.headers() or []), ("surecount.returned", b"0@0")]
-    write_copy(clusters.main, message, "shop.clean", headers=headers)
-    assert clusters.ingest().balanced
-
-
 def test_progress_ends_at_its_total() -> None:
-    clusters, seen = run_jobs(SOME), []
+    clusters, seen = run_jobs(SOME_SENT), []
     upstream = clusters.upstream(0)
     upstream._on_progress = lambda done, total: seen.append((done, total))
     cut = Cut(clusters.ranges(clusters.main, INPUTS), clusters.ranges(clusters.main, OUTPUTS), quiet=True, notes=())

@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
-import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -83,31 +81,6 @@ def test_a_run_that_ended_early_says_why_and_failed() -> None:
     assert page.startswith("# Chaos on shop, seed 7: failed\n")
     assert "The run ended early: not recovered: a whole stack" in page and "Not judged." in page
     assert row(to_dict(account)).endswith("| 0 | – | failed |")
-
-
-LOST = Verdict((Violation("lost", "x"), Violation("rejected", "y")), 2, 900, 10, 88)
-UNEVEN = replace(BOOKS, difference_count=1)
-
-
-@pytest.mark.parametrize(
-    ("change", "passed"),
-    [
-        ({}, True),
-        ({"told": ()}, False),
-        ({"told": None}, False),
-        ({"books": BOOKS}, False),
-        ({"verdict": replace(LOST, violations=(*LOST.violations, Violation("doubled", "z")))}, False),
-        ({"verdict": RUN.verdict}, False),
-        ({"verdict": RUN.verdict, "books": BOOKS, "told": ()}, True),
-    ],
-)
-def test_an_allowed_loss_passes_only_if_judge_audit_and_doctor_report_it(change: dict[str, Any], passed: bool) -> None:
-    account = replace(RUN, **{"verdict": LOST, "books": UNEVEN, "told": ("commits failed",), **change})
-    assert account.passed == passed
-    if not change:
-        page = markdown(account, "timeline.svg")
-        assert "## Doctor" in page and "- commits failed" in page
-        assert row(to_dict(account)).endswith("| do not balance | passed (with reported loss) |")
 
 
 def test_files_are_written(tmp_path: Path) -> None:

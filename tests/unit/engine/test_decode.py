@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 import random
-import re
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -33,17 +31,6 @@ def test_only_the_bad_record_of_a_batch_is_rejected(name: str, neighbours: int) 
     columns, rejected = decode([*[record()] * neighbours, value, *[record()] * neighbours])
     assert [(r.row, r.reason) for r in rejected] == [(neighbours, reason)]
     assert sorted(columns.rows.tolist()) == [i for i in range(2 * neighbours + 1) if i != neighbours]
-
-
-def test_the_contract_lists_every_reason() -> None:
-    text = Path("docs/records.md").read_text(encoding="utf-8")
-    codes = {value for name, value in vars(reasons).items() if name.isupper()}
-    rows = [line.split("|")[1] for line in text.splitlines() if line.startswith("| `")]
-    assert {code for row in rows for code in re.findall(r"`(\w+)`", row)} == codes
-    of_checks = {reasons.BELOW_MINIMUM, reasons.ABOVE_MAXIMUM, reasons.NOT_ALLOWED}
-    elsewhere = {reasons.DECODE_FAILED, reasons.INTERNAL_ERROR, reasons.BEYOND_HORIZON, reasons.KAFKA_TIMESTAMP}
-    elsewhere |= {reasons.OUT_OF_MEMORY}
-    assert {reason for _, reason in BAD.values()} == codes - of_checks - elsewhere
 
 
 @pytest.mark.parametrize("name", FINE)

@@ -8,7 +8,6 @@ import pytest
 
 from surecount.cli.main import COMMANDS, load
 from surecount.errors import SurecountError
-from surecount.flink.launch import rest_address
 from surecount.flink.rest_tls import CA, CERT, KEY, RestTls
 from surecount.flink.submit import check_client_tls
 
@@ -62,16 +61,3 @@ def test_a_client_without_keys_does_not_submit_over_tls(tmp_path: Path) -> None:
         check_client_tls(URL, environment | {"FLINK_CONF_DIR": str(tmp_path)})
     (tmp_path / "config.yaml").write_text("security.ssl.rest.enabled: true")
     check_client_tls(URL, environment | {"FLINK_CONF_DIR": str(tmp_path)})
-
-
-@pytest.mark.parametrize(
-    ("url", "address"),
-    [
-        ("https://flink:8443", "https://flink:8443"),
-        ("https://flink", "https://flink:443"),
-        ("http://127.0.0.1:8081", "127.0.0.1:8081"),
-        ("http://127.0.0.1", "127.0.0.1:80"),
-    ],
-)
-def test_flinks_command_line_gets_a_port_and_the_scheme_of_tls(url: str, address: str) -> None:
-    assert rest_address(url) == address

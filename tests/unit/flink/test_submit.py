@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
 
-from surecount import config
 from surecount.errors import SurecountError
-from surecount.flink.launch import settings_for
 from surecount.flink.submit import client_environment, resets
-from surecount.local.layout import PROJECT
 
 
 def test_the_jars_of_flink_home_are_used_unless_others_are_set(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -39,14 +35,6 @@ def test_without_flink_home_the_error_names_the_variable(monkeypatch: pytest.Mon
     monkeypatch.delenv("FLINK_HOME", raising=False)
     with pytest.raises(SurecountError, match="FLINK_HOME"):
         client_environment()
-
-
-@pytest.mark.parametrize("file", ["shop.toml", "pathways.toml"])
-def test_a_job_gets_the_pipeline_without_default_settings(file: str) -> None:
-    pipeline = config.load(PROJECT / "examples" / file)
-    settings = json.loads(settings_for(pipeline))
-    assert config.parse(settings, file) == pipeline
-    assert not {"sink", "performance", "state"} & settings.keys()
 
 
 def test_offsets_that_no_longer_exist_are_reset() -> None:

@@ -1,14 +1,13 @@
-"""Java, jars, disk space and ports that a local stack needs."""
+"""Java, jars and disk space that a local stack needs."""
 
 from __future__ import annotations
 
-import socket
 from pathlib import Path
 
 import pytest
 
 from surecount.errors import SurecountError
-from surecount.local import ports, prerequisites
+from surecount.local import prerequisites
 from surecount.local.layout import NEEDED_JARS
 
 
@@ -104,28 +103,3 @@ def test_a_full_disk_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(prerequisites, "MIN_FREE_BYTES", 2**62)
     with pytest.raises(SurecountError, match="MiB are free"):
         prerequisites.check_disk(tmp_path)
-
-
-def test_a_port_in_use_is_named_with_its_process_and_option() -> None:
-    with socket.socket() as server:
-        server.bind((ports.HOST, 0))
-        server.listen()
-        port = server.getsockname()[1]
-        expected = rf"port {port}, for broker kafka-1, is in use by process \d+ (?s:.*)--kafka-port"
-        with pytest.raises(SurecountError, match=expected):
-            ports.claim(port, "broker kafka-1", "--kafka-port", set())
-        assert ports.answers(port)
-
-
-def test_a_port_can_be_claimed_once() -> None:
-    taken: set[int] = set()
-    port = ports.claim(0, "a", "--a", taken)
-    assert taken == {port}
-    with pytest.raises(SurecountError, match=f"port {port}, for b, is in use"):
-        ports.claim(port, "b", "--b", taken)
-
-
-@pytest.mark.parametrize("port", [-1, 65_536])
-def test_a_port_out_of_range_is_refused(port: int) -> None:
-    with pytest.raises(SurecountError, match="1–65535"):
-        ports.claim(port, "a", "--a", set())

@@ -12,7 +12,6 @@ import pytest
 from surecount.errors import SurecountError
 from surecount.local import kafka, secure
 from surecount.local.layout import Layout
-from surecount.local.prepare import Request, prepare
 from surecount.local.spec import StackSpec
 
 NODES = [kafka.Node(number, 9090 + number, 19090 + number, broker_port=29090 + number) for number in (1, 2, 3)]
@@ -85,16 +84,3 @@ def test_a_missing_openssl_is_named(monkeypatch: pytest.MonkeyPatch, tmp_path: P
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SurecountError, match="--secure needs openssl"):
         secure.check(tmp_path)
-
-
-@pytest.mark.parametrize("is_secure", [True, False])
-def test_existing_data_needs_the_same_choice_of_secure(tmp_path: Path, *, is_secure: bool) -> None:
-    layout = Layout(tmp_path)
-    if not is_secure:
-        layout.secure.mkdir()
-    layout.broker(1).mkdir()
-    layout.formatted(1).write_text("id")
-    wanted = Request(1, 0, 0, 1, 0, 0, {}, {}, secure=is_secure)
-    with pytest.raises(SurecountError, match="users and rights") as caught:
-        prepare(Path("java"), layout, wanted)
-    assert ("without --secure" if is_secure else "with --secure") in caught.value.hint

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from surecount.errors import SurecountError
 from surecount.local import processes, supervisor
 from surecount.local.layout import Layout
 from surecount.local.spec import ProcessSpec, StackSpec, load_observed, save_stack
@@ -162,21 +161,6 @@ def test_processes_outside_the_stack_are_not_stopped(start: Start, tmp_path: Pat
             stranger.wait()
 
 
-def test_a_command_run_from_the_stacks_environment_does_not_find_itself(tmp_path: Path) -> None:
-    script = (
-        "from pathlib import Path; from surecount.local import processes; import sys;"
-        "print(processes.find(Path(sys.argv[1])))"
-    )
-    done = subprocess.run(
-        ["sh", "-c", '"$0" -c "$1" "$2"; true', sys.executable, script, str(tmp_path)],
-        env=processes.stack_environment(tmp_path, "taskmanager-1"),
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    assert done.stdout.strip() == "[]"
-
-
 @pytest.mark.parametrize(("deaths", "delay_s"), [(1, 0.25), (2, 0.5), (4, 2.0), (7, 10.0), (10_000, 10.0)])
 def test_the_delay_before_a_restart_doubles_up_to_a_limit(deaths: int, delay_s: float) -> None:
     assert supervisor.restart_delay_s(deaths) == delay_s
@@ -194,19 +178,3 @@ def test_the_output_file_of_a_process_has_a_maximum_size(tmp_path: Path, monkeyp
         process.write(b"new")
     assert output.read_bytes() == b"new"
     assert (tmp_path / "a.out.1").read_bytes() == b"0123456789+"
-
-
-def test_a_folder_that_is_not_a_stack_is_not_removed(tmp_path: Path) -> None:
-    (tmp_path / "thesis.tex").write_text("dear", encoding="utf-8")
-    with pytest.raises(SurecountError, match="was not removed"):
-        Stack(tmp_path).down(purge=True)
-    assert [file.name for file in tmp_path.iterdir()] == ["thesis.tex"]
-
-
-def test_down_and_status_work_without_a_stack(tmp_path: Path) -> None:
-    stack = Stack(tmp_path / "none")
-    assert stack.down() == []
-    assert stack.status().problems == (f"there is no stack in {stack.directory}",)
-    assert not stack.directory.exists()
-    with pytest.raises(SurecountError, match="there is no stack"):
-        _ = stack.bootstrap_servers

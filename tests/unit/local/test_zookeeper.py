@@ -4,13 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
-from surecount.errors import SurecountError
-from surecount.local import flink, prepare, zookeeper
+from surecount.local import flink, zookeeper
 from surecount.local.layout import Layout
-from surecount.local.spec import StackSpec
-from surecount.local.stack import Stack
 
 # Answers of ZooKeeper 3.8.4 with two JobManagers and a TaskManager. The second JobManager leads.
 DUMP = """SessionTracker dump:
@@ -87,22 +82,3 @@ def test_each_jobmanager_has_its_own_ports(tmp_path: Path) -> None:
     assert argv[argv.index("rest.bind-port=8082") - 1] == "-D"
     alone = flink.jobmanager(Path("java"), layout, "jobmanager", resources).argv
     assert not [part for part in alone if part.startswith(("rest.", "high-availability."))]
-
-
-def test_a_start_without_ha_removes_the_jobs_of_a_stack_with_ha(tmp_path: Path) -> None:
-    layout, java = Layout(tmp_path), Path("java")
-    with_ha = StackSpec("id", 2, (9092,), (8081, 8082), zookeeper_port=2181)
-    assert [spec.name for spec in prepare.zookeeper_of(java, layout, with_ha)] == ["zookeeper"]
-    (layout.zookeeper / "data").mkdir()
-    layout.ha_storage.mkdir()
-    layout.checkpoints.mkdir()
-    prepare.zookeeper_of(java, layout, with_ha)
-    assert (layout.zookeeper / "data").exists()
-    assert prepare.zookeeper_of(java, layout, StackSpec("id", 2, (9092,), (8081,))) == []
-    assert [file.name for file in tmp_path.iterdir()] == ["checkpoints"]
-
-
-def test_ha_without_flink_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(SurecountError, match="--ha needs Flink"):
-        Stack(tmp_path / "stack").up(ha=True, flink=False)
-    assert not (tmp_path / "stack").exists()

@@ -2,31 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
-from surecount.ops.backup import CONTENTS, PIPELINE, load
-from surecount.ops.recover import bring_files
-
-CONTENT: dict[str, Any] = {
-    "name": "shop", "files": ["shop.toml"], "at_ms": 1, "surecount": "0.1.0", "topics": [], "version": 1,
-    "jobs": {"aggregate": {"savepoint": "savepoint-aaaaaa-0123456789ab", "reads": [], "writes": []}},
-}  # fmt: skip
-
-
-def made(path: Path, **content: Any) -> Folder:
-    folder = Folder(f"file://{path}/backup")
-    folder.write(CONTENTS, json.dumps({**CONTENT, **content}).encode())
-    folder.folder(PIPELINE).write("shop.toml", b"the pipeline")
-    folder.folder(PIPELINE).folder("udfs").write("shop.py", b"the code")
-    return folder
+from surecount.ops.backup import load
+from tests.support.backups import CONTENT, made
 
 
 @pytest.mark.parametrize(
@@ -42,25 +27,6 @@ def test_a_savepoint_outside_the_folder_is_refused(tmp_path: Path, name: str) ->
     job = {**CONTENT["jobs"]["aggregate"], "savepoint": name}
     with pytest.raises(SurecountError, match="outside the backup's folder"):
         load(made(tmp_path, jobs={"aggregate": job}))
-
-
-def test_files_are_restored_next_to_the_pipeline_file(tmp_path: Path) -> None:
-    folder = made(tmp_path, files=["shop.toml", "udfs/shop.py"])
-    to = tmp_path / "here" / "mine.toml"
-    code = tmp_path / "here" / "udfs" / "shop.py"
-    assert sorted(bring_files(folder, load(folder), to)) == [to, code]
-    assert (to.read_bytes(), code.read_bytes()) == (b"the pipeline", b"the code")
-    assert bring_files(folder, load(folder), to) == []
-
-
-def test_a_symbolic_link_out_of_the_folder_is_refused(tmp_path: Path) -> None:
-    folder = made(tmp_path, files=["shop.toml", "udfs/shop.py"])
-    (tmp_path / "here").mkdir()
-    (tmp_path / "outside").mkdir()
-    (tmp_path / "here" / "udfs").symlink_to(tmp_path / "outside")
-    with pytest.raises(SurecountError, match="outside"):
-        bring_files(folder, load(folder), tmp_path / "here" / "mine.toml")
-    assert [*(tmp_path / "outside").iterdir()] == []
 
 
 def test_copies_of_a_backup_are_complete_and_only_their_owner_can_read_them(tmp_path: Path) -> None:

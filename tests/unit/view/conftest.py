@@ -9,7 +9,9 @@ import pytest
 
 from surecount import config
 from surecount.view.database import Database
+from surecount.view.store import Store
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
+from tests.support.view_batches import SHAPE, Connect
 
 
 @pytest.fixture(scope="session")
@@ -35,3 +37,10 @@ def view(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mon
 def connect(view: dict[str, str]) -> Callable[..., Database]:
     """Open the database of ``view``."""
     return lambda **how: Database("shop", config.Store(**view), **how)  # type: ignore[arg-type]
+
+
+@pytest.fixture
+def store(connect: Connect) -> Iterator[Store]:
+    opened = Store(connect(), "shop", {SHAPE: ["amount"]})
+    yield opened
+    opened.close()

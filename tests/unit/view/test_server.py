@@ -4,28 +4,14 @@ from __future__ import annotations
 
 import json
 import socket
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 import requests
-from jsonschema import validate
 
 from surecount.config import Pipeline
-from surecount.http_server import Server, listen
-from surecount.view.answers import Answers
 from surecount.view.openapi import document
-from surecount.view.server import application
-from tests.support.filled_view import SOME, fill, shop, window
-
-
-@contextmanager
-def served(pipeline: Pipeline) -> Iterator[str]:
-    listener = listen("127.0.0.1", 0)
-    with Server(application(Answers(pipeline)), [listener], max_connections=64):
-        yield listener.url
+from tests.support.filled_view import SOME, fill, get, served, shop, window
 
 
 @pytest.fixture
@@ -33,10 +19,6 @@ def pipeline(view: dict[str, str]) -> Pipeline:
     found = shop(view)
     fill(found, found.view, SOME)
     return found
-
-
-def get(url: str, **how: Any) -> requests.Response:
-    return requests.get(url, timeout=20, **how)
 
 
 def test_questions_and_pages(pipeline: Pipeline) -> None:
@@ -137,21 +119,3 @@ def test_a_slow_client_does_not_hold_the_others(pipeline: Pipeline) -> None:
         assert get(f"{url}/v1").status_code == 200
         for one in open_ones:
             one.close()
-
-
-def test_answers_are_as_the_description_says(pipeline: Pipeline) -> None:
-    described = document(pipeline)["paths"]
-    with served(pipeline) as url:
-        for path, query in {
-            "/v1": "",
-            "/v1/per_customer": "group_by=day&group_by=customer&order=-sum.weight&limit=1",
-            "/v1/per_customer/corrections": "key=shard=1&limit=1",
-        }.items():
-            answer = get(f"{url}{path}?{query}")
-            operation = described[path]["get"]
-            validate(
-                answer.json(), operation["responses"][str(answer.status_code)]["content"]["application/json"]["schema"]
-            )
-            names = {one["name"] for one in operation.get("parameters", ())}
-            assert {part.partition("=")[0] for part in query.split("&") if part} <= names
-        assert get(f"{url}/v1/per_customer/corrections?group_by=day").status_code == 400

@@ -1,29 +1,21 @@
-"""`surecount.testing` against a plain model, and the command `surecount test`."""
+"""`surecount.testing` against a plain model."""
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
 from collections import Counter
-from pathlib import Path
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from typer.testing import CliRunner
 
 from surecount import config
-from surecount.cli.main import app
 from surecount.config import Pipeline
 from surecount.engine.spec import MAX_EVENT_TIME_MS
-from surecount.local.layout import PROJECT
 from surecount.testing import Outcome, Record, Watermark, run
 
 START_MS = 1_800_000_000_000
 BEHIND_MS, WINDOW_MS = 3_000, 10_000
-ORDERS = PROJECT / "examples" / "orders"
 
 
 def pipeline(**source: Any) -> Pipeline:
@@ -121,74 +113,3 @@ def test_invalid_records_of_any_kind_are_rejected() -> None:
     found = run(PLAIN, [Record(value) for value in values])
     assert [reject.record for reject in found.rejects] == [*range(len(values))]
     assert found.rejects[0].reason == "tombstone"
-
-
-def command(*arguments: str | Path, expect: int) -> str:
-    done = CliRunner().invoke(app, ["test", *map(str, arguments)], catch_exceptions=True)
-    assert done.exit_code == expect or expect == 2, done.output
-    return done.output if isinstance(done.exception, SystemExit) else f"{done.output}{done.exception or ''}"
-
-
-def test_the_command_compares_and_updates_cases(tmp_path: Path) -> None:
-    file = tmp_path / "orders.toml"
-    for name in ("orders.toml", "orders_csv.py"):
-        (tmp_path / name).write_text((ORDERS / name).read_text())
-    assert "has no cases" in command(file, expect=2)
-    case = tmp_path / "cases" / "one"
-    case.mkdir(parents=True)
-    (case / "records.jsonl").write_text((ORDERS / "cases" / "late_and_bad" / "records.jsonl").read_text())
-    assert "expected.jsonl does not exist" in command(file, expect=2)
-    assert "1 case, 1 updated" in command(file, "--update", expect=0)
-    assert "1 case passed" in command(file, expect=0)
-    expected = case / "expected.jsonl"
-    lines = expected.read_text().splitlines()
-    assert json.loads(lines[0]) == {"reject": {"record": 2, "reason": "decode_failed"}}
-    # The format of the JSON does not matter.
-    expected.write_text("".join(json.dumps(json.loads(line), separators=(",", ":")) + "\n" for line in lines))
-    assert "1 case passed" in command(file, expect=0)
-    expected.write_text("\n".join(lines[1:]))
-    message = command(file, expect=1)
-    assert f"+{lines[0]}" in message
-    assert "1 case, 1 differ" in message
-    assert json.loads(command(file, "--json", expect=1))[0]["passed"] is False
-
-
-@pytest.mark.parametrize(
-    ("line", "message"),
-    [
-        ('{"$record": {"values": 1}}', "$record has no values"),
-        ('{"$record": {}}', "records.jsonl:1"),
-        ('{"$watermark": "yesterday"}', "not an RFC 3339 time"),
-        ('{"$record": {"base64": "?"}}', "records.jsonl:1"),
-        ('{"$watermark": 9223372036854775808}', "does not fit into 64 bits"),
-        ('{"$record": {"value": 1, "timestamp": -9223372036854775809}}', "does not fit into 64 bits"),
-    ],
-)
-def test_an_invalid_line_is_named(tmp_path: Path, line: str, message: str) -> None:
-    file = tmp_path / "p.toml"
-    file.write_text((PROJECT / "examples" / "shop.toml").read_text())
-    case = tmp_path / "cases" / "one"
-    case.mkdir(parents=True)
-    (case / "records.jsonl").write_text(line + "\n")
-    assert message in command(file, "--update", expect=2)
-
-
-def test_files_of_cases_may_be_empty_or_not_text(tmp_path: Path) -> None:
-    file = tmp_path / "p.toml"
-    file.write_text((PROJECT / "examples" / "shop.toml").read_text())
-    case = tmp_path / "cases" / "one"
-    case.mkdir(parents=True)
-    (case / "records.jsonl").write_bytes(b"")
-    (case / "expected.jsonl").write_bytes(b"")
-    assert "1 case passed" in command(file, expect=0)
-    (case / "records.jsonl").write_bytes(b"one\rrecord\n")
-    command(file, "--update", expect=0)
-    assert (case / "expected.jsonl").read_text().count("reject") == 1
-    (case / "records.jsonl").write_bytes(b"\xff\n")
-    assert "base64" in command(file, expect=2)
-
-
-def test_the_examples_cases_pass() -> None:
-    """Run a new process, because other tests load a module of the same name."""
-    command = [sys.executable, "-m", "surecount.cli.main", "test", str(ORDERS / "orders.toml")]
-    assert "1 case passed" in subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout

@@ -1,0 +1,47 @@
+"""What `surecount watch` shows of jobs and closed windows."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from surecount.cli import watch
+from surecount.cli.watch import ClosedWindows, JobProgress
+from tests.support.terminal import printed
+
+
+def test_a_wide_table_of_jobs_shows_whole_numbers() -> None:
+    jobs = [JobProgress("relay.frankfurt", "INITIALIZING", 123_456_789_012, 1_234_567, 4_000, 999_900_000_000, 1_000)]
+    output = " ".join(printed(watch.view(jobs, {"corrections": 0, "rejects": 0}, ClosedWindows())))
+    for number in ("123,456,789,012", "1,234,567", "4000 s ago", "999.9 GB", "1000"):
+        assert number in output
+
+
+WINDOW = st.tuples(st.sampled_from("ab"), st.integers(0, 3))
+
+
+@given(st.lists(st.lists(WINDOW, max_size=4), max_size=8))
+def test_a_window_is_shown_once_it_gets_no_more_results(polls: list[list[tuple[str, int]]]) -> None:
+    """A window that gets more results later is shown again, with its new total."""
+    closed, before = ClosedWindows(), set[tuple[str, str]]()
+    counts: dict[tuple[str, str], int] = {}
+    for poll in [*polls, [], []]:
+        windows = {(name, f"{start}") for name, start in poll}
+        for name, start in poll:
+            counts[name, f"{start}"] = counts.get((name, f"{start}"), 0) + 2
+            closed.add(json.dumps({"aggregate": name, "start": f"{start}", "count": 2}).encode())
+        named = closed.settled()
+        assert {row[:2] for row in named} == before - windows
+        assert all(counts[row[:2]] == row[3] == 2 * row[2] for row in named)
+        before = windows
+
+
+@pytest.mark.parametrize("value", [None, b"", b"{", b"[]", b"1", b'{"aggregate":"a"}', b"[" * 100_000, b"\xff"])
+def test_a_watch_counts_invalid_results_and_goes_on(value: bytes | None) -> None:
+    closed = ClosedWindows()
+    closed.add(value)
+    closed.add(b'{"aggregate":"a","start":"s","count":2}')
+    assert (closed.unreadable, closed.newest(1)) == (1, [("a", "s", 1, 2)])

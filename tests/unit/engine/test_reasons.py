@@ -1,0 +1,20 @@
+"""Reason codes, and the error that carries them."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from surecount.engine import reasons
+from tests.support.records import BAD
+
+
+def test_the_contract_lists_every_reason() -> None:
+    text = Path("docs/records.md").read_text(encoding="utf-8")
+    codes = {value for name, value in vars(reasons).items() if name.isupper()}
+    rows = [line.split("|")[1] for line in text.splitlines() if line.startswith("| `")]
+    assert {code for row in rows for code in re.findall(r"`(\w+)`", row)} == codes
+    of_checks = {reasons.BELOW_MINIMUM, reasons.ABOVE_MAXIMUM, reasons.NOT_ALLOWED}
+    elsewhere = {reasons.DECODE_FAILED, reasons.INTERNAL_ERROR, reasons.BEYOND_HORIZON, reasons.KAFKA_TIMESTAMP}
+    elsewhere |= {reasons.OUT_OF_MEMORY}
+    assert {reason for _, reason in BAD.values()} == codes - of_checks - elsewhere

@@ -1,0 +1,22 @@
+"""JVM options for archives of classes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from surecount.local import flink, jvm
+from surecount.local.layout import Layout
+
+
+@pytest.mark.parametrize("made", [True, False])
+def test_the_client_uses_the_class_archive_if_it_exists(
+    made: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    archive = tmp_path / "client.jsa"
+    monkeypatch.setattr(jvm, "ARCHIVES", tmp_path)
+    if made:
+        archive.touch()
+    env = flink.client_env(Layout(tmp_path / "stack"), Path("/jdk/bin/java"))
+    assert (f"-XX:SharedArchiveFile={archive}" in env["JVM_ARGS"]) == made

@@ -1,0 +1,45 @@
+"""What a stack refuses before it starts or removes anything."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from surecount.errors import SurecountError
+from surecount.local.spec import StackSpec, load_stack, save_stack
+from surecount.local.stack import Stack
+
+
+def test_a_stack_without_flink_is_read_back_and_has_no_flink_url(tmp_path: Path) -> None:
+    spec = StackSpec("id", 2, (9092,), ())
+    save_stack(tmp_path / "stack.json", spec)
+    assert load_stack(tmp_path / "stack.json") == spec
+    stack = Stack(tmp_path)
+    assert stack.bootstrap_servers == "127.0.0.1:9092"
+    assert stack.status().flink_url is None
+    for use in (lambda: stack.flink_url, stack.flink_env):
+        with pytest.raises(SurecountError, match="has no Flink"):
+            use()
+
+
+def test_a_folder_that_is_not_a_stack_is_not_removed(tmp_path: Path) -> None:
+    (tmp_path / "thesis.tex").write_text("dear", encoding="utf-8")
+    with pytest.raises(SurecountError, match="was not removed"):
+        Stack(tmp_path).down(purge=True)
+    assert [file.name for file in tmp_path.iterdir()] == ["thesis.tex"]
+
+
+def test_down_and_status_work_without_a_stack(tmp_path: Path) -> None:
+    stack = Stack(tmp_path / "none")
+    assert stack.down() == []
+    assert stack.status().problems == (f"there is no stack in {stack.directory}",)
+    assert not stack.directory.exists()
+    with pytest.raises(SurecountError, match="there is no stack"):
+        _ = stack.bootstrap_servers
+
+
+def test_ha_without_flink_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(SurecountError, match="--ha needs Flink"):
+        Stack(tmp_path / "stack").up(ha=True, flink=False)
+    assert not (tmp_path / "stack").exists()

@@ -1,0 +1,31 @@
+"""A recovery writes the files of a backup, and overwrites none."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from surecount.errors import SurecountError
+from surecount.ops.backup import load
+from surecount.ops.recover import bring_files
+from tests.support.backups import made
+
+
+def test_files_are_restored_next_to_the_pipeline_file(tmp_path: Path) -> None:
+    folder = made(tmp_path, files=["shop.toml", "udfs/shop.py"])
+    to = tmp_path / "here" / "mine.toml"
+    code = tmp_path / "here" / "udfs" / "shop.py"
+    assert sorted(bring_files(folder, load(folder), to)) == [to, code]
+    assert (to.read_bytes(), code.read_bytes()) == (b"the pipeline", b"the code")
+    assert bring_files(folder, load(folder), to) == []
+
+
+def test_a_symbolic_link_out_of_the_folder_is_refused(tmp_path: Path) -> None:
+    folder = made(tmp_path, files=["shop.toml", "udfs/shop.py"])
+    (tmp_path / "here").mkdir()
+    (tmp_path / "outside").mkdir()
+    (tmp_path / "here" / "udfs").symlink_to(tmp_path / "outside")
+    with pytest.raises(SurecountError, match="outside"):
+        bring_files(folder, load(folder), tmp_path / "here" / "mine.toml")
+    assert [*(tmp_path / "outside").iterdir()] == []
