@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from surecount.engine import reasons
+from surecount.engine.reasons import RejectedError
 from tests.support.records import BAD
 
 
@@ -18,3 +19,9 @@ def test_the_contract_lists_every_reason() -> None:
     elsewhere = {reasons.DECODE_FAILED, reasons.INTERNAL_ERROR, reasons.BEYOND_HORIZON, reasons.KAFKA_TIMESTAMP}
     elsewhere |= {reasons.OUT_OF_MEMORY}
     assert {reason for _, reason in BAD.values()} == codes - of_checks - elsewhere
+
+
+def test_the_detail_of_a_reject_is_one_line_that_can_be_encoded() -> None:
+    error = RejectedError(reasons.NOT_JSON, "a\nb \ud800 \x1b[2J")
+    assert error.reason == reasons.NOT_JSON
+    assert error.detail.isprintable() and error.detail.encode().startswith(b"a")

@@ -1,0 +1,24 @@
+"""Python and Java mean the same by the numbers in rows."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from surecount.local.layout import PROJECT
+from udfs import rows
+
+
+@pytest.mark.parametrize(
+    ("java", "expected"),
+    [
+        ("Decoded", {"REJECTS": rows.REJECTS, "END": rows.END}),
+        ("Results", {"RESULT": rows.RESULT, "CORRECTION": rows.CORRECTION}),
+        ("Copies", {"CLEAN": rows.CLEAN, "DUPLICATE": rows.DUPLICATE, "REJECTS": rows.TOO_OLD}),
+    ],
+)
+def test_the_java_class_that_reads_a_row_has_the_same_numbers(java: str, expected: dict[str, int]) -> None:
+    source = (PROJECT / "java/src/main/java/surecount" / f"{java}.java").read_text(encoding="utf-8")
+    found = {name: int(number) for name, number in re.findall(r"static final int (\w+) = (-?\d+);", source)}
+    assert expected.items() <= found.items()
