@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from surecount import config
+from surecount.errors import SurecountError
 from surecount.view import database as database_module
-from surecount.view.database import Database, UnavailableError
+from surecount.view.database import Database, RefusedDataError, TooLongError, UnavailableError, secret
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres
 from tests.support.proxy import Break, Proxy
 
@@ -55,3 +56,40 @@ def test_a_password_file_that_goes_away_is_an_outage(postgres: Postgres, tmp_pat
     file.unlink()
     with pytest.raises(UnavailableError, match="cannot be read"):
         database.connect()
+
+
+@pytest.mark.parametrize("content", [b"", b"\n", b"a\nb", b"a\0", b"\xff"])
+def test_a_secret_has_to_be_one_line(content: bytes, tmp_path: Path) -> None:
+    (tmp_path / "secret").write_bytes(content)
+    with pytest.raises(SurecountError, match="does not hold one line"):
+        secret(str(tmp_path / "secret"), None)
+
+
+@pytest.mark.parametrize(
+    ("statement", "error", "message"),
+    [
+        ("INSERT INTO t VALUES (NULL)", RefusedDataError, "NOT NULL"),
+        ("SELECT * FROM other", UnavailableError, "no view has filled it yet"),
+        (
+            "WITH RECURSIVE r AS (SELECT 1 UNION ALL SELECT 1 FROM r) SELECT count(*) FROM r",
+            TooLongError,
+            "took longer",
+        ),
+    ],
+)
+def test_errors_of_sqlite_tell_bad_data_from_an_outage(
+    statement: str, error: type[Exception], message: str, tmp_path: Path
+) -> None:
+    database = Database("shop", config.Store(store=f"sqlite:///{tmp_path}/shop.db"))
+    with database.connect() as connection:
+        with database.begin(connection):
+            connection.exec_driver_sql("CREATE TABLE t (x NOT NULL)")
+        limit_s = 0.05 if error is TooLongError else None
+        with pytest.raises(error, match=message), database.begin(connection, limit_s):
+            connection.exec_driver_sql(statement)
+
+
+def test_a_reader_creates_no_file(tmp_path: Path) -> None:
+    with pytest.raises(UnavailableError):
+        Database("shop", config.Store(store=f"sqlite:///{tmp_path}/shop.db"), read_only=True).connect()
+    assert [*tmp_path.iterdir()] == []

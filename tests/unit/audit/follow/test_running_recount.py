@@ -1,0 +1,43 @@
+"""The recount that goes on for ever, without the reader and the store around it."""
+
+from __future__ import annotations
+
+from surecount.audit.follow.running_recount import RunningRecount
+from surecount.kafka.alignment import Run
+from tests.support.shop_topics import PIPELINE, Event, Shop, edit, put_output, run_job
+from tests.support.topics_in_memory import MINUTE, T0
+
+NOW = T0 + 10 * MINUTE
+
+
+def runs(topics: Shop, *names: str) -> list[Run]:
+    return [Run(partition, log) for partition, log in topics.messages.items() if log and partition[0] in names]
+
+
+def judged(recount: RunningRecount, topics: Shop) -> list[str]:
+    """Read the outputs, and return the kinds of all differences."""
+    recount.take_outputs(runs(topics, "results", "corrections", "rejects"), NOW)
+    recount.judge(recount.positions, NOW, is_final=True)
+    return [difference.kind for difference in recount.findings().differences]
+
+
+def test_another_recount_goes_on_from_the_state_and_reports_a_difference_once() -> None:
+    topics = run_job([Event(0), Event(1), Event(0, bad=True)], through=4)
+    edit(topics, "results", lambda value: value.update(count=9))
+    first = RunningRecount(PIPELINE)
+    first.take_input(runs(topics, "in"))
+    second = RunningRecount(PIPELINE, state=first.state)
+    assert second.positions == {("in", 0): 3}
+    assert judged(second, topics) == ["uneven"]
+    assert judged(second, Shop()) == []
+
+
+def test_a_result_of_the_far_future_does_not_close_open_windows() -> None:
+    topics = run_job([Event(5)], through=0)
+    put_output(topics, (T0 + 100 * MINUTE, "by_who", ("eve",)), [Event(0)], late=False)
+    recount = RunningRecount(PIPELINE)
+    recount.take_input(runs(topics, "in"))
+    recount.take_outputs(runs(topics, "results"), NOW)
+    recount.judge(recount.positions, NOW, is_final=True)
+    assert {"who": "ada"} not in [difference.key for difference in recount.findings().differences]
+    assert recount.state.results == 1
