@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from surecount.cli import doctor
 from surecount.doctor.checks import CHECKS
 from surecount.doctor.findings import Finding, Row, State
-from tests.support.terminal import WIDE, printed
+from tests.support.terminal import WIDE, printed, refusal
 
 
 def rows(*states: State) -> list[Row]:
@@ -24,3 +26,9 @@ def test_doctor_shows_all_findings_on_request() -> None:
     lines = printed(doctor.view(rows("ok", "fail"), show_all=True))
     assert CHECKS[0].id in "".join(lines)
     assert lines[-1] == "1 ok, 1 fail"
+
+
+def test_only_lost_commits_can_be_accepted(shop: Path) -> None:
+    assert "--accept records_gone: no such code" in refusal(
+        "doctor", shop, "--accept", "lost_commits", "--accept", "records_gone"
+    )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from surecount.cli import rejects
 from surecount.rejects.reading import Reject
 from tests.support.terminal import WIDE, printed
@@ -17,3 +19,11 @@ def test_a_reject_takes_few_lines_and_shows_more_on_a_wide_terminal() -> None:
     assert r"key key\x1b[2J" in lines[3]
     assert len(lines) == 4
     assert len(printed(rejects.view(reject), 120)[-1]) == 120
+
+
+@pytest.mark.parametrize(
+    ("data", "shown"),
+    [(None, "(none)"), ("😀😀😀😀".encode(), "😀😀😀😀"), ("a😀😀😀😀😀😀".encode(), "a😀😀😀…"), (b"\xff", r"\xff")],
+)
+def test_a_value_is_cut_between_characters(data: bytes | None, shown: str) -> None:
+    assert rejects.printable(data, 4) == shown

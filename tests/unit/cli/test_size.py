@@ -1,0 +1,32 @@
+"""How `surecount size` shows an estimate."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from surecount.cli.size import amount
+from surecount.ops.sizing import Need, Unit
+from tests.support.terminal import invoke, refusal
+
+LOAD = ("--rate", 1_000, "--keys", 10, "--value-bytes", 100)
+
+
+@pytest.mark.parametrize(
+    ("number", "unit", "shown"),
+    [(1_000, "", "1,000"), (999, "B", "999 B"), (1_000, "B/s", "1.0 kB/s"), (2 * 10**18, "B", "2,000.0 PB")],
+)
+def test_an_amount_has_the_largest_unit_that_fits(number: int, unit: Unit, shown: str) -> None:
+    assert amount(Need("disk", "state", number, unit, "")) == shown
+
+
+def test_the_table_has_each_setting_of_the_json(shop: Path) -> None:
+    shown = " ".join(invoke("size", shop, *LOAD).split())
+    settings = json.loads(invoke("size", shop, *LOAD, "--json"))["settings"]
+    assert settings and all(f"{name}: {value}" in shown for name, value in settings.items())
+
+
+def test_a_wrong_retention_is_named(shop: Path) -> None:
+    assert refusal("size", shop, *LOAD, "--retention", "week").startswith("--retention: 'week' is not a duration")

@@ -1,0 +1,21 @@
+"""What `surecount view` refuses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.terminal import refusal
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--listen 0.0.0.0:0", "other machines could read all results"),
+        ("--listen 8080", "not an address"),
+        ("--rebuild --accept all", "--accept all: no such code"),
+    ],
+)
+def test_a_wrong_option_is_named_before_a_database_is_filled(options: str, message: str, shop: Path) -> None:
+    assert message in refusal("view", shop, *options.split())
