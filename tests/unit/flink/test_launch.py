@@ -7,7 +7,7 @@ import json
 import pytest
 
 from surecount import config
-from surecount.flink.launch import rest_address, settings_for
+from surecount.flink.launch import _error_lines, rest_address, settings_for
 from surecount.local.layout import PROJECT
 
 
@@ -30,3 +30,10 @@ def test_a_job_gets_the_pipeline_without_default_settings(file: str) -> None:
     settings = json.loads(settings_for(pipeline))
     assert config.parse(settings, file) == pipeline
     assert not {"sink", "performance", "state"} & settings.keys()
+
+
+def test_the_cause_of_a_refusal_is_shown_without_stack_frames_and_warnings() -> None:
+    output = (
+        "WARNING: x\nProgramAbort\n" + "\tat a.B.c(B.java:1)\n" * 50 + "\nCaused by: no slot\n\t... 9 more\nSLF4J: y\n"
+    )
+    assert _error_lines(output) == "ProgramAbort\nCaused by: no slot"

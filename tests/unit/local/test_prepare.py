@@ -37,3 +37,12 @@ def test_existing_data_needs_the_same_choice_of_secure(tmp_path: Path, *, is_sec
     with pytest.raises(SurecountError, match="users and rights") as caught:
         prepare.prepare(Path("java"), layout, wanted)
     assert ("without --secure" if is_secure else "with --secure") in caught.value.hint
+
+
+def test_existing_data_needs_the_same_number_of_brokers(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    layout.broker(1).mkdir()
+    layout.formatted(1).write_text("id")
+    with pytest.raises(SurecountError, match="start it with --brokers 1"):
+        prepare.prepare(Path("java"), layout, Request(3, 0, 0, 1, 0, 0, {}, {}))
+    assert not layout.stack_file.exists()

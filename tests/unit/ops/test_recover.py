@@ -29,3 +29,14 @@ def test_a_symbolic_link_out_of_the_folder_is_refused(tmp_path: Path) -> None:
     with pytest.raises(SurecountError, match="outside"):
         bring_files(folder, load(folder), tmp_path / "here" / "mine.toml")
     assert [*(tmp_path / "outside").iterdir()] == []
+
+
+def test_a_changed_pipeline_file_is_kept_and_changed_code_is_refused(tmp_path: Path) -> None:
+    folder = made(tmp_path, files=["shop.toml", "udfs/shop.py"])
+    to, code = tmp_path / "mine.toml", tmp_path / "udfs" / "shop.py"
+    to.write_text("other addresses")
+    assert bring_files(folder, load(folder), to) == [code]
+    code.write_text("newer code")
+    with pytest.raises(SurecountError, match="differs from the file in the backup"):
+        bring_files(folder, load(folder), to)
+    assert (to.read_text(), code.read_text()) == ("other addresses", "newer code")
