@@ -17,7 +17,7 @@ from surecount.doctor.facts import Installed, JobFacts, Slots, Unknown, Versions
 from surecount.doctor.flink_rules import PACKAGES
 from surecount.errors import SurecountError
 from surecount.flink import metrics
-from surecount.flink.rest import Flink, Job
+from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Lost, Run
 from surecount.flink.snapshots import Folders
 
@@ -36,7 +36,7 @@ _LOG_HEAD_BYTES = 256 << 10
 _NO_CHECKPOINTS: dict[str, Any] = {"latest": {"completed": None, "failed": None}, "history": []}
 
 
-def job_facts(flink: Flink, job: Job, topics: Collection[str] = (), stale: Unknown | None = None) -> JobFacts:
+def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: Unknown | None = None) -> JobFacts:
     """Gather facts about a running job that reads ``topics``. ``stale`` is the reason if its metrics are out of
     date."""
     details = flink.get(f"/jobs/{job.id}")

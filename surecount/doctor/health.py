@@ -16,7 +16,7 @@ from surecount.doctor.findings import Finding
 from surecount.doctor.job_rules import check_job, check_lost_commits
 from surecount.doctor.view_rules import check_stores
 from surecount.flink import metrics
-from surecount.flink.rest import RUNNING_STATES, Flink, Job
+from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders
 from surecount.kafka.refusals import mend_of
@@ -77,7 +77,7 @@ def of_views(kafka: Kafka) -> list[ViewHealth]:
     return found
 
 
-def runs_twice(jobs: Sequence[Job]) -> dict[str, str]:
+def runs_twice(jobs: Sequence[FlinkJob]) -> dict[str, str]:
     """Find pipeline jobs that run more than once. Returns a message by job id. Other programs' jobs may do so."""
     running: dict[str, list[str]] = {}
     for job in jobs:
@@ -99,14 +99,14 @@ class _Cluster:
     folders: Folders | Unknown
     stale: Unknown | None
 
-    def ledger(self, job: Job) -> Ledger | Unknown:
+    def ledger(self, job: FlinkJob) -> Ledger | Unknown:
         return self.folders if isinstance(self.folders, Unknown) else Ledger.named(self.folders.savepoints, job.name)
 
-    def facts(self, job: Job, topics: Collection[str] = ()) -> JobFacts:
+    def facts(self, job: FlinkJob, topics: Collection[str] = ()) -> JobFacts:
         return job_facts(self.flink, job, topics, self.stale)
 
 
-def _of_job(cluster: _Cluster, job: Job, doubled: str | None, *, replaced: bool) -> JobHealth:
+def _of_job(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: bool) -> JobHealth:
     problems: list[str] = [doubled] if doubled else []
     findings: list[Finding] = []
     if job.state not in _FINE and not replaced:
@@ -124,7 +124,7 @@ def _of_job(cluster: _Cluster, job: Job, doubled: str | None, *, replaced: bool)
     return JobHealth(job.id, job.name, job.state, job.started_ms, tuple(problems), tuple(notes))
 
 
-def _check_running(cluster: _Cluster, job: Job, ledger: Ledger | Unknown) -> list[Finding]:
+def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -> list[Finding]:
     """Check a running job. A fact that is unknown is a finding.
 
     A job that the ledger does not know is another program's, so only the general rules apply.
@@ -143,5 +143,5 @@ def _check_running(cluster: _Cluster, job: Job, ledger: Ledger | Unknown) -> lis
     return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, name, run, now_ms)]
 
 
-def _run(ledger: Ledger, job: Job) -> Run | None:
+def _run(ledger: Ledger, job: FlinkJob) -> Run | None:
     return next((run for run in ledger.runs() if run.job_id == job.id), None)

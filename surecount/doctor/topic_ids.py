@@ -9,7 +9,7 @@ from surecount.config import Pipeline
 from surecount.doctor.facts import Facts, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.errors import SurecountError
-from surecount.flink.rest import Flink, Job
+from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders
 from surecount.kafka import topics
@@ -33,7 +33,7 @@ def check_job(name: str, run: Run, found: Mapping[str, str] | Unknown) -> list[F
     return wrong or [Finding("ok", f"{name} has the same {len(was)} topics as at its start")]
 
 
-def check_listed_job(flink: Flink, job: Job) -> list[Finding]:
+def check_listed_job(flink: Flink, job: FlinkJob) -> list[Finding]:
     """Check the topics of a job in Flink's list. No findings if the ledger does not know the job.
 
     The ledger holds no client properties. If the brokers require some, the finding says that they cannot be asked.

@@ -36,7 +36,7 @@ class NotThereError(SurecountError):
 
 
 @dataclass(frozen=True)
-class Job:
+class FlinkJob:
     """A job in Flink's overview. ``started_ms`` is in ms since 1970."""
 
     id: str
@@ -149,17 +149,17 @@ class Flink:
                 return answers[0]
             time.sleep(_POLL_S)
 
-    def jobs(self) -> list[Job]:
+    def jobs(self) -> list[FlinkJob]:
         """All jobs that the cluster lists, ended ones included, the newest first."""
         rows = self.get("/jobs/overview")["jobs"]
-        jobs = [Job(row["jid"], row["name"], row["state"], row["start-time"]) for row in rows]
+        jobs = [FlinkJob(row["jid"], row["name"], row["state"], row["start-time"]) for row in rows]
         return sorted(jobs, key=lambda job: -job.started_ms)
 
-    def running(self, name: str) -> Job | None:
+    def running(self, name: str) -> FlinkJob | None:
         """The job of that name that has not ended, if there is one; the newest if there are several."""
         return next(iter(self.all_running(name)), None)
 
-    def all_running(self, name: str) -> list[Job]:
+    def all_running(self, name: str) -> list[FlinkJob]:
         """All jobs of that name that have not ended, the newest first. There should be at most one."""
         return [job for job in self.jobs() if job.name == name and job.state in RUNNING_STATES]
 

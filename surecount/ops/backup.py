@@ -23,7 +23,7 @@ from surecount import __version__
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import beside
-from surecount.flink.rest import Flink, Job
+from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import LEDGER, now_ms
 from surecount.flink.snapshots import Folders, maker, read
 from surecount.flink.steps import OnStep, unheard
@@ -187,7 +187,7 @@ class BackupRun:
                 raise SurecountError(f"{path}, the savepoint of {name}, is missing", exit_code=1)
         return found
 
-    def _check_restartable(self, life: Life, running: Mapping[str, Job]) -> None:
+    def _check_restartable(self, life: Life, running: Mapping[str, FlinkJob]) -> None:
         """Raise SurecountError if a running job could not be restarted unchanged."""
         for job, one in running.items():
             run = next((run for run in life.ledger(job).runs() if run.job_id == one.id), None)

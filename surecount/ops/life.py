@@ -12,7 +12,7 @@ from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_until_running
 from surecount.flink.launch import WaitingClient
 from surecount.flink.metrics import note_failed_commits
-from surecount.flink.rest import Flink, Job
+from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.restore import LATEST
 from surecount.flink.run_ledger import Ledger, Run, newest
 from surecount.flink.snapshots import Folders, Snapshot, latest, read
@@ -53,7 +53,7 @@ class Life:
         self._on_step = on_step
         self._code = code
 
-    def running(self, jobs: Sequence[str]) -> dict[str, Job]:
+    def running(self, jobs: Sequence[str]) -> dict[str, FlinkJob]:
         """Find the ``jobs`` that run. Raises SurecountError if one of them runs twice."""
         found = {}
         for job in jobs:
@@ -162,13 +162,13 @@ class Life:
         snapshots = read(lambda: folders.paths(runs), self._environment)
         return Listed(job, runs, snapshots, latest(folders.begun(runs), snapshots))
 
-    def _all_running(self, jobs: Sequence[str], hint: str = "see `surecount jobs`") -> dict[str, Job]:
+    def _all_running(self, jobs: Sequence[str], hint: str = "see `surecount jobs`") -> dict[str, FlinkJob]:
         running = self.running(jobs)
         if missing := [self._pipeline.job(job).name for job in jobs if job not in running]:
             raise SurecountError(f"{', '.join(missing)} does not run", hint, exit_code=1)
         return running
 
-    def _check_newest(self, job: str, running: Job) -> None:
+    def _check_newest(self, job: str, running: FlinkJob) -> None:
         last, name = newest(self.ledger(job).runs()), self._pipeline.job(job).name
         if last is None or last.job_id != running.id:
             known = (
@@ -180,7 +180,7 @@ class Life:
                 exit_code=1,
             )
 
-    def _savepoint(self, job: str, running: Job, *, stop: bool) -> str:
+    def _savepoint(self, job: str, running: FlinkJob, *, stop: bool) -> str:
         name = self._pipeline.job(job).name
         self._on_step((Step.STOPPING if stop else Step.SAVEPOINT).of(name))
         wait_until_running(self._flink, running.id)  # during a failover Flink refuses savepoints
@@ -189,7 +189,7 @@ class Life:
         with noted(f"{name} goes on as before" if not stop else f"{name} may have stopped, see `surecount jobs`"):
             return self._flink.savepoint(running.id, timeout_s, stop=stop)
 
-    def _stop(self, job: str, running: Job) -> str:
+    def _stop(self, job: str, running: FlinkJob) -> str:
         run = self._run(job, running.id)
         path = self._savepoint(job, running, stop=True)
         # The job ends after its sinks have committed.

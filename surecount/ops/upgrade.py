@@ -11,7 +11,7 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, hash_of_code, package
 from surecount.flink.launch import UnsettledError
-from surecount.flink.rest import RUNNING_STATES, Flink, Job
+from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Run, TakenError
 from surecount.flink.steps import OnStep, Step, unheard
 from surecount.flink.submit import versions
@@ -138,7 +138,7 @@ class Upgrade:
             return f"another command has started {name} meanwhile"
         return f"{name} runs again as it did in run {old.number}, as job {again[job]}"
 
-    def _downtime(self, running: Job, run: Run) -> Downtime:
+    def _downtime(self, running: FlinkJob, run: Run) -> Downtime:
         latest = self.flink.checkpoints(running.id)["latest"]["completed"]
         began = max(vertex["start-time"] for vertex in self.flink.vertices(running.id))
         checkpoint_ms = latest["end_to_end_duration"] if latest else 0

@@ -5,12 +5,16 @@ from __future__ import annotations
 import pytest
 
 from surecount.doctor.health import runs_twice
-from surecount.flink.rest import Job
+from surecount.flink.rest import FlinkJob
 
 
 @pytest.mark.parametrize("name", ["shop.aggregate", "shop.ingest", "shop.relay.web"])
 def test_a_job_that_runs_twice_is_reported_for_both_runs(name: str) -> None:
-    jobs = [Job("b", name, "RUNNING", 2), Job("a", name, "RESTARTING", 1), Job("c", "other.aggregate", "RUNNING", 3)]
+    jobs = [
+        FlinkJob("b", name, "RUNNING", 2),
+        FlinkJob("a", name, "RESTARTING", 1),
+        FlinkJob("c", "other.aggregate", "RUNNING", 3),
+    ]
     found = runs_twice(jobs)
     assert set(found) == {"a", "b"}
     assert found["a"] == f"{name} runs 2 times, as jobs b, a: each writes everything"
@@ -20,4 +24,4 @@ def test_a_job_that_runs_twice_is_reported_for_both_runs(name: str) -> None:
     ("name", "state"), [("shop.aggregate", "FINISHED"), ("shop.aggregate", "CANCELLING"), ("their-job", "RUNNING")]
 )
 def test_replaced_jobs_and_other_programs_do_not_run_twice(name: str, state: str) -> None:
-    assert runs_twice([Job("b", name, "RUNNING", 2), Job("a", name, state, 1)]) == {}
+    assert runs_twice([FlinkJob("b", name, "RUNNING", 2), FlinkJob("a", name, state, 1)]) == {}
