@@ -112,7 +112,9 @@ def run(
 
 def _run_surecount(text: str, on: Stage, events: int, limit: int) -> _Run:
     pipeline, file = on.pipeline(f"raw{uuid.uuid4().hex[:8]}", text)
-    return _measure(on, lambda: on.start(pipeline, file, "ingest", bounded=True), pipeline.topics.clean, events, limit)
+    return _measure(
+        on, lambda: on.start(pipeline, file, pipeline.ingest_job, bounded=True), pipeline.topics.clean, events, limit
+    )
 
 
 def _run_flink_sql(on: Stage, events: int, limit: int) -> _Run:

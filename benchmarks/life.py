@@ -39,7 +39,6 @@ _WINDOW_MS = 1_000
 _OUT_OF_ORDERNESS_MS = 1_000
 _KEYS = 100
 _HOURS = 10
-_JOB = "aggregate"
 _JOBMANAGER = "the JobManager that leads"
 _TIMEOUT_S = 180
 _WARM_UP_S = 90
@@ -194,21 +193,21 @@ class _Run:
         """Start the job, operate it, and kill processes."""
         environment = self.on.stack.flink_env()
         life = Life(self.pipeline, self.file, self.on.flink, environment)
-        life.start([_JOB])
+        life.start(self.pipeline.jobs)
         with err.status(f"warming up for {_WARM_UP_S} s"):
             # A fixed time, since nothing tells when the JVMs have compiled the hot code.
             time.sleep(_WARM_UP_S)
         self._wait_until_recovered()
         with self._measure("stop, then start"):
-            life.stop([_JOB])
-            life.start([_JOB])
+            life.stop(self.pipeline.jobs)
+            life.start(self.pipeline.jobs)
         for parallelism in (4, 2):
             with self._measure(f"rescale to {parallelism}"):
-                life.rescale([_JOB], parallelism)
+                life.rescale(self.pipeline.jobs, parallelism)
         self.file.write_text(self.file.read_text() + _ADDED)
         upgrade = Upgrade(config.load(self.file), self.file, self.on.flink, environment)
         with self._measure("upgrade that adds an aggregate"):
-            upgrade.run(upgrade.plans([_JOB]), within_s=_TIMEOUT_S)
+            upgrade.run(upgrade.plans(upgrade.pipeline.jobs), within_s=_TIMEOUT_S)
         for _ in range(rounds):
             for what, pid in self._victims().items():
                 self._kill(what, pid())
@@ -269,7 +268,7 @@ class _Run:
             wait_until(done, _TIMEOUT_S, "two checkpoints", poll_s=0.2)
 
     def _job_id(self) -> str:
-        job = self.on.flink.running(self.pipeline.job(_JOB).name)
+        job = self.on.flink.running(self.pipeline.aggregate_job.name)
         assert job is not None
         return job.id
 

@@ -108,7 +108,7 @@ def measure(rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: i
     """
     with stage(slots=4) as on, kafka_only(on) as west:
         pipeline, file = on.pipeline("outage", _PIPELINE.format(west=west.bootstrap_servers, idle_after_s=idle_after_s))
-        jobs = {job: on.start(pipeline, file, job) for job in pipeline.jobs}
+        jobs = {job.short_name: on.start(pipeline, file, job) for job in pipeline.jobs}
         start = time.time_ns() // 1_000_000 // _WINDOW_MS * _WINDOW_MS
         events = rate * (before_s + away_s + after_s)
         gaps = _Gaps(pipeline, before_s)

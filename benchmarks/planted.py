@@ -81,7 +81,7 @@ PLANTED = {
     ),
     "prefix-reused": Planted(
         "all sinks of both jobs share one transactional id prefix",
-        "jobs/connectors.py", "pipeline.job(job).transactional_id_prefix(kind)", '"one-for-all"',
+        "jobs/connectors.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
     ),
     "commit-skipped": Planted(
         "transactions time out after 4 s, before a restarted job can commit them",

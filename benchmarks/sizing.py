@@ -16,13 +16,13 @@ from benchmarks.stage import PARTITIONS, Stage, stage
 from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.cli.console import err, out
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.generator.generate import generate
 from surecount.generator.options import Options
 from surecount.ops import sizing
 from surecount.ops.sizing import Load
 
-_JOBS = ("aggregate", "ingest")
+_KINDS = ("aggregate", "ingest")
 _KEYS = (1_000, 1_000_000)
 _VALUE_BYTES = 80
 """About the size of a generated event of these pipelines."""
@@ -53,25 +53,26 @@ interval = "2 s"
 def run(events: int, limit: int) -> None:
     """Print the highest figures of each job beside the model's. All events are in one window and one horizon."""
     table = MarkdownTable("job", "keys", "what", "measured", "model", title=f"{events:,} events, one slot")
-    for job in _JOBS:
-        toml = _PIPELINE.replace("EVENT_ID", 'event_id = "id"' if job == "ingest" else "")
+    for kind in _KINDS:
+        toml = _PIPELINE.replace("EVENT_ID", 'event_id = "id"' if kind == "ingest" else "")
         with stage(slots=1, settings=_memory(toml, events)) as on:
             for keys in (sizes := sorted({min(keys, events) for keys in _KEYS})):
-                name = f"{job}-{keys}"
+                name = f"{kind}-{keys}"
                 pipeline, file = on.pipeline(name, toml.replace("NAME", name))
+                job = pipeline.job(kind)
                 with err.status(f"{name}: generating"):
                     generate(pipeline, Options(events, keys, per_window=events // keys, partitions=PARTITIONS))
                 if keys == sizes[0]:
                     warm_up, warm_up_file = on.pipeline(f"{name}-first", toml.replace("NAME", name))
                     with err.status(f"{name}: warming up"):  # the JVMs load and compile
-                        on.elapsed(on.start(warm_up, warm_up_file, job, bounded=True), limit)
+                        on.elapsed(on.start(warm_up, warm_up_file, warm_up.job(kind), bounded=True), limit)
                 with err.status(f"{name}: running"):
                     found = _measure(on, on.start(pipeline, file, job, bounded=True), limit)
                 on.delete(pipeline.source.topics)
                 for what, model in _model(pipeline, job, events, keys):
                     scale, unit = (1, "s") if what == "time" else (1_000_000, "MB")
                     measured = f"{found[what] / scale:,.1f} {unit}"
-                    table.add_row(job, f"{keys:,}", what, measured, f"{model / scale:,.1f} {unit}")
+                    table.add_row(kind, f"{keys:,}", what, measured, f"{model / scale:,.1f} {unit}")
     out.print(table)
 
 
@@ -112,7 +113,7 @@ def _sizes(on: Stage, job_id: str) -> Iterator[tuple[str, float]]:
             yield "worker", worker.process.memory_info().rss
 
 
-def _model(pipeline: Pipeline, job: str, events: int, keys: int) -> Iterator[tuple[str, float]]:
+def _model(pipeline: Pipeline, job: Job, events: int, keys: int) -> Iterator[tuple[str, float]]:
     load = _load(events, keys)
     needs = {need.what: need.amount for need in sizing.estimate(pipeline, load).needs}
     yield "time", sizing.START_S + events * sizing.seconds_per_record(pipeline, job, load)
@@ -120,4 +121,4 @@ def _model(pipeline: Pipeline, job: str, events: int, keys: int) -> Iterator[tup
     yield "direct", needs["direct"]
     yield "worker", needs["managed, Python"]
     ids = sizing.ID_STATE_BYTES * sizing.ids(pipeline, load)
-    yield "state", ids if job == "ingest" else sizing.state_bytes(pipeline, load)
+    yield "state", ids if job.kind == "ingest" else sizing.state_bytes(pipeline, load)

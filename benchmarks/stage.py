@@ -19,7 +19,7 @@ from confluent_kafka.admin import AdminClient
 
 from surecount import config
 from surecount.cli.stack import start
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_until_running
 from surecount.flink.rest import Flink
@@ -71,8 +71,8 @@ class Stage:
         topics.ensure_outputs(loaded)
         return loaded, file
 
-    def start(self, pipeline: Pipeline, file: Path, job: str = "aggregate", *, bounded: bool = False) -> str:
-        """Submit a job and return its id. Waits until the job runs, unless it is bounded."""
+    def start(self, pipeline: Pipeline, file: Path, job: Job | None = None, *, bounded: bool = False) -> str:
+        """Submit a job, by default the aggregate job, and return its id. Waits until an unbounded job runs."""
         job_id = submit(pipeline, file, self.flink, self.stack.flink_env(), job=job, bounded=bounded)
         if not bounded:
             wait_until_running(self.flink, job_id)

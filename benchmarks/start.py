@@ -43,7 +43,7 @@ def _phases(on: Stage, name: str) -> list[float]:
     ended = time.time()
     moments = (
         began,
-        steps[Step.SUBMITTING.of(pipeline.job("aggregate").name)],
+        steps[Step.SUBMITTING.of(pipeline.aggregate_job.name)],
         on.flink.get(f"/jobs/{job}")["timestamps"]["INITIALIZING"] / 1000,
         min(vertex["start-time"] for vertex in on.flink.vertices(job)) / 1000,
         ended,

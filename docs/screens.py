@@ -191,7 +191,7 @@ def _snapshots() -> Iterable[RenderableType]:
     stopped = Snapshot(f"{folder}/savepoints/savepoint-5c0c4d-7d1e3a", first, 77_812, _NOW - _DAY, True, False, 128, {})
     second = replace(first, number=2, started_ms=_NOW - _DAY + _MINUTE, snapshot=stopped.path)
     newest = Snapshot(f"{folder}/checkpoints/{32 * '7'}/chk-86401", second, 86_401, _NOW - 4_000, False, False, 128, {})
-    return snapshots.view("shop.aggregate", Listed("aggregate", [first, second], [stopped, newest], newest))
+    return snapshots.view(Listed(healthy.FACTS.pipeline.aggregate_job, [first, second], [stopped, newest], newest))
 
 
 SCREENS = {

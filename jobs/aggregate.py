@@ -24,41 +24,40 @@ from pyflink.java_gateway import get_gateway
 
 from jobs.connectors import IdleClock, decode_batches, key_by_bucket, read_batches, sink, split_blocks, watermarks
 from jobs.submission import Bundle, run
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
 from surecount.engine.spec import SourceTopic
 from udfs.decode import DecodeAndCombine
 from udfs.rows import MERGED
 from udfs.windows import Windows
 
-JOB = "aggregate"
 _SOURCE = "1_kafka"
 
 
 def main() -> None:
     """Build the job of a pipeline file and submit it to Flink."""
-    run(JOB, __doc__, build, bundles)
+    run("aggregate", __doc__, build, bundles)
 
 
 def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments: Namespace) -> None:
     """Connect the operators of the job, from Kafka to Kafka."""
-    spec, topics, input_topics = pipeline.aggregate_spec(), pipeline.topics, pipeline.aggregated_topics
+    job, spec, topics = pipeline.aggregate_job, pipeline.aggregate_spec(), pipeline.topics
     java = get_gateway().jvm.surecount
 
     # Read committed records, and gather them into batches: to call Python once per record would be too slow.
     # JSON values are projected: fields that the pipeline does not use stay in the JVM.
     batches = read_batches(
-        environment, pipeline, JOB, input_topics, arguments,
+        environment, pipeline, job, job.inputs, arguments,
         uid=_SOURCE, projected=pipeline.source.decode is None, batch_time_ms=pipeline.performance.batch_time,
     )  # fmt: skip
 
     # Decode and check the records of a batch. Those that cannot be used go to rejects. The others are combined into
     # partials: one count and its sums for each key and window. Watermarks begin here, where event times are known.
-    source_topics = tuple(SourceTopic("", topic) for topic in input_topics)  # no pathway
+    source_topics = tuple(SourceTopic("", topic) for topic in job.inputs)  # no pathway
     # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
     event_times: EventTimes = of_ingest if pipeline.has_ingest else OfRecords()
-    decode = DecodeAndCombine(pipeline.job(JOB).name, spec, source_topics, event_times)
-    decoded = decode_batches(batches, decode, input_topics, "decode", _watermarks(pipeline, arguments))
+    decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
+    decoded = decode_batches(batches, decode, job.inputs, "decode", _watermarks(pipeline, job, arguments))
 
     # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
     # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
@@ -76,12 +75,12 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     # Write each output in Kafka transactions. The sinks commit them when a checkpoint is complete. After a failure,
     # Flink restarts the job from the last complete checkpoint, and the sinks abort later transactions. "10_sink" and
     # the like are uids, by which Flink finds the state of an operator: never change them.
-    sink(decoded.rejects, pipeline, JOB, "rejects", topics.rejects, "10_sink", arguments)
-    sink(results, pipeline, JOB, "results", topics.results, "15_sink", arguments)
-    sink(corrections, pipeline, JOB, "corrections", topics.corrections, "19_sink", arguments)
+    sink(decoded.rejects, pipeline, job, "rejects", topics.rejects, "10_sink", arguments)
+    sink(results, pipeline, job, "results", topics.results, "15_sink", arguments)
+    sink(corrections, pipeline, job, "corrections", topics.corrections, "19_sink", arguments)
 
 
-def _watermarks(pipeline: Pipeline, arguments: Namespace) -> Any:
+def _watermarks(pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:
     """Return how far the watermark stays behind event times, and when the clock advances it if no records arrive."""
     out_of_orderness, wait_ms = pipeline.source.out_of_orderness, 0
     behind_ms = out_of_orderness
@@ -90,7 +89,7 @@ def _watermarks(pipeline: Pipeline, arguments: Namespace) -> Any:
         # become readable at its checkpoints, so up to two intervals may pass without a record.
         behind_ms, wait_ms = 0, 2 * pipeline.checkpoint.interval
     idle_clock = IdleClock(pipeline.source.idle_after + wait_ms, out_of_orderness + wait_ms)
-    return watermarks(pipeline, JOB, _SOURCE, behind_ms, bounded=arguments.bounded, idle_clock=idle_clock)
+    return watermarks(pipeline, job, _SOURCE, behind_ms, bounded=arguments.bounded, idle_clock=idle_clock)
 
 
 def bundles(pipeline: Pipeline) -> Mapping[str, Bundle]:

@@ -6,7 +6,7 @@ Their Java classes are in ``java/src/main/java/surecount``. The jar is on the cl
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +16,7 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.datastream.data_stream import KeyedStream
 from pyflink.java_gateway import get_gateway
 
-from surecount.config import LARGEST_RECORD, Kafka, Pathway, Pipeline
+from surecount.config import LARGEST_RECORD, Job, Pipeline
 from surecount.engine import record_batches
 from surecount.kafka.security import for_java
 from udfs.pyflink_patches import bundled
@@ -38,7 +38,7 @@ _MAX_CLOCK_SKEW_MS = 60_000
 def read_batches(
     environment: StreamExecutionEnvironment,
     pipeline: Pipeline,
-    job: str,
+    job: Job,
     topics: Sequence[str],
     arguments: Namespace,
     *,
@@ -63,11 +63,11 @@ def read_batches(
 
 
 def record_batch_properties(
-    pipeline: Pipeline, job: str, topics: Sequence[str], arguments: Namespace, *, uid: str, projected: bool
+    pipeline: Pipeline, job: Job, topics: Sequence[str], arguments: Namespace, *, uid: str, projected: bool
 ) -> dict[str, str]:
     """Return the properties of a consumer that puts consecutive records of a partition into record batches."""
-    properties = consumer_properties(pipeline, pipeline.kafka, job, arguments) | {
-        "client.id.prefix": client_id(pipeline, job, uid),
+    properties = consumer_properties(pipeline, job, arguments) | {
+        "client.id.prefix": client_id(job, uid),
         "metric.reporters": "surecount.Fetches",
         "interceptor.classes": "surecount.RecordBatchingInterceptor,surecount.PollLimit",
         # In polls. Reading.java limits the bytes of their record batches.
@@ -83,15 +83,15 @@ def record_batch_properties(
     return properties
 
 
-def client_id(pipeline: Pipeline, job: str, uid: str) -> str:
+def client_id(job: Job, uid: str) -> str:
     """Return the client id of a source's consumers, to which Flink adds the number of the subtask."""
-    return f"{pipeline.job(job).group_id}.{uid}"
+    return f"{job.group_id}.{uid}"
 
 
-def consumer_properties(pipeline: Pipeline, kafka: Kafka, job: str, arguments: Namespace) -> dict[str, str]:
+def consumer_properties(pipeline: Pipeline, job: Job, arguments: Namespace) -> dict[str, str]:
     """Return the properties that all consumers share."""
-    properties = for_java(kafka) | {
-        "group.id": pipeline.job(job).group_id,
+    properties = for_java(job.source) | {
+        "group.id": job.group_id,
         "isolation.level": "read_committed",
         "max.partition.fetch.bytes": str(4 << 20),
         # PollLimit ends a poll by bytes, but does not see the headers of records without key and value.
@@ -141,7 +141,7 @@ class IdleClock:
 
 
 def watermarks(
-    pipeline: Pipeline, job: str, uid: str, behind_ms: int, *, bounded: bool, idle_clock: IdleClock | None = None
+    pipeline: Pipeline, job: Job, uid: str, behind_ms: int, *, bounded: bool, idle_clock: IdleClock | None = None
 ) -> Any:
     """Return how event times advance the watermark of the source ``uid``, as the Java class ``Watermarks``.
 
@@ -150,7 +150,7 @@ def watermarks(
     # A bounded source never waits for records, so no partition has to become idle.
     idle_after = 0 if bounded else pipeline.source.idle_after
     clock = (idle_clock.after_ms, idle_clock.behind_ms) if idle_clock else (0, 0)
-    name = client_id(pipeline, job, uid)
+    name = client_id(job, uid)
     return get_gateway().jvm.surecount.Watermarks(behind_ms, idle_after, _MAX_CLOCK_SKEW_MS, *clock, name)
 
 
@@ -187,9 +187,9 @@ def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:
     return blocks._j_data_stream.process(function, java.Outgoing.TYPE).name(name).uid(name)
 
 
-def sink(outgoing: Any, pipeline: Pipeline, job: str, kind: str, topic: str, uid: str, arguments: Namespace) -> None:
+def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid: str, arguments: Namespace) -> None:
     """Write a Java stream of records to a topic, exactly once. ``kind`` is part of the transactional id."""
-    prefix = pipeline.job(job).transactional_id_prefix(kind)
+    prefix = job.transactional_id_prefix(kind)
     max_bytes = _MAX_BYTES if kind in _SINKS_OF_ANY_SIZE else 0
     properties = producer_properties(pipeline)
     written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, max_bytes)
@@ -225,17 +225,14 @@ def with_recovery_number(uid: str, arguments: Namespace) -> str:
     return f"{uid}_{arguments.generation}" if arguments.generation else uid
 
 
-def read_pathway(
-    environment: StreamExecutionEnvironment, pipeline: Pipeline, job: str, pathway: Pathway, arguments: Namespace
-) -> Any:
-    """Read a pathway on another cluster. Returns a Java stream of records with their origin in a header."""
-    properties = consumer_properties(pipeline, pipeline.kafka_of(pathway), job, arguments) | {
-        "client.id.prefix": client_id(pipeline, job, "1_kafka"),
+def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:
+    """Read a relay's pathway on another cluster. Returns a Java stream of records with their origin in a header."""
+    properties = consumer_properties(pipeline, job, arguments) | {
+        "client.id.prefix": client_id(job, "1_kafka"),
         # If the search for new partitions timed out, the job would restart.
         "default.api.timeout.ms": str(_RELAY_TIMEOUT_MS),
     }
-    topics: Iterable[str] = pathway.topics
     java = get_gateway().jvm.surecount
-    built = java.Connectors.relaySource(properties, [*topics], *start_and_end(arguments))
+    built = java.Connectors.relaySource(properties, [*job.inputs], *start_and_end(arguments))
     stream = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), "source")
     return stream.uid(with_recovery_number("1_kafka", arguments))._j_data_stream

@@ -26,7 +26,6 @@ from udfs.decode import DecodeAndIdentify, DecodeReplayed
 from udfs.deduplicate import Deduplicate
 from udfs.rows import ADMITTED
 
-JOB = "ingest"
 _SOURCE, _REPLAY_SOURCE = "1_kafka", "replayed"
 
 _BATCH_TIMES = 4
@@ -41,32 +40,32 @@ _SETTINGS = {
 
 def main() -> None:
     """Build the job of a pipeline file and submit it to Flink."""
-    run(JOB, __doc__, build, bundles, _SETTINGS)
+    run("ingest", __doc__, build, bundles, _SETTINGS)
 
 
 def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments: Namespace) -> None:
     """Connect the operators of the job, from Kafka to Kafka."""
-    job, topics, spec = pipeline.job(JOB).name, pipeline.topics, pipeline.spec()
+    job, topics, spec = pipeline.ingest_job, pipeline.topics, pipeline.spec()
     input_topics, replay_topics = sources(pipeline.source_topics), [topics.replay]
     java = get_gateway().jvm.surecount
     batch_time_ms = _BATCH_TIMES * pipeline.performance.batch_time
 
     # No IdleClock: no window waits for this watermark, and after a long silence, the clock would put new records beyond
     # the horizon.
-    no_clock = watermarks(pipeline, JOB, _SOURCE, pipeline.source.out_of_orderness, bounded=arguments.bounded)
+    no_clock = watermarks(pipeline, job, _SOURCE, pipeline.source.out_of_orderness, bounded=arguments.bounded)
     batches = read_batches(
-        environment, pipeline, JOB, input_topics, arguments, uid=_SOURCE, batch_time_ms=batch_time_ms
+        environment, pipeline, job, input_topics, arguments, uid=_SOURCE, batch_time_ms=batch_time_ms
     )
-    decode = DecodeAndIdentify(job, spec, pipeline.source_topics, event_times(pipeline, bounded=arguments.bounded))
+    decode = DecodeAndIdentify(job.name, spec, pipeline.source_topics, event_times(pipeline, bounded=arguments.bounded))
     decoded = decode_batches(batches, decode, input_topics, "decode", no_clock)
 
     # Replayed records have their own source, since they must not hold back the watermark.
     batches = read_batches(
-        environment, pipeline, JOB, replay_topics, arguments, uid=_REPLAY_SOURCE, batch_time_ms=batch_time_ms
+        environment, pipeline, job, replay_topics, arguments, uid=_REPLAY_SOURCE, batch_time_ms=batch_time_ms
     )
-    replayed = decode_batches(batches, DecodeReplayed(job, spec, topics.replay), replay_topics, "decode_replayed")
+    replayed = decode_batches(batches, DecodeReplayed(job.name, spec, topics.replay), replay_topics, "decode_replayed")
 
-    deduplicate = Deduplicate(job, pipeline.source.horizon, list_duplicates=topics.duplicates is not None)
+    deduplicate = Deduplicate(job.name, pipeline.source.horizon, list_duplicates=topics.duplicates is not None)
     admitted = (
         key_by_bucket(decoded.accepted, replayed.accepted)
         .process(deduplicate, ADMITTED)
@@ -78,11 +77,11 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     too_old = clean.getSideOutput(java.Outgoing.REJECTS)
     rejects = DataStream(decoded.rejects).union(DataStream(replayed.rejects), DataStream(too_old))._j_data_stream
 
-    sink(rejects, pipeline, JOB, "rejects", topics.rejects, "16_sink", arguments)
-    sink(clean, pipeline, JOB, "clean", topics.clean, "20_sink", arguments)
+    sink(rejects, pipeline, job, "rejects", topics.rejects, "16_sink", arguments)
+    sink(clean, pipeline, job, "clean", topics.clean, "20_sink", arguments)
     if topics.duplicates is not None:
         duplicates = clean.getSideOutput(java.Outgoing.DUPLICATES)
-        sink(duplicates, pipeline, JOB, "duplicate", topics.duplicates, "24_sink", arguments)
+        sink(duplicates, pipeline, job, "duplicate", topics.duplicates, "24_sink", arguments)
 
 
 def event_times(pipeline: Pipeline, *, bounded: bool) -> OfRecords:

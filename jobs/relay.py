@@ -16,8 +16,6 @@ from jobs.connectors import read_pathway, sink
 from jobs.submission import run
 from surecount.config import Pipeline
 
-JOB = "relay"
-
 _SETTINGS = {
     # Copies become readable at checkpoints. These are cheap here, since the job has hardly any state.
     "execution.checkpointing.interval": "2 s",
@@ -28,14 +26,14 @@ _SETTINGS = {
 
 def main() -> None:
     """Build the job of a pipeline file and submit it to Flink."""
-    run(JOB, __doc__, build, settings=_SETTINGS)
+    run("relay", __doc__, build, settings=_SETTINGS)
 
 
 def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments: Namespace) -> None:
     """Connect source and sink. Each copy has a header with its origin."""
     pathway = next(pathway for pathway in pipeline.pathways if pathway.name == arguments.pathway)
     job = pipeline.relay_job(pathway)
-    copies = read_pathway(environment, pipeline, job, pathway, arguments)
+    copies = read_pathway(environment, pipeline, job, arguments)
     sink(copies, pipeline, job, "copy", pipeline.relay_topic(pathway), "3_sink", arguments)
 
 

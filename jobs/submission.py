@@ -15,7 +15,7 @@ from pyflink.common import Configuration
 from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
-from surecount.config import Pipeline, load
+from surecount.config import JobKind, Pipeline, load
 from surecount.errors import SurecountError
 from udfs.pyflink_patches import SWITCH, plan_without_beam
 from udfs.worker import MEMORY
@@ -33,7 +33,7 @@ Build = Callable[[StreamExecutionEnvironment, Pipeline, argparse.Namespace], Non
 
 
 def run(
-    job: str,
+    kind: JobKind,
     description: str | None,
     build: Build,
     bundles: Callable[[Pipeline], Mapping[str, Bundle]] = lambda _: {},
@@ -52,7 +52,7 @@ def run(
     build(environment, pipeline, arguments)
     if arguments.await_savepoint:
         _await_savepoint(environment)
-    execute(environment, arguments.name or pipeline.job(job).name, bundles(pipeline))
+    execute(environment, arguments.name or f"{pipeline.name}.{kind}", bundles(pipeline))
 
 
 def _await_savepoint(environment: StreamExecutionEnvironment) -> None:

@@ -35,7 +35,6 @@ _UPGRADE_S = 180.0
 _PATIENCE_S: dict[SeenBy, float] = {"scrape": 60.0, "collection": 240.0, "costly": 480.0}
 """How much longer than its shortest time an alert may take before the drill gives up."""
 _LOGS = Path("bench-reports/drills")
-_JOBS = ("aggregate",)
 
 
 @dataclass(frozen=True)
@@ -201,12 +200,12 @@ class _Players:
         pipeline, file = self.on.pipelines[PLANNED]
         try:
             life = self.on.life(PLANNED)
-            life.stop(_JOBS)
-            life.start(_JOBS)
-            life.rescale(_JOBS, 2)
+            life.stop(pipeline.jobs)
+            life.start(pipeline.jobs)
+            life.rescale(pipeline.jobs, 2)
             file.write_text(file.read_text(encoding="utf-8") + ADDED, encoding="utf-8")
             upgrade = Upgrade(config.load(file), file, self.on.flink, self.on.environment)
-            upgrade.run(upgrade.plans(_JOBS), within_s=_UPGRADE_S)
+            upgrade.run(upgrade.plans(upgrade.pipeline.jobs), within_s=_UPGRADE_S)
             self._tell(f"{pipeline.name} was stopped, started, rescaled and upgraded")
         except Exception:  # noqa: BLE001  # the drills go on
             self._failures.append(f"{PLANNED}: {format_exc()}")

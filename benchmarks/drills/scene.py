@@ -133,7 +133,8 @@ class Scene:
 
     def job(self, name: str) -> str:
         """The id of a pipeline's aggregate job."""
-        return self.life(name).running(["aggregate"])["aggregate"].id
+        job = self.pipeline(name).aggregate_job
+        return self.life(name).running([job])[job].id
 
     def checkpoint(self, name: str) -> None:
         """Let the aggregate job complete a checkpoint."""

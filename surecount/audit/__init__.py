@@ -120,9 +120,11 @@ def audit(
 def _recreated_topics(pipeline: Pipeline, known: Mapping[str, Past]) -> list[Difference]:
     """Topics that were deleted or recreated since a job's newest run began. Skips clusters that do not answer."""
     found: dict[str, Difference] = {}
-    for job, past in known.items():
+    for job in pipeline.jobs:
+        if (past := known.get(job.short_name)) is None:
+            continue
         with suppress(NoBrokerError):
-            now = {**ids_of(pipeline.kafka, pipeline.job(job).outputs), **ids_of(*pipeline.job(job).reads)}
+            now = {**ids_of(pipeline.kafka, job.outputs), **ids_of(*job.reads)}
             for topic, detail in made_anew({**past.output_ids, **past.topic_ids}, now, past.topic_ids):
                 found.setdefault(topic, Difference("topic_made_anew", detail, topic))
     return list(found.values())

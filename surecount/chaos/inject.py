@@ -20,7 +20,7 @@ from surecount.chaos.load import Load
 from surecount.chaos.schedule import Moment, Step, Target
 from surecount.chaos.seen import KILLS, EventKind
 from surecount.chaos.spool_process import SpoolProcess
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.local.spec import SUPERVISOR
@@ -98,17 +98,17 @@ class Injector:
 
     def _kill_at(self, moment: Moment, step: Step) -> None:
         """Kill a process of a job at a moment, such as a commit; without such a moment, after a deadline."""
-        jobs = [job for job in self.pipeline.jobs if not self.pipeline.job(job).is_relay]
+        jobs = [job for job in self.pipeline.jobs if not job.is_relay]
         # A fault that loses records hits the first job: it writes all the time, and the loss shows in all outputs.
         job = jobs[0] if step.fault.loses else jobs[step.pick_2 % len(jobs)]
-        running = self.flink.running(self.pipeline.job(job).name)
+        running = self.flink.running(job.name)
         if running is None:
-            raise SurecountError(f"{self.pipeline.job(job).name} has ended", exit_code=1)
+            raise SurecountError(f"{job.name} has ended", exit_code=1)
 
         if moment == "commit" and (step.fault.loses or step.pick % 2):
             self._in_commit(job, running.id, step)
             return
-        of_job = self._candidates(job)
+        of_job = self._candidates(job.short_name)
         victim = of_job[step.pick % len(of_job)]
 
         def kill(when: Callable[[], bool], what: str, over: Callable[[], bool] = lambda: False) -> None:
@@ -165,7 +165,7 @@ class Injector:
                 work = partial(self.life.rescale, [job], to)
                 self._during(work, lambda over: kill(when, f"a rescale of {job}", over))
 
-    def _in_commit(self, job: str, job_id: str, step: Step) -> None:
+    def _in_commit(self, job: Job, job_id: str, step: Step) -> None:
         """Kill a job's TaskManagers after all subtasks have pre-committed, and before one gets the order to commit.
 
         1. Freeze the JobManager when the first subtask has pre-committed. The others pre-commit without it.
@@ -178,7 +178,7 @@ class Injector:
             begun = found["status"] == "IN_PROGRESS" and found["num_acknowledged_subtasks"] > 0
             return int(found["id"]) if begun else None
 
-        victims = self._candidates(job)
+        victims = self._candidates(job.short_name)
         leader = self._candidates("jobmanager")[:1]
         what = f"a checkpoint of {job}"
         checkpoint = None
@@ -239,11 +239,12 @@ class Injector:
 
     def _candidates(self, target: str) -> list[Victim]:
         """Wait for processes of a target, or for those that run subtasks of the job of that name, and return them."""
+        job = next((job for job in self.pipeline.jobs if job.short_name == target), None)
 
         def find() -> list[Victim]:
             main = self._supervised()
-            if target in self.pipeline.jobs:
-                hosts = self._taskmanagers_of(target)
+            if job is not None:
+                hosts = self._taskmanagers_of(job)
                 return [found for found in main if found[0] in hosts]
             workers = [
                 (name, child.pid) for name in sorted(self.stack.taskmanagers()) for child in self.stack.workers(name)
@@ -277,9 +278,9 @@ class Injector:
             found["spool"] = self.spool.pid
         return sorted(found.items())
 
-    def _taskmanagers_of(self, job: str) -> set[str]:
+    def _taskmanagers_of(self, job: Job) -> set[str]:
         """Return the TaskManagers that run subtasks of a job."""
-        running = self.flink.running(self.pipeline.job(job).name)
+        running = self.flink.running(job.name)
         if running is None:
             return set()
         vertices = [self.flink.get(f"/jobs/{running.id}/vertices/{v['id']}") for v in self.flink.vertices(running.id)]

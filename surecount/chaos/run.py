@@ -23,7 +23,7 @@ from surecount.chaos.schedule import TRANSACTION_TIMEOUT_S, schedule
 from surecount.chaos.seen import Account, Expected, Verdict
 from surecount.chaos.spool_process import SpoolProcess
 from surecount.chaos.watcher import Watcher, committed
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.doctor import diagnose
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
@@ -225,14 +225,16 @@ class _Run:
         checkpoint_s = _RECOVERY_S + 2 * self._pipeline.checkpoint.interval / 1000
 
         def without_checkpoint() -> list[str]:
-            return [job for job in jobs if self._last_checkpoint_ms(job) < since_ms]
+            return [job.short_name for job in jobs if self._last_checkpoint_ms(job) < since_ms]
 
-        def ended() -> list[str]:
+        def ended() -> list[Job]:
             return [job for job in jobs if job not in self._life.running(jobs)]
 
         wait_until(lambda: stack.status().ok, _RECOVERY_S, "all processes to run", poll_s=0.3, seen=stack.status)
         try:  # A JobManager that has just taken over does not list all jobs yet.
-            wait_until(lambda: not ended(), _TAKEOVER_S, "all jobs to run", poll_s=0.3, seen=ended)
+            wait_until(
+                lambda: not ended(), _TAKEOVER_S, "all jobs to run", poll_s=0.3, seen=lambda: [*map(str, ended())]
+            )
         except WaitTimeoutError:
             if not may_have_ended:
                 raise
@@ -246,10 +248,10 @@ class _Run:
             seen=without_checkpoint,
         )
 
-    def _last_checkpoint_ms(self, job: str) -> int:
+    def _last_checkpoint_ms(self, job: Job) -> int:
         """Return the start time of the last completed checkpoint, or 0."""
         try:
-            running = self._flink.running(self._pipeline.job(job).name)
+            running = self._flink.running(job.name)
             found = running and self._flink.checkpoints(running.id)["latest"]["completed"]
         except SurecountError:  # while a JobManager takes over
             return 0

@@ -13,6 +13,7 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, prepare
+from surecount.config import Job
 from surecount.flink.storage import Folder, uri_of
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops import backup as backups
@@ -74,7 +75,7 @@ def recover(
     with err.status("asking Kafka") as status:
         recovery = Recovery(source, kept, loaded, cluster, status.update)
         made, created = recovery.prepare()
-        ids: dict[str, str] = {}
+        ids: dict[Job, str] = {}
         if not dry_run:
             recovery.bring(made, accept or ())
             with noted("the backup is restored; `surecount start` starts the jobs that do not run"):
@@ -85,7 +86,7 @@ def recover(
         print_json(
             {
                 "created": created,
-                "jobs": {loaded.job(job).name: job_id for job, job_id in ids.items()},
+                "jobs": {job.name: job_id for job, job_id in ids.items()},
                 "refusals": [asdict(refusal) for refusal in made.refusals],
                 "notes": made.notes,
             }
@@ -96,12 +97,12 @@ def recover(
     for refusal in made.refusals if dry_run else ():
         out.print(f"would be refused: {refusal}", soft_wrap=True)
     if dry_run and not made.refusals:
-        names = ", ".join(loaded.job(job).name for job in loaded.jobs)
+        names = ", ".join(job.name for job in loaded.jobs)
         out.print(f"{names} can start from the backup without loss or duplicates")
     for note in made.notes:
         out.print(f"note: {note}", soft_wrap=True)
     for job, job_id in ids.items():
-        out.print(f"{loaded.job(job).name} runs as {job_id}")
+        out.print(f"{job.name} runs as {job_id}")
 
 
 def _folder(path: str) -> Folder:

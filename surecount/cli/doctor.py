@@ -45,7 +45,7 @@ def doctor(
     if accept:
         history(loaded, cluster)  # adds the failed commits of running jobs to the run ledger
         for job in loaded.jobs:
-            Ledger(Folders.of(cluster).savepoints, loaded, job).settle()
+            Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):
         rows = diagnose(loaded, cluster, environment)
     if as_json:

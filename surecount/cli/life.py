@@ -14,7 +14,7 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.doctor import print_notes
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.doctor import refuse_to_start
 from surecount.errors import SurecountError
 from surecount.flink.namesakes import refuse_namesakes
@@ -51,7 +51,7 @@ def stop(
     Open windows stay in the savepoint; `surecount start` continues from it.
     """
     with opened(pipeline, directory, flink) as (loaded, life):
-        _print(loaded, life.stop(chosen_jobs(loaded, job)), "savepoint", "stopped with", as_json=as_json)
+        _print(life.stop(chosen_jobs(loaded, job)), "savepoint", "stopped with", as_json=as_json)
 
 
 def start(
@@ -72,19 +72,19 @@ def start(
     the run ledger keeps that.
     """
     with opened(pipeline, directory, flink) as (loaded, life):
-        names = chosen_jobs(loaded, job, None if snapshot == LATEST else snapshot)
-        prepare(loaded, find_cluster(directory, flink), names, parallelism, accept or ())
-        ids = life.start(names, snapshot=snapshot, parallelism=parallelism, accepted=accept or ())
-        for name in ids:
-            if (last := newest(life.ledger(name).runs())) and last.config_hash != hash_of(config_of(loaded)):
+        jobs = chosen_jobs(loaded, job, None if snapshot == LATEST else snapshot)
+        prepare(loaded, find_cluster(directory, flink), jobs, parallelism, accept or ())
+        ids = life.start(jobs, snapshot=snapshot, parallelism=parallelism, accepted=accept or ())
+        for started in ids:
+            if (last := newest(life.ledger(started).runs())) and last.config_hash != hash_of(config_of(loaded)):
                 err.print(
-                    f"note: another command started run {last.number} of {loaded.job(name).name} with another version "
+                    f"note: another command started run {last.number} of {started.name} with another version "
                     "of the pipeline file\n  → `surecount upgrade` applies the present version",
                     style="yellow",
                 )
         if not as_json:
-            _print_unchanged(loaded, names, ids, "runs already")
-        _print(loaded, ids, "job", "runs as", as_json=as_json)
+            _print_unchanged(jobs, ids, "runs already")
+        _print(ids, "job", "runs as", as_json=as_json)
 
 
 def savepoint(
@@ -96,7 +96,7 @@ def savepoint(
 ) -> None:
     """Take a savepoint of each running job; the jobs keep running."""
     with opened(pipeline, directory, flink) as (loaded, life):
-        _print(loaded, life.savepoint(chosen_jobs(loaded, job)), "savepoint", "savepoint", as_json=as_json)
+        _print(life.savepoint(chosen_jobs(loaded, job)), "savepoint", "savepoint", as_json=as_json)
 
 
 def rescale(
@@ -110,32 +110,33 @@ def rescale(
 ) -> None:
     """Restart jobs from savepoints, with another parallelism."""
     with opened(pipeline, directory, flink) as (loaded, life):
-        names = chosen_jobs(loaded, job)
+        jobs = chosen_jobs(loaded, job)
         # Before the jobs are stopped, check that they can start again.
-        prepare(loaded, find_cluster(directory, flink), names, parallelism, accept or ())
-        ids = life.rescale(names, parallelism, accept or ())
+        prepare(loaded, find_cluster(directory, flink), jobs, parallelism, accept or ())
+        ids = life.rescale(jobs, parallelism, accept or ())
         if not as_json:
-            _print_unchanged(loaded, names, ids, f"has parallelism {parallelism} already")
-        _print(loaded, ids, "job", "runs as", as_json=as_json)
+            _print_unchanged(jobs, ids, f"has parallelism {parallelism} already")
+        _print(ids, "job", "runs as", as_json=as_json)
 
 
-def chosen_jobs(pipeline: Pipeline, job: str | None, snapshot: str | None = None) -> tuple[str, ...]:
+def chosen_jobs(pipeline: Pipeline, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
     """Return the job of ``--job``, or all jobs; the path of a ``snapshot`` needs a single job."""
-    if job is not None and job not in pipeline.jobs:
-        raise SurecountError(f"--job {job}: the pipeline has no such job", f"its jobs: {', '.join(pipeline.jobs)}")
-    names = pipeline.jobs if job is None else (job,)
-    if snapshot is not None and len(names) > 1:
+    known = [job.short_name for job in pipeline.jobs]
+    if name is not None and name not in known:
+        raise SurecountError(f"--job {name}: the pipeline has no such job", f"its jobs: {', '.join(known)}")
+    jobs = pipeline.jobs if name is None else (pipeline.job(name),)
+    if snapshot is not None and len(jobs) > 1:
         raise SurecountError(
             "--from PATH is the snapshot of one job, and the pipeline has several",
-            f"add --job {' or '.join(pipeline.jobs)}",
+            f"add --job {' or '.join(known)}",
         )
-    return names
+    return jobs
 
 
 def prepare(
     pipeline: Pipeline,
     cluster: tuple[Flink, Mapping[str, str]],
-    jobs: Sequence[str],
+    jobs: Sequence[Job],
     parallelism: int | None,
     accepted: Collection[str] = (),
 ) -> None:
@@ -165,15 +166,15 @@ def opened(file: Path, directory: Path, flink: str | None) -> Iterator[tuple[Pip
         yield loaded, Life(loaded, file, client, environment, status.update)
 
 
-def _print_unchanged(pipeline: Pipeline, jobs: Iterable[str], changed: Collection[str], state: str) -> None:
+def _print_unchanged(jobs: Iterable[Job], changed: Collection[Job], state: str) -> None:
     for job in jobs:
         if job not in changed:
-            out.print(f"{pipeline.job(job).name} {state}")
+            out.print(f"{job.name} {state}")
 
 
-def _print(pipeline: Pipeline, found: dict[str, str], kind: str, words: str, *, as_json: bool) -> None:
+def _print(found: dict[Job, str], kind: str, words: str, *, as_json: bool) -> None:
     if as_json:
-        print_json([{"name": pipeline.job(job).name, kind: value} for job, value in found.items()])
+        print_json([{"name": job.name, kind: value} for job, value in found.items()])
         return
     for job, value in found.items():
-        out.print(f"{pipeline.job(job).name} {words} {value}", soft_wrap=True)
+        out.print(f"{job.name} {words} {value}", soft_wrap=True)

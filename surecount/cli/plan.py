@@ -21,7 +21,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
     time = source.event_time
     return {
         "pipeline": pipeline.name,
-        "jobs": list(pipeline.jobs),
+        "jobs": [job.short_name for job in pipeline.jobs],
         "reads": {
             "pathways": {
                 pathway.name: {"cluster": pipeline.kafka_of(pathway).bootstrap_servers, "topics": pathway.topics}

@@ -13,7 +13,6 @@ from typer.core import TyperGroup
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, out, print_json, with_rest_tls
 from surecount.cli.life import OnlyJob, chosen_jobs, opened
-from surecount.config import Pipeline
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Snapshot
 from surecount.local.stack import DEFAULT_DIRECTORY
@@ -44,12 +43,12 @@ def list_(
 ) -> None:
     """List savepoints and retained checkpoints, by run."""
     with opened(pipeline, directory, flink) as (loaded, life):
-        found = [life.snapshots(name) for name in chosen_jobs(loaded, job)]
+        found = [life.snapshots(chosen) for chosen in chosen_jobs(loaded, job)]
     if as_json:
-        print_json([_to_dict(loaded, listed) for listed in found])
+        print_json([_to_dict(listed) for listed in found])
         return
     for listed in found:
-        for line in view(loaded.job(listed.job).name, listed):
+        for line in view(listed):
             out.print(line, soft_wrap=True)
 
 
@@ -71,12 +70,12 @@ def prune(
     rows = []
     with opened(pipeline, directory, flink) as (loaded, life):
         cluster = Flink(flink_url(directory, flink))
-        for name in chosen_jobs(loaded, job):
-            for one in find(life, cluster, name, keep):
+        for chosen in chosen_jobs(loaded, job):
+            for one in find(life, cluster, chosen, keep):
                 size = one.folder.size()
                 if not dry_run:
                     one.folder.remove()
-                rows.append((loaded.job(name).name, one, size))
+                rows.append((chosen.name, one, size))
     if as_json:
         keys = ("name", "path", "run", "what", "bytes")
         print_json([dict(zip(keys, (n, o.folder.uri, o.run, o.what, size), strict=True)) for n, o, size in rows])
@@ -88,10 +87,10 @@ def prune(
     out.print(f"{len(rows)} {words}, {total:,} bytes" if rows else "nothing to remove")
 
 
-def view(name: str, listed: Listed) -> Iterator[Text]:
+def view(listed: Listed) -> Iterator[Text]:
     """Show the runs of a job, each with its snapshots. Each path is on a separate line, for copying."""
     known = {snapshot.path: f"{_kind(snapshot)} of run {snapshot.run.number}" for snapshot in listed.snapshots}
-    yield Text(name, style="bold")
+    yield Text(listed.job.name, style="bold")
     for run in listed.runs:
         began = f"from {known.get(run.snapshot, run.snapshot)}" if run.snapshot else "from nothing"
         accepted = f", accepting {', '.join(run.accepted)}" if run.accepted else ""
@@ -111,9 +110,9 @@ def _time(ms: int) -> str:
     return datetime.fromtimestamp(ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
 
 
-def _to_dict(pipeline: Pipeline, listed: Listed) -> dict[str, Any]:
+def _to_dict(listed: Listed) -> dict[str, Any]:
     return {
-        "name": pipeline.job(listed.job).name,
+        "name": listed.job.name,
         "newest": listed.newest.path if listed.newest else None,
         "runs": [
             {

@@ -12,7 +12,7 @@ from surecount import config
 from surecount.cli.clusters import find_cluster, flink_url
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress, table
 from surecount.cli.life import Accept, chosen_jobs, prepare
-from surecount.config import Pipeline
+from surecount.config import Job
 from surecount.flink import bounded as bounded_runs
 from surecount.flink import submit as submitting
 from surecount.flink.rest import Flink
@@ -45,40 +45,40 @@ def submit(
     `surecount start`.
     """
     loaded = config.load(pipeline)
-    names = chosen_jobs(loaded, job, None if snapshot == LATEST else snapshot)
+    chosen = chosen_jobs(loaded, job, None if snapshot == LATEST else snapshot)
     cluster, environment = find_cluster(directory, flink)
-    prepare(loaded, (cluster, environment), names[:1] if bounded else names, parallelism, accept or ())
+    prepare(loaded, (cluster, environment), chosen[:1] if bounded else chosen, parallelism, accept or ())
     if snapshot is None:
-        for name in names:
-            submitting.check_outputs_empty(loaded, name)
-    done = []
-    troubles = Troubles(loaded)
-    for name in names:
+        for one in chosen:
+            submitting.check_outputs_empty(loaded, one)
+    done = {}
+    troubles = Troubles()
+    for one in chosen:
         # A relay may fail while other jobs go on, but a bounded run without its records would be incomplete.
-        with nullcontext() if bounded else troubles.of(name):
+        with nullcontext() if bounded else troubles.of(one):
             with err.status("asking Flink") as status:
                 job_id = submitting.submit(
                     loaded, pipeline, cluster, environment,
-                    job=name, parallelism=parallelism, bounded=bounded, snapshot=snapshot, accepted=accept or (),
+                    job=one, parallelism=parallelism, bounded=bounded, snapshot=snapshot, accepted=accept or (),
                     on_step=status.update,
                 )  # fmt: skip
                 if not bounded:
-                    status.update(Step.AWAITING.of(loaded.job(name).name))
+                    status.update(Step.AWAITING.of(one.name))
                     seconds = bounded_runs.wait_until_running(cluster, job_id)
-                submitting.confirm(loaded, name, cluster, job_id, status.update)
+                submitting.confirm(one, cluster, job_id, status.update)
             if bounded:
-                seconds = _wait_for_end(loaded, name, cluster, job_id)
+                seconds = _wait_for_end(one, cluster, job_id)
             state = cluster.state(job_id)
-            done.append({"job": job_id, "name": loaded.job(name).name, "state": state, "seconds": seconds})
+            done[one] = {"job": job_id, "name": one.name, "state": state, "seconds": seconds}
             if not as_json:
-                out.print(f"{loaded.job(name).name} {state} after {seconds:.1f} s, job {job_id}")
+                out.print(f"{one.name} {state} after {seconds:.1f} s, job {job_id}")
     if as_json:
-        print_json(done)
-    troubles.check([name for name in names if any(job["name"] == loaded.job(name).name for job in done)])
+        print_json([*done.values()])
+    troubles.check(done)
 
 
-def _wait_for_end(pipeline: Pipeline, job: str, cluster: Flink, job_id: str) -> float:
-    total = sum(high - low for low, high in topics.offsets(*pipeline.job(job).reads).values())
+def _wait_for_end(job: Job, cluster: Flink, job_id: str) -> float:
+    total = sum(high - low for low, high in topics.offsets(*job.reads).values())
     with progress("records", total) as bar:
         return bounded_runs.wait_for_end(cluster, job_id, bar)
 

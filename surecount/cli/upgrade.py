@@ -11,7 +11,7 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, OnlyJob, chosen_jobs, prepare
-from surecount.config import Pipeline, parse_duration
+from surecount.config import Job, parse_duration
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.upgrade import Upgrade, as_json, refused
@@ -50,9 +50,9 @@ def upgrade(
         work = Upgrade(loaded, pipeline, cluster, environment, status.update)
         plans = work.plans(chosen_jobs(loaded, job), parallelism)
     if not as_json_:
-        _show(loaded, plans)
-    refused(plans, loaded)
-    ids: dict[str, str] = {}
+        _show(plans)
+    refused(plans)
+    ids: dict[Job, str] = {}
     changing = [one for one in plans if one.changes]
     if changing and not dry_run:
         if not yes:
@@ -64,13 +64,13 @@ def upgrade(
     if as_json_:
         print_json(as_json(plans, ids))
         return
-    for name, job_id in ids.items():
-        out.print(f"{loaded.job(name).name} runs as {job_id}")
+    for upgraded, job_id in ids.items():
+        out.print(f"{upgraded.name} runs as {job_id}")
 
 
-def _show(pipeline: Pipeline, plans: Sequence[Plan]) -> None:
+def _show(plans: Sequence[Plan]) -> None:
     for one in plans:
-        name = pipeline.job(one.job).name
+        name = one.job.name
         if not one.changes:
             out.print(f"{name} stays as it is")
             continue

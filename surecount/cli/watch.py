@@ -20,7 +20,7 @@ from rich.text import Text
 from surecount import config
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.kafka import clients, topics
@@ -170,7 +170,7 @@ class Watch:
     def view(self) -> RenderableType:
         """Return the present state as tables."""
         try:
-            jobs: list[JobProgress] | str = [self._job(name) for name in self._pipeline.jobs]
+            jobs: list[JobProgress] | str = [self._job(job) for job in self._pipeline.jobs]
         except SurecountError as error:  # keep watching while a JobManager restarts
             jobs = error.message
         return view(jobs, self._counts, self._closed)
@@ -184,32 +184,31 @@ class Watch:
         self._reported = now
 
     def _states(self) -> dict[str, str]:
-        names = [self._pipeline.job(job).name for job in self._pipeline.jobs]
         try:
-            found = {name: self._flink.running(name) for name in names}
+            found = {job.name: self._flink.running(job.name) for job in self._pipeline.jobs}
         except SurecountError as error:  # keep watching while a JobManager restarts
             return {"Flink": error.message}
         return {name: job.state if job else "not running" for name, job in found.items()}
 
-    def _job(self, name: str) -> JobProgress:
-        job = self._flink.running(self._pipeline.job(name).name)
-        if job is None:
-            return JobProgress(name, "not running")
-        read = self._flink.records_read(job.id)
-        found = self._flink.checkpoints(job.id)
+    def _job(self, job: Job) -> JobProgress:
+        running = self._flink.running(job.name)
+        if running is None:
+            return JobProgress(job.short_name, "not running")
+        read = self._flink.records_read(running.id)
+        found = self._flink.checkpoints(running.id)
         last = found["latest"]["completed"]
         return JobProgress(
-            name,
-            job.state,
+            job.short_name,
+            running.state,
             read,
-            self._rate(name, read),
+            self._rate(job.short_name, read),
             checkpoint_age_s=time.time() - last["latest_ack_timestamp"] / 1000 if last else None,
             state_bytes=last["state_size"] if last else None,
             restarts=found["counts"]["restored"],
         )
 
-    def _rate(self, job: str, read: int) -> float:
-        progress = self._progress.setdefault(job, deque(maxlen=6))
+    def _rate(self, name: str, read: int) -> float:
+        progress = self._progress.setdefault(name, deque(maxlen=6))
         progress.append((time.monotonic(), read))
         (t0, n0), (t1, n1) = progress[0], progress[-1]
         return max(0, n1 - n0) / (t1 - t0) if t1 > t0 else 0

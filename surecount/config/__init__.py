@@ -1,5 +1,6 @@
 """Pipeline files: the model, its defaults, and loading with clear errors."""
 
+from surecount.config.job import Job, JobKind
 from surecount.config.loading import check_name, json_schema, load, parse
 from surecount.config.pipeline import LARGEST_RECORD, Pipeline
 from surecount.config.security import Security
@@ -11,6 +12,8 @@ from surecount.config.view import Store, View
 __all__ = [
     "LARGEST_RECORD",
     "EventTimeField",
+    "Job",
+    "JobKind",
     "Kafka",
     "Pathway",
     "Pipeline",

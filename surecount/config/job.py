@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Literal
 
 from surecount.config.source import Kafka, Pathway
+
+JobKind = Literal["relay", "ingest", "aggregate"]
+"""What a job does. The file of that name in ``jobs/`` builds it."""
 
 
 @dataclass(frozen=True)
 class Job:
-    """A job, as :meth:`surecount.config.Pipeline.job` derives it from the pipeline file.
+    """A job, as :attr:`surecount.config.Pipeline.jobs` derives it from the pipeline file.
 
+    It holds the topics and clusters of that file. For the pipeline of an earlier run, get the job from that pipeline.
+
+    - ``short_name``: its name within the pipeline, such as ``aggregate`` or ``relay.west``. ``--job``, JSON output,
+      metric labels and backups use it, and ``str(job)`` returns it.
     - ``name``: its name in Flink, such as ``shop.aggregate``.
     - ``group_id``: the consumer group to which it commits its offsets.
     - ``source``, ``inputs``: the cluster and the topics that it reads.
@@ -20,6 +28,8 @@ class Job:
     - ``pathway``: what a relay copies; None for other jobs.
     """
 
+    kind: JobKind
+    short_name: str
     name: str
     group_id: str
     source: Kafka
@@ -28,10 +38,16 @@ class Job:
     sinks: list[str]
     pathway: Pathway | None = None
 
+    def __str__(self) -> str:
+        return self.short_name
+
+    def __hash__(self) -> int:
+        return hash(self.name)  # lists and client properties have no hash
+
     @property
     def is_relay(self) -> bool:
         """Whether it copies the topics of another cluster."""
-        return self.pathway is not None
+        return self.kind == "relay"
 
     @property
     def reads(self) -> tuple[Kafka, list[str]]:

@@ -16,6 +16,7 @@ from surecount.config.spool import Spool
 from surecount.config.units import duration, format_duration, size_between
 from surecount.config.view import View
 from surecount.engine import spec as specs
+from surecount.errors import SurecountError
 
 _WATERMARK_MARGIN_MS = 60_000
 
@@ -157,7 +158,7 @@ class Pipeline(Model):
                     f"set the pathway's bootstrap_servers, or use kafka.{own}"
                 )
         topics = [(self.kafka_of(p).bootstrap_servers, topic) for p in self.pathways for topic in p.topics]
-        topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in self.job(job).outputs]
+        topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in job.outputs]
         topics += [(self.kafka.bootstrap_servers, self.topics.replay)] if self.has_ingest else []
         if twice := next((t for t in topics if topics.count(t) > 1), None):
             raise ValueError(f"topic {twice[1]!r} is named twice; every source and every output needs its own topic")
@@ -213,10 +214,6 @@ class Pipeline(Model):
         """The topic that a pathway's relay writes."""
         return f"{self.name}.pathway.{pathway.name}"
 
-    def relay_job(self, pathway: Pathway) -> str:
-        """The job name of a pathway's relay."""
-        return f"relay.{pathway.name}"
-
     def kafka_of(self, pathway: Pathway) -> Kafka:
         """The cluster that a pathway's topics are on."""
         if not self.is_relayed(pathway):
@@ -247,31 +244,50 @@ class Pipeline(Model):
         }
 
     @property
-    def jobs(self) -> tuple[str, ...]:
-        """The names of the pipeline's jobs, upstream first: relays, ingest, aggregate."""
+    def jobs(self) -> tuple[Job, ...]:
+        """The pipeline's jobs, upstream first: relays, ingest, aggregate."""
         if not self.has_ingest:
-            return ("aggregate",)
-        return (*(self.relay_job(p) for p in self.pathways if self.is_relayed(p)), "ingest", "aggregate")
+            return (self.aggregate_job,)
+        relays = (self.relay_job(pathway) for pathway in self.pathways if self.is_relayed(pathway))
+        return (*relays, self.ingest_job, self.aggregate_job)
 
-    def job(self, name: str) -> Job:
-        """The job with one of the names in :attr:`jobs`."""
-        topics, names = self.topics, (f"{self.name}.{name}", self.group_id(name))
-        for pathway in self.source.pathway:
-            if self.relay_job(pathway) == name and self.is_relayed(pathway):
-                return Job(
-                    *names, self.kafka_of(pathway), pathway.topics, [self.relay_topic(pathway)], ["copy"], pathway
-                )
-        if name == "ingest":
-            outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
-            sinks = ["rejects", "clean", *(["duplicate"] if topics.duplicates else [])]
-            return Job(*names, self.kafka, [*self.ingested_topics, topics.replay], outputs, sinks)
+    def job(self, short_name: str) -> Job:
+        """Find a job by a short name from a command line, a file or Flink. Raises SurecountError if there is none."""
+        jobs = {job.short_name: job for job in self.jobs}
+        if short_name not in jobs:
+            raise SurecountError(f"pipeline {self.name} has no job {short_name!r}", f"its jobs: {', '.join(jobs)}")
+        return jobs[short_name]
+
+    def relay_job(self, pathway: Pathway) -> Job:
+        """The job that copies a pathway's topics from another cluster."""
+        names, outputs = self._job_names(f"relay.{pathway.name}"), [self.relay_topic(pathway)]
+        return Job("relay", *names, self.kafka_of(pathway), pathway.topics, outputs, ["copy"], pathway)
+
+    @property
+    def ingest_job(self) -> Job:
+        """The job that checks and deduplicates raw records. It is one of :attr:`jobs` only if :attr:`has_ingest`."""
+        topics = self.topics
+        inputs = [*self.ingested_topics, topics.replay]
+        outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
+        sinks = ["rejects", "clean", *(["duplicate"] if topics.duplicates else [])]
+        return Job("ingest", *self._job_names("ingest"), self.kafka, inputs, outputs, sinks)
+
+    @property
+    def aggregate_job(self) -> Job:
+        """The job that counts and sums."""
+        topics = self.topics
         outputs = [topics.results, topics.corrections, *([] if self.has_ingest else [topics.rejects])]
-        return Job(*names, self.kafka, self.aggregated_topics, outputs, ["rejects", "results", "corrections"])
+        sinks = ["rejects", "results", "corrections"]
+        return Job("aggregate", *self._job_names("aggregate"), self.kafka, self.aggregated_topics, outputs, sinks)
+
+    def _job_names(self, short_name: str) -> tuple[str, str, str]:
+        """A job's short name, name in Flink, and consumer group."""
+        return short_name, f"{self.name}.{short_name}", self.group_id(short_name)
 
     @property
     def written(self) -> frozenset[str]:
         """All topics that the pipeline's jobs write."""
-        return frozenset(topic for job in self.jobs for topic in self.job(job).outputs)
+        return frozenset(topic for job in self.jobs for topic in job.outputs)
 
     @property
     def copies(self) -> list[str]:

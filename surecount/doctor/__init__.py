@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping
 
-from surecount.config import Kafka, Pipeline
+from surecount.config import Job, Kafka, Pipeline
 from surecount.doctor import ask_flink, ask_kafka, topic_ids
 from surecount.doctor.ask_rights import lacking, transactional_ids
 from surecount.doctor.checks import BEFORE_START, CHECKS
@@ -47,9 +47,8 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
     hidden = [prefix for found in clusters.values() if not isinstance(found, Unknown) for prefix in found.hidden_ids]
     committed, away_from = {}, {}
     for job in pipeline.jobs:
-        pathway, (kafka, names) = pipeline.job(job).pathway, pipeline.job(job).reads
-        there = clusters[pathway.name if pathway else None]
-        committed[job] = ask_kafka.committed(kafka, pipeline.job(job).group_id, there, names)
+        there = clusters[job.pathway.name if job.pathway else None]
+        committed[job.short_name] = ask_kafka.committed(job.source, job.group_id, there, job.inputs)
         away_from[job] = next((found for found in (own, there) if isinstance(found, Away)), None)
     away = _away(flink.free_slots)
     runs = away or ask_flink.runs(pipeline, flink)
@@ -59,11 +58,11 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
         kafka=own,
         remote={name: found for name, found in clusters.items() if name is not None},
         settings=away if away else ask_kafka.or_unknown(flink.settings),
-        slots=away or ask_flink.slots(pipeline, flink, pipeline.jobs, {} if isinstance(runs, Unknown) else runs, None),
+        slots=away or ask_flink.slots(flink, pipeline.jobs, {} if isinstance(runs, Unknown) else runs, None),
         runs=runs,
         jobs=away or ask_flink.jobs(pipeline, flink),
         committed=committed,
-        topic_ids={job: away_from[job] or topic_ids.current_ids(pipeline, job) for job in pipeline.jobs},
+        topic_ids={job.short_name: away_from[job] or topic_ids.current_ids(pipeline, job) for job in pipeline.jobs},
         versions=away or ask_flink.versions(flink, environment) if costly else NOT_ASKED,
         lacking=(own if isinstance(own, Away) else lacking(pipeline, hidden)) if costly else NOT_ASKED,
         lost={} if away else ask_flink.lost_commits(pipeline, flink),
@@ -101,7 +100,7 @@ def refuse_to_start(
     pipeline: Pipeline,
     flink: Flink,
     environment: Mapping[str, str],
-    jobs: Collection[str],
+    jobs: Collection[Job],
     parallelism: int | None,
     accepted: Collection[str] = (),
 ) -> list[Row]:
@@ -119,7 +118,7 @@ def refuse_to_start(
         kafka=clusters.pop(None),
         remote={name: found for name, found in clusters.items() if name is not None},
         settings=ask_kafka.or_unknown(flink.settings),
-        slots=ask_flink.slots(pipeline, flink, jobs, {} if isinstance(runs, Unknown) else runs, parallelism),
+        slots=ask_flink.slots(flink, jobs, {} if isinstance(runs, Unknown) else runs, parallelism),
         runs=runs,
         versions=ask_flink.versions(flink, environment),
         lacking=lacking(pipeline),

@@ -10,7 +10,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.doctor.ask_flows import flow
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Installed, JobFacts, Slots, Unknown, Versions
@@ -90,20 +90,14 @@ def jobs(pipeline: Pipeline, flink: Flink) -> dict[str, JobFacts | None] | Unkno
 
     folders, stale = or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink))
 
-    def look(name: str) -> JobFacts | None:
-        if not (found := flink.all_running(pipeline.job(name).name)):
+    def look(job: Job) -> JobFacts | None:
+        if not (found := flink.all_running(job.name)):
             return None
-        job, *others = found
-        facts = replace(
-            job_facts(flink, job, pipeline.job(name).inputs, stale), other_ids=tuple(other.id for other in others)
-        )
-        return (
-            facts
-            if isinstance(folders, Unknown)
-            else with_lost_commits(Ledger(folders.savepoints, pipeline, name), facts)
-        )
+        first, *others = found
+        facts = replace(job_facts(flink, first, job.inputs, stale), other_ids=tuple(other.id for other in others))
+        return facts if isinstance(folders, Unknown) else with_lost_commits(Ledger(folders.savepoints, job.name), facts)
 
-    return or_unknown(lambda: {name: look(name) for name in pipeline.jobs})
+    return or_unknown(lambda: {job.short_name: look(job) for job in pipeline.jobs})
 
 
 def with_lost_commits(ledger: Ledger, job: JobFacts) -> JobFacts:
@@ -123,7 +117,7 @@ def runs(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Run, ...]] | Unkno
 
     def look() -> dict[str, tuple[Run, ...]]:
         folder = Folders.of(flink).savepoints
-        return {name: tuple(Ledger(folder, pipeline, name).runs()) for name in pipeline.jobs}
+        return {job.short_name: tuple(Ledger(folder, job.name).runs()) for job in pipeline.jobs}
 
     return or_unknown(look)
 
@@ -133,16 +127,15 @@ def lost_commits(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Lost, ...]
 
     def look() -> dict[str, tuple[Lost, ...]]:
         folder = Folders.of(flink).savepoints
-        return {name: tuple(Ledger(folder, pipeline, name).lost()) for name in pipeline.jobs}
+        return {job.short_name: tuple(Ledger(folder, job.name).lost()) for job in pipeline.jobs}
 
     found = or_unknown(look)
     return {} if isinstance(found, Unknown) else found
 
 
 def slots(
-    pipeline: Pipeline,
     flink: Flink,
-    wanted: Iterable[str],
+    wanted: Iterable[Job],
     known: Mapping[str, tuple[Run, ...]],
     parallelism: int | None,
 ) -> Slots | Unknown:
@@ -153,9 +146,9 @@ def slots(
 
     def look() -> Slots:
         needed = {
-            name: parallelism or (known[name][-1].parallelism if known.get(name) else 1)
-            for name in wanted
-            if flink.running(pipeline.job(name).name) is None
+            job.short_name: parallelism or (earlier[-1].parallelism if (earlier := known.get(job.short_name)) else 1)
+            for job in wanted
+            if flink.running(job.name) is None
         }
         return Slots(flink.free_slots(), needed)
 

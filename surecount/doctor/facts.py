@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.flink.run_ledger import Lost, Run
 from surecount.flink.transactions import Transaction
 from surecount.kafka.partition import TopicPartition
@@ -193,7 +193,7 @@ class Lacking:
 
 @dataclass(frozen=True)
 class Facts:
-    """All facts for the rules.
+    """All facts for the rules. Facts about jobs are keyed by the job's short name.
 
     - ``kafka``: the pipeline's own cluster. ``remote``: those of relayed pathways, by pathway.
     - ``runs``, ``lost``: each job's runs and failed commits in the run ledger.
@@ -228,10 +228,14 @@ class Facts:
         runs = {} if isinstance(self.runs, Unknown) else self.runs
         return code in self.accepted or any(code in run.accepted for of_job in runs.values() for run in of_job)
 
-    def cluster_of(self, job: str) -> KafkaFacts | Unknown:
+    def cluster_of(self, job: Job) -> KafkaFacts | Unknown:
         """The cluster from which a job reads."""
-        pathway = self.pipeline.job(job).pathway
-        return self.kafka if pathway is None else self.remote.get(pathway.name, NOT_ASKED)
+        return self.kafka if job.pathway is None else self.remote.get(job.pathway.name, NOT_ASKED)
+
+    def running_jobs(self) -> list[tuple[Job, JobFacts]]:
+        """The jobs that run, each with its facts. Raises UnknownFactError if Flink's jobs are unknown."""
+        found = require(self.jobs)
+        return [(job, running) for job in self.pipeline.jobs if (running := found.get(job.short_name)) is not None]
 
     @property
     def clusters(self) -> dict[str, KafkaFacts | Unknown]:

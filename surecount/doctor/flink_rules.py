@@ -146,26 +146,26 @@ def _agree(versions: Versions, what: str, of: Callable[[Installed], str], worst:
 def worker_versions(facts: Facts) -> Iterator[Finding]:
     """Python workers have the same versions as the client, whose code they run."""
     ours = dict(require(facts.versions).packages)
-    jobs = [job for job in require(facts.jobs).values() if job is not None]
+    jobs = facts.running_jobs()
     if not jobs:
         yield Finding("ok", "no job runs")
-    for job in jobs:
-        if facts.pipeline.job(job.name.partition(".")[2]).is_relay:
+    for job, running in jobs:
+        if job.is_relay:
             continue  # a relay has no Python
-        if not job.workers:
+        if not running.workers:
             yield Finding(
-                "unknown", f"{job.name}: its workers have not reported yet; they do after their first records"
+                "unknown", f"{running.name}: its workers have not reported yet; they do after their first records"
             )
             continue
-        others = {name: version for name, version in sorted(job.workers) if version != plain(ours.get(name, ""))}
+        others = {name: version for name, version in sorted(running.workers) if version != plain(ours.get(name, ""))}
         if others:
             theirs = ", ".join(
                 f"{name} {version} ({plain(ours.get(name, ''))} here)" for name, version in others.items()
             )
-            yield Finding("fail", f"{job.name}: its workers have {theirs}")
+            yield Finding("fail", f"{running.name}: its workers have {theirs}")
         else:
             yield Finding(
-                "ok", f"{job.name}: its workers have {', '.join(f'{n} {ours[n]}' for n in PACKAGES)}, as here"
+                "ok", f"{running.name}: its workers have {', '.join(f'{n} {ours[n]}' for n in PACKAGES)}, as here"
             )
 
 

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from surecount.config import Pipeline
-from surecount.doctor.facts import Facts, Flow, JobFacts, Unknown, require
+from surecount.config import Job, Pipeline
+from surecount.doctor.facts import Facts, Flow, JobFacts, Unknown
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import first_few, rough_duration, timestamp
 from surecount.engine import flows
@@ -185,15 +185,15 @@ def _describe(kind: str) -> str:
     return "were duplicates"
 
 
-def check_job(facts: JobFacts, pipeline: Pipeline, name: str, run: Run, now_ms: int) -> list[Finding]:
-    """Check the flow of a running job for ``status``. ``name`` is the job's name in the pipeline."""
-    return [*_check_job(lambda job: [*check_watermark(job), *check_shares(job)], facts, pipeline, name, run, now_ms)]
+def check_job(facts: JobFacts, pipeline: Pipeline, job: Job, run: Run, now_ms: int) -> list[Finding]:
+    """Check the flow of a running job for ``status``."""
+    return [*_check_job(lambda one: [*check_watermark(one), *check_shares(one)], facts, pipeline, job, run, now_ms)]
 
 
 def _check_job(
-    rule: JobRule, facts: JobFacts, pipeline: Pipeline, name: str, run: Run | None, now_ms: int
+    rule: JobRule, facts: JobFacts, pipeline: Pipeline, job: Job, run: Run | None, now_ms: int
 ) -> Iterator[Finding]:
-    if pipeline.job(name).is_relay:
+    if job.is_relay:
         return  # a relay has neither windows nor Python
     if isinstance(facts.flow, Unknown):
         yield Finding("unknown", f"{facts.name}: watermark and rejects were not checked: {facts.flow.why}")
@@ -216,8 +216,7 @@ def shares(facts: Facts) -> Iterator[Finding]:
 def _check_running(rule: JobRule, facts: Facts) -> Iterator[Finding]:
     runs = {} if isinstance(facts.runs, Unknown) else facts.runs
     found: list[Finding] = []
-    for name, job in require(facts.jobs).items():
-        if job is not None:
-            run = next((run for run in runs.get(name, ()) if run.job_id == job.id), None)
-            found += _check_job(rule, job, facts.pipeline, name, run, facts.now_ms)
+    for job, running in facts.running_jobs():
+        run = next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None)
+        found += _check_job(rule, running, facts.pipeline, job, run, facts.now_ms)
     yield from found or [Finding("ok", "no job with windows or event ids runs")]

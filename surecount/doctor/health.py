@@ -100,7 +100,7 @@ class _Cluster:
     stale: Unknown | None
 
     def ledger(self, job: FlinkJob) -> Ledger | Unknown:
-        return self.folders if isinstance(self.folders, Unknown) else Ledger.named(self.folders.savepoints, job.name)
+        return self.folders if isinstance(self.folders, Unknown) else Ledger(self.folders.savepoints, job.name)
 
     def facts(self, job: FlinkJob, topics: Collection[str] = ()) -> JobFacts:
         return job_facts(self.flink, job, topics, self.stale)
@@ -138,9 +138,9 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
         why = pipeline.why if isinstance(pipeline, Unknown) else ""
         unchecked = Finding("unknown", f"{job.name}: watermark and rejects were not checked: {why}")
         return [*check_job(cluster.facts(job), now_ms), unchecked]
-    name = job.name.removeprefix(f"{pipeline.name}.")
-    facts = with_lost_commits(ledger, cluster.facts(job, pipeline.job(name).inputs))
-    return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, name, run, now_ms)]
+    ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
+    facts = with_lost_commits(ledger, cluster.facts(job, ours.inputs))
+    return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
 
 
 def _run(ledger: Ledger, job: FlinkJob) -> Run | None:

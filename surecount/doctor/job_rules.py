@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from surecount.config import format_duration
+from surecount.config import Job, format_duration
 from surecount.doctor.facts import Facts, JobFacts, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import rough_duration, timestamp
@@ -87,63 +87,53 @@ def _commits(failed: Mapping[str, int]) -> str:
 def running(facts: Facts) -> Iterator[Finding]:
     """Each job that was started and not stopped runs, once."""
     jobs, runs = require(facts.jobs), require(facts.runs)
-    for name in facts.pipeline.jobs:
-        job, last = jobs[name], _last_run(runs.get(name, ()))
-        if job is not None and job.other_ids:
-            ids = ", ".join((job.id, *job.other_ids))
+    for job in facts.pipeline.jobs:
+        found, last = jobs[job.short_name], _last_run(runs.get(job.short_name, ()))
+        if found is not None and found.other_ids:
+            ids = ", ".join((found.id, *found.other_ids))
             yield Finding(
                 "fail",
-                f"{name} runs {1 + len(job.other_ids)} times, as jobs {ids}: each writes everything",
+                f"{job} runs {1 + len(found.other_ids)} times, as jobs {ids}: each writes everything",
                 "cancel all but the newest run in `surecount snapshots PIPELINE` (Flink's UI, or `flink cancel ID`); "
                 "`surecount audit` finds the duplicates",
             )
-        elif job is not None and job.state == "RUNNING":
-            yield Finding("ok", f"{name} runs as {job.id}")
-        elif job is not None:
-            yield Finding("warn", f"{name} is {job.state}{_because(job.cause)}")
+        elif found is not None and found.state == "RUNNING":
+            yield Finding("ok", f"{job} runs as {found.id}")
+        elif found is not None:
+            yield Finding("warn", f"{job} is {found.state}{_because(found.cause)}")
         elif last is None:
-            yield Finding("ok", f"{name} was never started")
+            yield Finding("ok", f"{job} was never started")
         elif last.bounded:
-            yield Finding("ok", f"{name} had a bounded run, {last.number}")
+            yield Finding("ok", f"{job} had a bounded run, {last.number}")
         elif last.stopped_with:
-            yield Finding("ok", f"{name} was stopped with a savepoint")
+            yield Finding("ok", f"{job} was stopped with a savepoint")
         else:
-            yield Finding("fail", f"{name} does not run, but run {last.number} ({last.job_id}) was not stopped")
+            yield Finding("fail", f"{job} does not run, but run {last.number} ({last.job_id}) was not stopped")
 
 
 def _last_run(runs: tuple[Run, ...]) -> Run | None:
     return next(reversed(begun(runs)), None)
 
 
-def _running(facts: Facts) -> Iterator[tuple[str, JobFacts]]:
-    """The running jobs by name."""
-    for name, job in require(facts.jobs).items():
-        if job is not None:
-            yield name, job
-
-
 def restarts(facts: Facts) -> Iterator[Finding]:
     """Check the restarts of running jobs."""
-    yield from [check_restarts(job, facts.now_ms) for _, job in _running(facts)] or _NONE_RUNS
+    yield from [check_restarts(job, facts.now_ms) for _, job in facts.running_jobs()] or _NONE_RUNS
 
 
 def checkpoints(facts: Facts) -> Iterator[Finding]:
     """Check the checkpoints of running jobs."""
-    yield from [check_checkpoints(job, facts.now_ms) for _, job in _running(facts)] or _NONE_RUNS
+    yield from [check_checkpoints(job, facts.now_ms) for _, job in facts.running_jobs()] or _NONE_RUNS
 
 
 def failed_commits(facts: Facts) -> Iterator[Finding]:
     """Check the commits of running jobs, and those of other jobs in the ledger."""
-    told = False
-    for name, job in require(facts.jobs).items():
-        if job is not None:
-            told = True
-            yield check_commits(job)
-        elif lost := facts.lost.get(name):
-            told = True
-            yield check_lost_commits(facts.pipeline.job(name).name, lost)
-    if not told:
-        yield from _NONE_RUNS
+    jobs, found = require(facts.jobs), []
+    for job in facts.pipeline.jobs:
+        if (of_job := jobs.get(job.short_name)) is not None:
+            found.append(check_commits(of_job))
+        elif lost := facts.lost.get(job.short_name):
+            found.append(check_lost_commits(job.name, lost))
+    yield from found or _NONE_RUNS
 
 
 _NONE_RUNS = [Finding("ok", "no job runs")]
@@ -162,52 +152,52 @@ def slots(facts: Facts) -> Iterator[Finding]:
 def parallelism(facts: Facts) -> Iterator[Finding]:
     """A source has no more subtasks than partitions."""
     runs = require(facts.runs)
-    started = {name: runs[name][-1] for name in facts.pipeline.jobs if runs.get(name)}
-    yield from _per_job(started, lambda name: _parallelism(facts, name, started[name]))
+    started = {job: runs[job.short_name][-1] for job in facts.pipeline.jobs if runs.get(job.short_name)}
+    yield from _per_job(started, lambda job: _parallelism(facts, job, started[job]))
     if not started:
         yield Finding("ok", "no job was started yet")
 
 
-def _parallelism(facts: Facts, name: str, last: Run) -> Finding:
-    partitions = len(_inputs(facts, name))
-    told = f"{name} has parallelism {last.parallelism}, and reads {partitions} partitions"
+def _parallelism(facts: Facts, job: Job, last: Run) -> Finding:
+    partitions = len(_inputs(facts, job))
+    told = f"{job} has parallelism {last.parallelism}, and reads {partitions} partitions"
     return Finding("warn" if last.parallelism > partitions else "ok", told)
 
 
 def idle_partitions(facts: Facts) -> Iterator[Finding]:
     """Windows do not wait long for empty partitions."""
     # A relay has no windows, and no watermark.
-    names = [name for name in facts.pipeline.jobs if not facts.pipeline.job(name).is_relay]
-    yield from _per_job(names, lambda name: _idle_partitions(facts, name))
+    jobs = [job for job in facts.pipeline.jobs if not job.is_relay]
+    yield from _per_job(jobs, lambda job: _idle_partitions(facts, job))
 
 
-def _idle_partitions(facts: Facts, name: str) -> Finding:
+def _idle_partitions(facts: Facts, job: Job) -> Finding:
     wait = facts.pipeline.source.idle_after
-    offsets = require(require(facts.cluster_of(name)).offsets)
-    inputs = _inputs(facts, name)
+    offsets = require(require(facts.cluster_of(job)).offsets)
+    inputs = _inputs(facts, job)
     empty = [
         topic_partition
         for topic_partition in inputs
         if topic_partition in offsets and offsets[topic_partition].high == offsets[topic_partition].low
     ]
-    told = f"{name}: {len(empty)} of {len(inputs)} partitions are empty"
+    told = f"{job}: {len(empty)} of {len(inputs)} partitions are empty"
     waits = f"; windows wait up to {format_duration(wait)} for each of them (source.idle_after)"
     return Finding("warn" if empty and wait > LONG_IDLE_MS else "ok", told + (waits if empty else ""))
 
 
-def _per_job(jobs: Iterable[str], rule: Callable[[str], Finding]) -> Iterator[Finding]:
+def _per_job(jobs: Iterable[Job], rule: Callable[[Job], Finding]) -> Iterator[Finding]:
     """Apply a rule to each job. A fact that is unknown for one job does not affect the others."""
-    for name in jobs:
+    for job in jobs:
         try:
-            yield rule(name)
+            yield rule(job)
         except UnknownFactError as error:
-            yield Finding("unknown", f"{name}: {error}")
+            yield Finding("unknown", f"{job}: {error}")
 
 
-def _inputs(facts: Facts, job: str) -> list[tuple[str, int]]:
+def _inputs(facts: Facts, job: Job) -> list[tuple[str, int]]:
     """The partitions that a job reads, without the replay topic, for which nothing waits."""
     kafka: KafkaFacts = require(facts.cluster_of(job))
-    names = [name for name in facts.pipeline.job(job).inputs if name != facts.pipeline.topics.replay]
+    names = [name for name in job.inputs if name != facts.pipeline.topics.replay]
     found = [topic_partition for topic_partition in kafka.partitions if topic_partition[0] in names]
     if not found:
         raise UnknownFactError(f"{', '.join(names)} does not exist")

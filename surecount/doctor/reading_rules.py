@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import permutations
 
 from surecount.audit.offsets.retention import may_be_markers
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.doctor.facts import Facts, KafkaFacts, Offsets, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import first_few, rough_duration
@@ -25,14 +25,14 @@ def patience_ms(pipeline: Pipeline) -> int:
 def unread_records(facts: Facts) -> Iterator[Finding]:
     """Kafka keeps records until a job has read them."""
     for job in facts.pipeline.jobs:
-        cluster, committed = facts.cluster_of(job), facts.committed.get(job)
+        cluster, committed = facts.cluster_of(job), facts.committed.get(job.short_name)
         reason = next((found.why for found in (cluster, committed) if isinstance(found, Unknown)), None)
         if isinstance(cluster, KafkaFacts) and isinstance(cluster.offsets, Unknown):
             reason = cluster.offsets.why
         if reason is not None or committed is None:
             yield Finding("unknown", f"{job}: {reason or 'it was not checked'}")
             continue
-        yield from unread(facts.pipeline, job, require(require(cluster).offsets), require(committed))
+        yield from unread(facts.pipeline, job.short_name, require(require(cluster).offsets), require(committed))
 
 
 def unread(
@@ -115,7 +115,7 @@ def open_transactions(facts: Facts, cluster: str, kafka: KafkaFacts) -> Iterator
     if isinstance(kafka.transactions, Unknown):
         yield Finding("unknown", f"{cluster}: {kafka.transactions.why}")
         return
-    groups: dict[tuple[str, str | None], list[Transaction]] = {}
+    groups: dict[tuple[str, Job | None], list[Transaction]] = {}
     for found, job in open_on_topics(facts.pipeline, kafka.topics, kafka.transactions):
         groups.setdefault((prefix_of(found.id), job), []).append(found)
     if not groups:
@@ -126,7 +126,7 @@ def open_transactions(facts: Facts, cluster: str, kafka: KafkaFacts) -> Iterator
 
 def open_on_topics(
     pipeline: Pipeline, topics: Collection[str], transactions: Iterable[Transaction]
-) -> Iterator[tuple[Transaction, str | None]]:
+) -> Iterator[tuple[Transaction, Job | None]]:
     """The open transactions of a pipeline's jobs, each with its job, and with None those of others on its topics."""
     # Any program that commits offsets in its transactions writes to an internal topic.
     own = set(topics) - set(INTERNAL)
@@ -136,7 +136,7 @@ def open_on_topics(
             yield found, job
 
 
-def _group(facts: Facts, prefix: str, job: str | None, members: list[Transaction]) -> Finding:
+def _group(facts: Facts, prefix: str, job: Job | None, members: list[Transaction]) -> Finding:
     now, oldest = facts.now_ms, max(members, key=lambda found: found.age_ms(facts.now_ms))
     topics = first_few(sorted({topic for found in members for topic, _ in found.topic_partitions}))
     told = f"{prefix}: {len(members)} open on {topics}, the oldest is {_describe(oldest, now)}"
@@ -146,15 +146,14 @@ def _group(facts: Facts, prefix: str, job: str | None, members: list[Transaction
         return Finding("warn", told, mend) if age > patience_ms(facts.pipeline) else Finding("ok", told)
     if age > oldest.timeout_ms / 2:
         return Finding("fail", f"{told}; the broker aborts it in {rough_duration(left)}")
-    if not isinstance(facts.jobs, Unknown) and facts.jobs[job] is None:
+    if not isinstance(facts.jobs, Unknown) and facts.jobs[job.short_name] is None:
         return Finding("warn", f"{told}, and job {job} does not run; the broker aborts it in {rough_duration(left)}")
     return Finding("warn" if age > patience_ms(facts.pipeline) else "ok", told)
 
 
-def _job_of(pipeline: Pipeline, transactional_id: str) -> str | None:
+def _job_of(pipeline: Pipeline, transactional_id: str) -> Job | None:
     """The job that writes under a transactional id. None if it is not the pipeline's."""
-    own = {job: pipeline.job(job).transactional_id_prefix() for job in pipeline.jobs}
-    return next((job for job, prefix in own.items() if transactional_id.startswith(prefix)), None)
+    return next((job for job in pipeline.jobs if transactional_id.startswith(job.transactional_id_prefix())), None)
 
 
 def prefix_of(transactional_id: str) -> str:
@@ -164,11 +163,7 @@ def prefix_of(transactional_id: str) -> str:
 
 def transactional_ids(facts: Facts) -> Iterator[Finding]:
     """No sink's prefix begins with another one's."""
-    pipeline = facts.pipeline
-    prefixes = [
-        pipeline.job(job).transactional_id_prefix(kind) for job in pipeline.jobs for kind in pipeline.job(job).sinks
-    ]
-    yield from prefixes_apart(prefixes)
+    yield from prefixes_apart(job.transactional_id_prefix(kind) for job in facts.pipeline.jobs for kind in job.sinks)
 
 
 def prefixes_apart(prefixes: Iterable[str]) -> Iterator[Finding]:

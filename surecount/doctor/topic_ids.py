@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from surecount.audit.offsets.topic_identity import made_anew
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.doctor.facts import Facts, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.errors import SurecountError
@@ -15,11 +15,11 @@ from surecount.flink.snapshots import Folders
 from surecount.kafka import topics
 
 
-def current_ids(pipeline: Pipeline, job: str) -> Mapping[str, str] | Unknown:
+def current_ids(pipeline: Pipeline, job: Job) -> Mapping[str, str] | Unknown:
     """Read the brokers' ids of the topics that a job reads and writes. Missing topics are left out."""
     try:
-        read = topics.ids_of(*pipeline.job(job).reads)
-        return {**topics.ids_of(pipeline.kafka, pipeline.job(job).outputs), **read}
+        read = topics.ids_of(*job.reads)
+        return {**topics.ids_of(pipeline.kafka, job.outputs), **read}
     except SurecountError as error:
         return Unknown(error.message)
 
@@ -39,24 +39,22 @@ def check_listed_job(flink: Flink, job: FlinkJob) -> list[Finding]:
     The ledger holds no client properties. If the brokers require some, the finding says that they cannot be asked.
     """
     try:
-        runs = Ledger.named(Folders.of(flink).savepoints, job.name).runs()
+        runs = Ledger(Folders.of(flink).savepoints, job.name).runs()
         run = next((run for run in runs if run.job_id == job.id), None)
         if run is None:
             return []
         pipeline = run.pipeline()
+        ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
     except SurecountError as error:
         return [Finding("unknown", f"{job.name}: its topics are unknown: {error.message}")]
-    return check_job(job.name, run, current_ids(pipeline, job.name.removeprefix(f"{pipeline.name}.")))
+    return check_job(job.name, run, current_ids(pipeline, ours))
 
 
 def same_topics(facts: Facts) -> Iterator[Finding]:
     """Check the topics of running jobs."""
     runs = require(facts.runs)
-    told = False
-    for job, running in require(facts.jobs).items():
-        run = next((run for run in runs.get(job, ()) if running is not None and run.job_id == running.id), None)
-        if running is not None and run is not None:
-            told = True
-            yield from check_job(running.name, run, facts.topic_ids.get(job, Unknown("it was not checked")))
-    if not told:
-        yield Finding("ok", "no job in the ledger runs")
+    found: list[Finding] = []
+    for job, running in facts.running_jobs():
+        if run := next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None):
+            found += check_job(running.name, run, facts.topic_ids.get(job.short_name, Unknown("it was not checked")))
+    yield from found or [Finding("ok", "no job in the ledger runs")]

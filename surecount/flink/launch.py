@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Run, TakenError
@@ -60,7 +60,7 @@ class WaitingClient:
 
 @contextmanager
 def build_ahead(
-    pipeline: Pipeline, flink: Flink, environment: dict[str, str], job: str, run: Run, folder: Path
+    pipeline: Pipeline, flink: Flink, environment: dict[str, str], job: Job, run: Run, folder: Path
 ) -> Iterator[WaitingClient]:
     """Build the job of a run whose savepoint does not exist yet, with the code in ``folder``/code.
 
@@ -87,7 +87,7 @@ def launch(
     pipeline: Pipeline,
     flink: Flink,
     environment: dict[str, str],
-    job: str,
+    job: Job,
     run: Run,
     folder: Path,
     *,
@@ -104,7 +104,6 @@ def launch(
     Raises TakenError if another command has submitted the run, RefusedError with Flink's cause, and UnsettledError if
     the outcome is unknown.
     """
-    name = pipeline.job(job).name
     if waiting and waiting.can_submit(run) and not moved and not resets:
         exit_code, output = waiting.submit(run)
     else:
@@ -116,14 +115,14 @@ def launch(
     if exit_code == 0 and f"JobID {run.job_id}" in output:
         return
     if _SUBMITTED.search(output):
-        raise _submitted(flink, run, name)
+        raise _submitted(flink, run, job.name)
     if flink.remembered(run.job_id):
         return  # the command line was killed after Flink had accepted the job
     killed = exit_code < 0 or exit_code > 128
     if killed or _UNANSWERED.search(output):
         ended = f"was killed ({exit_code})" if killed else "got no answer"
         raise UnsettledError(
-            f"Flink's command line {ended}: it is unknown whether Flink has accepted run {run.number} of {name}"
+            f"Flink's command line {ended}: it is unknown whether Flink has accepted run {run.number} of {job.name}"
             + ("" if killed else f"\n{_error_lines(output)}"),
             "run the same command again: it continues with that run in both cases",
             exit_code=1,
@@ -170,7 +169,7 @@ def _command(
     pipeline: Pipeline,
     flink: Flink,
     environment: dict[str, str],
-    job: str,
+    job: Job,
     run: Run,
     folder: Path,
     resets: Collection[str],
@@ -180,19 +179,18 @@ def _command(
     # A copy of the pipeline that was checked: the user's file may change meanwhile.
     file, code = folder / f"{pipeline.name}.json", folder / "code"
     file.write_text(settings_for(pipeline), encoding="utf-8")
-    pathway = pipeline.job(job).pathway
     return [
         str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
         "--jobmanager", rest_address(flink.url),
         f"-D$internal.pipeline.job-id={run.job_id}",
         *(["--fromSavepoint", run.snapshot] if run.snapshot else []),
         *(["--allowNonRestoredState"] if moved else []),
-        "--python", str(code / "jobs" / f"{'relay' if pathway else job}.py"),
+        "--python", str(code / "jobs" / f"{job.kind}.py"),
         "--pyFiles", str(code),
         "--pipeline", str(file),
         "--parallelism", str(run.parallelism),
-        "--name", pipeline.job(job).name,
-        *(["--pathway", pathway.name] if pathway else []),
+        "--name", job.name,
+        *(["--pathway", job.pathway.name] if job.pathway else []),
         *(["--bounded"] if run.bounded else []),
         *(["--generation", str(run.generation)] if run.generation else []),
         *(part for reset in resets for part in ("--moved", reset)),

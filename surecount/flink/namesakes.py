@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.restore_rules import NAMESAKE, Refusal
@@ -19,7 +19,7 @@ _SHOWN = 3
 
 
 def refuse_namesakes(
-    pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], jobs: Sequence[str], accepted: Collection[str]
+    pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], jobs: Sequence[Job], accepted: Collection[str]
 ) -> None:
     """Raise SurecountError if Kafka has traces of one of the ``jobs`` and the run ledger has no run of it.
 
@@ -27,36 +27,34 @@ def refuse_namesakes(
     starts of the same name on two clusters within the same seconds are not detected.
     """
     savepoints = Folders.of(flink).savepoints
-    new = [job for job in jobs if not Ledger(savepoints, pipeline, job).runs()]
+    new = [job for job in jobs if not Ledger(savepoints, job.name).runs()]
     if not new or NAMESAKE in accepted:
         return
-    prefixes = [pipeline.job(job).transactional_id_prefix() for job in new]
+    prefixes = [job.transactional_id_prefix() for job in new]
     known = transactions(pipeline.kafka, environment, prefixes)
-    found = [refusal for job in new for refusal in unknown_to_ledger(pipeline, job, _committed(pipeline, job), known)]
+    found = [refusal for job in new for refusal in unknown_to_ledger(job, _committed(job), known)]
     if found:
         raise SurecountError("\n".join(map(str, found)), exit_code=1)
 
 
-def _committed(pipeline: Pipeline, job: str) -> dict[TopicPartition, int]:
-    kafka, names = pipeline.job(job).reads
+def _committed(job: Job) -> dict[TopicPartition, int]:
+    kafka, names = job.reads
     try:
         there = Admin(kafka).metadata(names).topics
         # The clean topic does not exist before the first start.
         topic_partitions = topics.offsets(kafka, [name for name in names if name in there])
-        return (
-            consumer_groups.committed(kafka, pipeline.job(job).group_id, topic_partitions) if topic_partitions else {}
-        )
+        return consumer_groups.committed(kafka, job.group_id, topic_partitions) if topic_partitions else {}
     except SurecountError:
-        if not pipeline.job(job).is_relay:
+        if not job.is_relay:
             raise
         return {}  # a relay may start before its cluster is there
 
 
 def unknown_to_ledger(
-    pipeline: Pipeline, job: str, committed: Mapping[TopicPartition, int], transactions: Sequence[Transaction]
+    job: Job, committed: Mapping[TopicPartition, int], transactions: Sequence[Transaction]
 ) -> Iterator[Refusal]:
     """Refuse a first start if the job's group has committed offsets, or Kafka knows transactional ids of the job."""
-    prefix, group = pipeline.job(job).transactional_id_prefix(), pipeline.job(job).group_id
+    prefix, group = job.transactional_id_prefix(), job.group_id
     ids = sorted(found.id for found in transactions if found.id.startswith(prefix))
     offsets = [f"offset {offset} of {topic} partition {p}" for (topic, p), offset in sorted(committed.items())]
     known = []
@@ -67,7 +65,7 @@ def unknown_to_ledger(
     if known:
         yield Refusal(
             NAMESAKE,
-            f"{pipeline.job(job).name} has no run in this Flink cluster's run ledger, but a job of that name was "
+            f"{job.name} has no run in this Flink cluster's run ledger, but a job of that name was "
             "active in the last 7 days: " + "; ".join(known),
             "if it runs on another Flink cluster, stop it there or give this pipeline another name; to continue it, "
             "run `surecount start` on that cluster",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.restore_rules import ACCEPTABLE, check_restore
 from surecount.flink.run_ledger import Run
@@ -30,7 +30,7 @@ def check_accepted(accepted: Collection[str]) -> None:
 
 def find(
     pipeline: Pipeline,
-    job: str,
+    job: Job,
     folders: Folders,
     runs: Sequence[Run],
     wanted: str,
@@ -64,7 +64,7 @@ def find(
         raise _missing(path, "it was removed, or never completed")
     if chosen is None:
         return None
-    available = _available_offsets(pipeline, job)
+    available = _available_offsets(job)
     chosen = with_translated_offsets(chosen, runs)
     if chosen.moved and available is not None:
         # Partitions that the job had not read when the backup was made start at their earliest offset.
@@ -72,10 +72,9 @@ def find(
         chosen = replace(chosen, offsets={**earliest, **chosen.offsets})
     known_transactions = []
     if chosen.committables and chosen.run.stopped_with != chosen.path:
-        known_transactions = transactions(pipeline.kafka, environment, [pipeline.job(job).transactional_id_prefix()])
-    ids = None if chosen.moved else ids_of_topics(pipeline, job)
-    group = pipeline.job(job).group_id
-    committed = None if available is None else consumer_groups.committed(pipeline.job(job).source, group, available)
+        known_transactions = transactions(pipeline.kafka, environment, [job.transactional_id_prefix()])
+    ids = None if chosen.moved else ids_of_topics(job)
+    committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
     check_restore(
         pipeline, job, chosen, newest, available, parallelism, accepted, runs, known_transactions, ids, committed,
         bounded=bounded,
@@ -88,31 +87,31 @@ def _missing(path: str, more: str) -> SurecountError:
     return SurecountError(f"there is no snapshot at {path}: {more}", hint, exit_code=1)
 
 
-def ids_of_topics(pipeline: Pipeline, job: str) -> dict[str, str] | None:
+def ids_of_topics(job: Job) -> dict[str, str] | None:
     """The topic ids of the topics that a job reads; None if the job is a relay and its cluster does not answer."""
-    kafka, names = pipeline.job(job).reads
-    return _unless_away(pipeline, job, lambda: Admin(kafka).ids(names))
+    kafka, names = job.reads
+    return _unless_away(job, lambda: Admin(kafka).ids(names))
 
 
-def first_offsets(pipeline: Pipeline, job: str) -> tuple[tuple[str, int, int], ...]:
+def first_offsets(job: Job) -> tuple[tuple[str, int, int], ...]:
     """The earliest offset of each partition that a job reads, as topic, partition, offset.
 
     Empty if the job is a relay and its cluster does not answer.
     """
-    available = _available_offsets(pipeline, job) or {}
+    available = _available_offsets(job) or {}
     return tuple((*topic_partition, low) for topic_partition, (low, _) in sorted(available.items()))
 
 
-def _available_offsets(pipeline: Pipeline, job: str) -> dict[TopicPartition, tuple[int, int]] | None:
+def _available_offsets(job: Job) -> dict[TopicPartition, tuple[int, int]] | None:
     """Earliest and next offset of each partition that a job reads; None if a relay's cluster does not answer."""
-    return _unless_away(pipeline, job, lambda: topics.offsets(*pipeline.job(job).reads))
+    return _unless_away(job, lambda: topics.offsets(*job.reads))
 
 
-def _unless_away(pipeline: Pipeline, job: str, ask: Callable[[], T]) -> T | None:
+def _unless_away(job: Job, ask: Callable[[], T]) -> T | None:
     try:
         return ask()
     except SurecountError:
-        if not pipeline.job(job).is_relay:
+        if not job.is_relay:
             raise
         return None
 

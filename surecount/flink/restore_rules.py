@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from surecount.audit.offsets.retention import may_be_markers
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.engine.spec import Field
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
@@ -59,7 +59,7 @@ class Refusal:
 
 def check_restore(
     pipeline: Pipeline,
-    job: str,
+    job: Job,
     snapshot: Snapshot,
     newest: Snapshot | None,
     available: Mapping[TopicPartition, tuple[int, int]] | None,
@@ -84,18 +84,18 @@ def check_restore(
     """
     refusals = [
         *_order(snapshot, newest),
-        *(_unchecked(pipeline, job) if available is None else _offsets(pipeline, snapshot, available)),
+        *(_unchecked(job) if available is None else _offsets(pipeline, snapshot, available)),
         *_recreated_topics(snapshot, ids or {}),
         *_parallelism(pipeline, snapshot.max_parallelism, parallelism),
         *_bounds(snapshot, bounded=bounded),
         *_transactions(snapshot, transactions),
-        *_namesake(pipeline.job(job).name, newest or snapshot, runs, committed or {}),
+        *_namesake(job.name, newest or snapshot, runs, committed or {}),
         *_changes(snapshot.run.pipeline(), pipeline, job),
         *_names_again(pipeline, job, snapshot.run, runs),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
         raise SurecountError(
-            f"{pipeline.job(job).name} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
+            f"{job.name} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
             exit_code=1,
         )
 
@@ -116,8 +116,8 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
         )
 
 
-def _unchecked(pipeline: Pipeline, job: str) -> Iterator[Refusal]:
-    kafka, names = pipeline.job(job).reads
+def _unchecked(job: Job) -> Iterator[Refusal]:
+    kafka, names = job.reads
     yield Refusal(
         "unchecked",
         f"{kafka.bootstrap_servers} does not answer, so it is unknown whether {', '.join(names)} still holds the "
@@ -262,33 +262,33 @@ def _namesake(
 
 
 def refused_successor(
-    pipeline: Pipeline, job: str, run: Run, runs: Sequence[Run], parallelism: int
+    pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run], parallelism: int
 ) -> Iterator[Refusal]:
     """Refuse what will not fit the state of ``run``, as far as that is known before it is stopped."""
     was = run.pipeline()
     yield from _changes(was, pipeline, job)
     yield from _names_again(pipeline, job, run, runs)
-    yield from _parallelism(pipeline, 0 if pipeline.job(job).is_relay else was.state.max_parallelism, parallelism)
+    yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
-def _changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]:
+def _changes(was: Pipeline, now: Pipeline, job: Job) -> Iterator[Refusal]:
     """Refuse changes of settings that the stored state depends on: buckets, keys, sums, event id and output topics."""
-    if not now.job(job).is_relay and was.state.buckets != now.state.buckets:
+    if not job.is_relay and was.state.buckets != now.state.buckets:
         yield Refusal(
             "buckets",
             f"its state has {was.state.buckets} buckets, but state.buckets is {now.state.buckets}",
             f"set state.buckets = {was.state.buckets}; to change it, give the pipeline another name",
         )
-    if job == "aggregate":
+    if job.kind == "aggregate":
         yield from _aggregates(was, now)
-    if job == "ingest" and was.source.id_fields != now.source.id_fields:
+    if job.kind == "ingest" and was.source.id_fields != now.source.id_fields:
         yield Refusal(
             "event_id",
             f"its event ids come from {was.source.event_id!r}, but source.event_id is {now.source.event_id!r}: "
             "duplicates of earlier events would not be detected",
             "change it back, or give the pipeline another name",
         )
-    for kind in _OUTPUTS.get(job, ()):
+    for kind in _OUTPUTS.get(job.kind, ()):
         before, after = getattr(was.topics, kind), getattr(now.topics, kind)
         if before != after:
             yield Refusal(
@@ -298,12 +298,12 @@ def _changes(was: Pipeline, now: Pipeline, job: str) -> Iterator[Refusal]:
             )
 
 
-def _names_again(pipeline: Pipeline, job: str, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
+def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
     """Refuse to reuse the name of a removed aggregate.
 
     The new aggregate would find remaining state of the old one, and their results could not be told apart.
     """
-    if job != "aggregate":
+    if job.kind != "aggregate":
         return
     had = set(run.pipeline().spec().by_name)
     for earlier in lineage([other for other in runs if other.number <= run.number]):

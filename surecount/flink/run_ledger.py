@@ -136,21 +136,11 @@ class Run:
 
 
 class Ledger:
-    """The run ledger of one job, in Flink's savepoint folder."""
+    """The run ledger of one job, in Flink's savepoint folder. ``name`` is the job's name in Flink."""
 
-    def __init__(self, savepoints: Folder, pipeline: Pipeline, job: str) -> None:
-        self._open(savepoints, pipeline.job(job).name)
-
-    def _open(self, savepoints: Folder, name: str) -> None:
+    def __init__(self, savepoints: Folder, name: str) -> None:
         self._name = name
         self._folder = savepoints.folder(LEDGER).folder(name)
-
-    @classmethod
-    def named(cls, savepoints: Folder, name: str) -> Ledger:
-        """Open the ledger of a job by its name in Flink, such as ``shop.aggregate``."""
-        found = cls.__new__(cls)
-        found._open(savepoints, name)
-        return found
 
     def runs(self) -> list[Run]:
         """All runs, the oldest first. Raises SurecountError for invalid files, and during a recovery from a backup."""

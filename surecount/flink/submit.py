@@ -12,7 +12,7 @@ from importlib import metadata
 from pathlib import Path
 
 from surecount import __version__
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, hash_of_code, package, unzip_code, zip_code
 from surecount.flink.launch import RefusedError, WaitingClient, build_ahead, launch
@@ -27,9 +27,9 @@ from surecount.flink.unfinished import Outcome, check_not_finished, check_same, 
 from surecount.kafka import consumer_groups, topics
 
 
-def check_outputs_empty(pipeline: Pipeline, job: str) -> None:
+def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
     """Refuse a start from nothing if the output topics hold records of an earlier run, which would be written again."""
-    found = topics.offsets(pipeline.kafka, pipeline.job(job).outputs)
+    found = topics.offsets(pipeline.kafka, job.outputs)
     if written := {topic for (topic, _), (low, high) in found.items() if high > low}:
         raise SurecountError(
             f"{', '.join(sorted(written))}: records of an earlier run exist, and a new run would write them again",
@@ -45,7 +45,7 @@ def submit(
     flink: Flink,
     environment: dict[str, str],
     *,
-    job: str = "aggregate",
+    job: Job | None = None,
     parallelism: int = 1,
     bounded: bool = False,
     snapshot: str | None = None,
@@ -57,6 +57,7 @@ def submit(
     """Submit one job of a pipeline and return its id.
 
     - ``environment``: the environment of Flink's command line, which names its conf and lib folders.
+    - ``job``: one of ``pipeline.jobs``; by default the aggregate job.
     - ``snapshot``: path of a savepoint or checkpoint to start from, or ``LATEST`` for the newest one, if there is any.
     - ``accepted``: codes of refusals to override.
     - ``code``: archived code of an earlier run, to use instead of the present code.
@@ -67,45 +68,46 @@ def submit(
     Raises SurecountError with the refusals or Flink's cause, TakenError if another command was faster, and
     UnsettledError if it is unknown whether Flink has accepted the job.
     """
+    job = job or pipeline.aggregate_job
     check_accepted(accepted)
     if code is None:
         check_decode(pipeline_file, pipeline)
-    name = pipeline.job(job).name
-    on_step(Step.CHECKING.of(name))
+    on_step(Step.CHECKING.of(job.name))
     folders = Folders.of(flink)
-    ledger = Ledger(folders.savepoints, pipeline, job)
+    ledger = Ledger(folders.savepoints, job.name)
     runs = ledger.runs()
     last, unfinished = newest(runs), False
     has_snapshots = last is not None and bool(folders.paths([last]))
     # Ask Flink after reading the ledger, and only once. A job that starts later has the run number or job id that this
     # run would get, so the ledger or Flink refuses one of the two.
     jobs = flink.jobs()
-    if running := next((one for one in jobs if one.name == name and one.state in RUNNING_STATES), None):
+    if running := next((one for one in jobs if one.name == job.name and one.state in RUNNING_STATES), None):
         raise TakenError(
-            f"{name} runs already, as job {running.id}",
+            f"{job.name} runs already, as job {running.id}",
             "stop it first; `surecount start` starts only jobs that do not run",
         )
     if last is not None:
         state = next((one.state for one in jobs if one.id == last.job_id), None)
         outcome = outcome_of(last, has_snapshots=has_snapshots, state=state)
-        check_not_finished(last, name, outcome)
+        check_not_finished(last, job.name, outcome)
         if unfinished := outcome is Outcome.NOT_SUBMITTED:
             if code is not None:
                 raise SurecountError(
-                    f"run {last.number} of {name} is recorded, but may not have reached Flink yet",
+                    f"run {last.number} of {job.name} is recorded, but may not have reached Flink yet",
                     "`surecount start` submits it",
                     exit_code=1,
                 )
             wanted = snapshot if snapshot in (None, LATEST) else uri_of(snapshot)
-            check_same(last, name, wanted, parallelism, bounded=bounded)
+            check_same(last, job.name, wanted, parallelism, bounded=bounded)
             pipeline, code = last.pipeline(pipeline), ledger.code(last.code_hash)
+            job = pipeline.job(job.short_name)  # with the topics that the run was recorded with
             snapshot, accepted = last.snapshot, last.accepted
     origin = None
     if snapshot is not None:
         origin = find(pipeline, job, folders, runs, snapshot, environment, parallelism, accepted, bounded=bounded)
     if origin is None:
         if begun(runs) and snapshot is None and not unfinished:
-            raise _has_earlier_runs(pipeline, job, runs[-1])
+            raise _has_earlier_runs(job, runs[-1])
         check_outputs_empty(pipeline, job)
     with tempfile.TemporaryDirectory(prefix="surecount-submit-") as folder:
         shipped = Path(folder) / "code"
@@ -129,15 +131,15 @@ def submit(
                 config_hash=hash_of(config_of(pipeline)),
                 code_hash=hash_of_code(shipped),
                 versions=versions(environment),
-                transactional_id_prefix=pipeline.job(job).transactional_id_prefix(),
+                transactional_id_prefix=job.transactional_id_prefix(),
                 accepted=tuple(accepted),
-                topic_ids=ids_of_topics(pipeline, job) or (origin.run.topic_ids if origin else {}),
-                output_ids=topics.ids_of(pipeline.kafka, pipeline.job(job).outputs),
-                begins=first_offsets(pipeline, job),
+                topic_ids=ids_of_topics(job) or (origin.run.topic_ids if origin else {}),
+                output_ids=topics.ids_of(pipeline.kafka, job.outputs),
+                begins=first_offsets(job),
                 generation=origin.generation if origin else last.generation if last else 0,
             )
             ledger.keep_code(run.code_hash, zip_code(shipped))
-            on_step(Step.RECORDING.of(name))
+            on_step(Step.RECORDING.of(job.name))
             # Before the submission: without a record of its run, a job's snapshots could not be restored.
             ledger.add(run)
         if run.generation:
@@ -146,12 +148,12 @@ def submit(
             offsets = (
                 {partition: offset for partition, offset in origin.offsets.items() if offset >= 0} if origin else {}
             )
-            consumer_groups.commit(pipeline.job(job).source, pipeline.job(job).group_id, offsets)
-        on_step(Step.SUBMITTING.of(name))
+            consumer_groups.commit(job.source, job.group_id, offsets)
+        on_step(Step.SUBMITTING.of(job.name))
         try:
             launch(
                 pipeline, flink, environment, job, run, Path(folder),
-                moved=origin is not None and origin.moved, resets=offset_resets(pipeline, job, run), waiting=waiting,
+                moved=origin is not None and origin.moved, resets=offset_resets(job, run), waiting=waiting,
             )  # fmt: skip
         except RefusedError as refused:
             ledger.refused(run, refused.message)
@@ -161,13 +163,13 @@ def submit(
 
 @contextmanager
 def build_successor(
-    pipeline: Pipeline, pipeline_file: Path, flink: Flink, environment: dict[str, str], job: str, parallelism: int
+    pipeline: Pipeline, pipeline_file: Path, flink: Flink, environment: dict[str, str], job: Job, parallelism: int
 ) -> Iterator[WaitingClient]:
     """Build the job that is to follow the newest run, while that still runs. Nothing is recorded or submitted.
 
     Raises SurecountError if the run's state does not fit the pipeline, or if the job cannot be built.
     """
-    ledger = Ledger(Folders.of(flink).savepoints, pipeline, job)
+    ledger = Ledger(Folders.of(flink).savepoints, job.name)
     runs = ledger.runs()
     last = runs[-1]
     if refusals := [*refused_successor(pipeline, job, last, runs, parallelism)]:
@@ -184,7 +186,7 @@ def build_successor(
             yield client
 
 
-def offset_resets(pipeline: Pipeline, job: str, run: Run) -> list[str]:
+def offset_resets(job: Job, run: Run) -> list[str]:
     """Replacements for next offsets that no longer exist, as TOPIC:PARTITION:OFFSET:NEW_OFFSET.
 
     Without them the source would fail. The checks have shown that only transaction markers are missing, or the user has
@@ -193,7 +195,7 @@ def offset_resets(pipeline: Pipeline, job: str, run: Run) -> list[str]:
     if not run.offsets or run.generation:
         return []
     try:
-        available = topics.offsets(*pipeline.job(job).reads)
+        available = topics.offsets(*job.reads)
     except SurecountError:
         if "unchecked" in run.accepted:
             return []
@@ -214,16 +216,15 @@ def resets(offsets: Iterable[tuple[str, int, int]], available: Mapping[tuple[str
     return found
 
 
-def confirm(pipeline: Pipeline, job: str, flink: Flink, job_id: str, on_step: OnStep = unheard) -> None:
+def confirm(job: Job, flink: Flink, job_id: str, on_step: OnStep = unheard) -> None:
     """Check that a job which was just started is the newest run in the ledger and the only running job of its name.
 
     Otherwise cancel it and raise TakenError.
     """
-    name = pipeline.job(job).name
-    on_step(Step.CONFIRMING.of(name))
-    runs = Ledger(Folders.of(flink).savepoints, pipeline, job).runs()
+    on_step(Step.CONFIRMING.of(job.name))
+    runs = Ledger(Folders.of(flink).savepoints, job.name).runs()
     top = [run.job_id for run in runs if run.number == runs[-1].number]
-    others = [other.id for other in flink.all_running(name) if other.id != job_id]
+    others = [other.id for other in flink.all_running(job.name) if other.id != job_id]
     if top == [job_id] and not others:
         return
     why = f"job {', '.join(others)} runs as well" if others else f"the ledger's newest run is job {' and '.join(top)}"
@@ -232,15 +233,15 @@ def confirm(pipeline: Pipeline, job: str, flink: Flink, job_id: str, on_step: On
         flink.cancel(job_id)
         end = "was cancelled"
     raise TakenError(
-        f"another command has started {name}: {why}; the job of this command, {job_id}, {end}",
+        f"another command has started {job.name}: {why}; the job of this command, {job_id}, {end}",
         "`surecount jobs` lists all jobs; cancel those that are not the newest run, and `surecount start` the newest "
         "if it does not run",
     )
 
 
-def _has_earlier_runs(pipeline: Pipeline, job: str, last: Run) -> SurecountError:
+def _has_earlier_runs(job: Job, last: Run) -> SurecountError:
     return SurecountError(
-        f"the run ledger has {last.number} run(s) of {pipeline.job(job).name}: a start from nothing would count "
+        f"the run ledger has {last.number} run(s) of {job.name}: a start from nothing would count "
         "records again, and miss those that Kafka has deleted",
         "continue the last run with `surecount start` (--from PATH selects a snapshot), or give the pipeline another "
         "name",

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from surecount.config import Kafka, Pipeline
+from surecount.config import Job, Kafka, Pipeline
 
 Kind = Literal["topic", "group", "transactional-id", "cluster"]
 Operation = Literal["Read", "Write", "Create", "Describe", "DescribeConfigs"]
@@ -97,20 +97,18 @@ def needed(pipeline: Pipeline, roles: Collection[Role] = tuple(ROLES)) -> list[N
 
 def _jobs(pipeline: Pipeline) -> Iterator[Needed]:
     for job in pipeline.jobs:
-        name = pipeline.job(job).name
 
-        def of(kafka: Kafka, right: Right, why: str, name: str = name) -> Needed:
+        def of(kafka: Kafka, right: Right, why: str, name: str = job.name) -> Needed:
             return Needed("jobs", kafka, right, f"{name} {why}")
 
-        kafka, reads = pipeline.job(job).reads
-        for topic in reads:
-            yield of(kafka, Right("topic", topic, ("Read",)), "reads it")
-        yield of(kafka, Right("group", pipeline.job(job).group_id, ("Read",)), "commits its offsets to it")
+        for topic in job.inputs:
+            yield of(job.source, Right("topic", topic, ("Read",)), "reads it")
+        yield of(job.source, Right("group", job.group_id, ("Read",)), "commits its offsets to it")
         for topic in _sink_topics(pipeline, job):
             # A starting sink lists open transactions of the topic (DescribeProducers), which needs Read.
             yield of(pipeline.kafka, Right("topic", topic, ("Write", "Read")), "writes it")
-        for kind in pipeline.job(job).sinks:
-            prefix = pipeline.job(job).transactional_id_prefix(kind)
+        for kind in job.sinks:
+            prefix = job.transactional_id_prefix(kind)
             yield of(
                 pipeline.kafka, Right("transactional-id", prefix, ("Write",), prefixed=True), f"commits its {kind}"
             )
@@ -177,11 +175,11 @@ def raw_topics(pipeline: Pipeline) -> Iterator[tuple[Kafka, list[str]]]:
 
 def _output_topics(pipeline: Pipeline) -> list[str]:
     """The topics that the jobs and `rejects replay` write."""
-    written = [topic for job in pipeline.jobs for topic in pipeline.job(job).outputs]
+    written = [topic for job in pipeline.jobs for topic in job.outputs]
     return [*written, *([pipeline.topics.replay] if pipeline.has_ingest else [])]
 
 
-def _sink_topics(pipeline: Pipeline, job: str) -> list[str]:
+def _sink_topics(pipeline: Pipeline, job: Job) -> list[str]:
     """The topics that a job's sinks write, ``rejects`` included: with ingest, both jobs write it."""
-    rejects = [pipeline.topics.rejects] if "rejects" in pipeline.job(job).sinks else []
-    return list(dict.fromkeys([*pipeline.job(job).outputs, *rejects]))
+    rejects = [pipeline.topics.rejects] if "rejects" in job.sinks else []
+    return list(dict.fromkeys([*job.outputs, *rejects]))

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from surecount.audit.follow.state import Status
+from surecount.config import Job
 from surecount.doctor.checks import CHECKS
 from surecount.doctor.facts import Away, Facts, Flow, JobFacts, KafkaFacts, Unknown
 from surecount.doctor.findings import State, examine
@@ -82,11 +83,11 @@ def newest_snapshots(facts: Facts) -> dict[str, int]:
     runs = {} if isinstance(facts.runs, Unknown) else facts.runs
     jobs = {} if isinstance(facts.jobs, Unknown) else facts.jobs
     found = {}
-    for name in facts.pipeline.jobs:
-        job = jobs.get(name)
-        times = [run.stopped_ms for run in runs.get(name, ()) if run.stopped_with]
-        if known := [at_ms for at_ms in (*times, job and job.completed_ms) if at_ms]:
-            found[name] = max(known)
+    for job in facts.pipeline.jobs:
+        running = jobs.get(job.short_name)
+        times = [run.stopped_ms for run in runs.get(job.short_name, ()) if run.stopped_with]
+        if known := [at_ms for at_ms in (*times, running and running.completed_ms) if at_ms]:
+            found[job.short_name] = max(known)
     return found
 
 
@@ -129,31 +130,33 @@ def _jobs(found: Collected) -> _Found:
     facts = found.facts
     if isinstance(facts.jobs, Unknown):
         return
-    for name, job in facts.jobs.items():
-        yield catalog.JOB_RUNNING, (name,), job is not None and job.state == "RUNNING"
-        if job is not None:
-            yield from _running(facts, name, job)
-        elif (waiting := unread(facts, name)) is not None:
-            yield catalog.PENDING, (name,), sum(map(len, waiting.values()))
+    for job in facts.pipeline.jobs:
+        running = facts.jobs.get(job.short_name)
+        yield catalog.JOB_RUNNING, (job.short_name,), running is not None and running.state == "RUNNING"
+        if running is not None:
+            yield from _running(facts, job, running)
+        elif (waiting := unread(facts, job)) is not None:
+            yield catalog.PENDING, (job.short_name,), sum(map(len, waiting.values()))
 
 
-def _running(facts: Facts, name: str, job: JobFacts) -> _Found:
-    yield catalog.JOB_RESTARTS, (name,), job.restarts
-    if job.interval_ms is not None:
-        yield catalog.FAILED_CHECKPOINTS, (name,), job.failed_in_a_row
-    if job.completed_ms is not None:
-        yield catalog.CHECKPOINT_TIME, (name,), job.completed_ms / 1000
-    if isinstance(job.flow, Flow):
-        yield catalog.PENDING, (name,), _pending(facts, name, job.flow)
-        yield from _flow(name, job.flow)
+def _running(facts: Facts, job: Job, running: JobFacts) -> _Found:
+    name = job.short_name
+    yield catalog.JOB_RESTARTS, (name,), running.restarts
+    if running.interval_ms is not None:
+        yield catalog.FAILED_CHECKPOINTS, (name,), running.failed_in_a_row
+    if running.completed_ms is not None:
+        yield catalog.CHECKPOINT_TIME, (name,), running.completed_ms / 1000
+    if isinstance(running.flow, Flow):
+        yield catalog.PENDING, (name,), _pending(facts, job, running.flow)
+        yield from _flow(name, running.flow)
 
 
-def _pending(facts: Facts, name: str, flow: Flow) -> float:
+def _pending(facts: Facts, job: Job, flow: Flow) -> float:
     """The records that wait for a running job.
 
     Flink's number is out of date if the source waits for a slow function: then its consumer does not ask Kafka.
     """
-    waiting = unread(facts, name, flow.positions) or {}
+    waiting = unread(facts, job, flow.positions) or {}
     return max(flow.pending, sum(map(len, waiting.values())) - flow.rate * _OLDER_S)
 
 

@@ -9,6 +9,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount.audit.offsets.retention import may_be_markers
+from surecount.config import Job
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import NOT_ASKED, Facts, Unknown
 from surecount.kafka.admin import Admin
@@ -20,7 +21,7 @@ _EXACT_MS = 10_000
 
 
 def unread(
-    facts: Facts, job: str, positions: Mapping[TopicPartition, int] | None = None
+    facts: Facts, job: Job, positions: Mapping[TopicPartition, int] | None = None
 ) -> dict[TopicPartition, range] | None:
     """The offsets that a job has not read, of each partition that has some; None if they are unknown.
 
@@ -28,7 +29,7 @@ def unread(
     because Kafka forgets those of quiet partitions.
     """
     cluster = facts.cluster_of(job)
-    read = facts.committed.get(job, NOT_ASKED) if positions is None else positions
+    read = facts.committed.get(job.short_name, NOT_ASKED) if positions is None else positions
     if isinstance(cluster, Unknown) or isinstance(cluster.offsets, Unknown) or isinstance(read, Unknown):
         return None
     found = {}
@@ -52,11 +53,11 @@ def headrooms(facts: Facts) -> dict[tuple[str, str], int]:
     for job in facts.pipeline.jobs:
         of_job = or_unknown(partial(_headrooms, facts, job))
         if not isinstance(of_job, Unknown):
-            found |= {(job, topic): headroom_ms for topic, headroom_ms in of_job.items()}
+            found |= {(job.short_name, topic): headroom_ms for topic, headroom_ms in of_job.items()}
     return found
 
 
-def _headrooms(facts: Facts, job: str) -> dict[str, int]:
+def _headrooms(facts: Facts, job: Job) -> dict[str, int]:
     cluster = facts.cluster_of(job)
     if isinstance(cluster, Unknown) or isinstance(cluster.offsets, Unknown):
         return {}
@@ -66,7 +67,7 @@ def _headrooms(facts: Facts, job: str) -> dict[str, int]:
             first.setdefault(topic_partition[0], {})[topic_partition] = waiting.start
     if not first:
         return {}
-    admin, found = Admin(facts.pipeline.job(job).source), {}
+    admin, found = Admin(job.source), {}
     for topic, offsets in first.items():
         retention_ms = cluster.topics[topic].retention_ms
         found[topic] = retention_ms - oldest_age(partial(_are_younger, admin, facts.now_ms, offsets), retention_ms)

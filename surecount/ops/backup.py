@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from surecount import __version__
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import beside
 from surecount.flink.rest import Flink, FlinkJob
@@ -67,7 +67,7 @@ class Backup:
     """The content of ``backup.json``.
 
     ``at_ms`` is in ms since 1970. ``files`` are the pipeline file and the user's code, relative to the pipeline file's
-    folder. ``groups`` are consumer groups other than those of jobs and ``send``.
+    folder. ``jobs`` are by short name. ``groups`` are consumer groups other than those of jobs and ``send``.
     """
 
     name: str
@@ -156,7 +156,7 @@ class BackupRun:
                     savepoints |= life.stop([job])
             self.on_step("reading the offsets of topics and groups")
             at_ms = now_ms()
-            ends = {job: self._end_offsets(self.pipeline.job(job).outputs) for job in self.pipeline.jobs}
+            ends = {job: self._end_offsets(job.outputs) for job in self.pipeline.jobs}
             known = topics.offsets(self.pipeline.kafka, self._existing_topics())
             others = filter(self._is_foreign, groups)
             committed = {group: consumer_groups.committed(self.pipeline.kafka, group, known) for group in others}
@@ -169,25 +169,25 @@ class BackupRun:
         self._restart(life, list(running))
         return self._write(life, savepoints, at_ms, ends, committed, sendings)
 
-    def _savepoints_of_stopped(self, life: Life, running: Collection[str]) -> dict[str, str]:
+    def _savepoints_of_stopped(self, life: Life, running: Collection[Job]) -> dict[Job, str]:
         """The savepoint of each job that does not run."""
         found = {}
         for job in self.pipeline.jobs:
             if job in running:
                 continue
-            runs, name = life.ledger(job).runs(), self.pipeline.job(job).name
+            runs = life.ledger(job).runs()
             if not runs or runs[-1].stopped_with is None:
                 raise SurecountError(
-                    f"{name} does not run, and was not stopped with a savepoint",
+                    f"{job.name} does not run, and was not stopped with a savepoint",
                     "run `surecount start` first: a checkpoint cannot be moved to another cluster",
                     exit_code=1,
                 )
             path = found[job] = runs[-1].stopped_with
             if "_metadata" not in Folder(path).files():
-                raise SurecountError(f"{path}, the savepoint of {name}, is missing", exit_code=1)
+                raise SurecountError(f"{path}, the savepoint of {job.name}, is missing", exit_code=1)
         return found
 
-    def _check_restartable(self, life: Life, running: Mapping[str, FlinkJob]) -> None:
+    def _check_restartable(self, life: Life, running: Mapping[Job, FlinkJob]) -> None:
         """Raise SurecountError if a running job could not be restarted unchanged."""
         for job, one in running.items():
             run = next((run for run in life.ledger(job).runs() if run.job_id == one.id), None)
@@ -197,23 +197,23 @@ class BackupRun:
                     "copy its topics, or repeat the run elsewhere",
                     exit_code=1,
                 )
-            topics.offsets(*self.pipeline.job(job).reads)
+            topics.offsets(*job.reads)
         if running:
             plans = Upgrade(self.pipeline, self.file, self.flink, self.environment).plans(list(running))
-            if changed := [self.pipeline.job(plan.job).name for plan in plans if plan.changes]:
+            if changed := [plan.job.name for plan in plans if plan.changes]:
                 raise SurecountError(
                     f"the pipeline file or the code has changed since {', '.join(changed)} was started",
                     "run `surecount upgrade` first, or back up with the old file and code",
                     exit_code=1,
                 )
 
-    def _restart(self, life: Life, jobs: Sequence[str], why: str = "") -> None:
+    def _restart(self, life: Life, jobs: Sequence[Job], why: str = "") -> None:
         failed = []
         for job in jobs:
             try:
                 life.start([job])
             except SurecountError as error:
-                failed.append(f"{self.pipeline.job(job).name}: {error.message}")
+                failed.append(f"{job.name}: {error.message}")
         if failed:
             raise SurecountError(
                 "\n".join(["stopped for the backup, but could not be started again:", *failed, *filter(None, [why])]),
@@ -225,15 +225,14 @@ class BackupRun:
         """Whether a group belongs neither to a job, nor to ``send`` or a spool, nor to another pipeline."""
         if not group.startswith("surecount."):
             return True
-        jobs = [self.pipeline.job(job).group_id for job in self.pipeline.jobs]
+        jobs = [job.group_id for job in self.pipeline.jobs]
         positions = (self.pipeline.group_id("send."), self.pipeline.group_id("spool."))
         return group.startswith(self.pipeline.group_id("")) and not group.startswith(positions) and group not in jobs
 
     def _copy_ledgers(self) -> None:
         ledgers = Folders.of(self.flink).savepoints.folder(LEDGER)
         for job in self.pipeline.jobs:
-            name = self.pipeline.job(job).name
-            ledgers.folder(name).copy(self.target.folder(SAVEPOINTS).folder(LEDGER).folder(name), private=True)
+            ledgers.folder(job.name).copy(self.target.folder(SAVEPOINTS).folder(LEDGER).folder(job.name), private=True)
 
     def _end_offsets(self, names: Sequence[str]) -> dict[TopicPartition, int]:
         return {
@@ -263,9 +262,9 @@ class BackupRun:
     def _write(
         self,
         life: Life,
-        savepoints: Mapping[str, str],
+        savepoints: Mapping[Job, str],
         at_ms: int,
-        ends: Mapping[str, Mapping[TopicPartition, int]],
+        ends: Mapping[Job, Mapping[TopicPartition, int]],
         groups: Mapping[str, Mapping[TopicPartition, int]],
         sendings: Iterable[SendPosition],
     ) -> Backup:
@@ -277,14 +276,14 @@ class BackupRun:
         snapshots = {snapshot.path: snapshot for snapshot in read(lambda: made, self.environment)}
         jobs = {}
         for job, path in savepoints.items():
-            kafka, names = pipeline.job(job).reads
+            kafka, names = job.reads
             held = topics.offsets(kafka, names)
             # A negative offset is Flink's marker for the earliest one: nothing was read yet.
             wanted = {
                 topic_partition: offset if offset >= 0 else held[topic_partition][0]
                 for topic_partition, offset in snapshots[path].offsets.items()
             }
-            jobs[job] = JobBackup(
+            jobs[job.short_name] = JobBackup(
                 savepoint=Folder(path).name,
                 reads=tuple(take_fingerprints(kafka, wanted).values()),
                 writes=tuple(take_fingerprints(pipeline.kafka, ends[job]).values()),
@@ -306,7 +305,7 @@ class BackupRun:
         )
         self.on_step("copying savepoints")
         for job, path in savepoints.items():
-            Folder(path).copy(self.target.folder(SAVEPOINTS).folder(jobs[job].savepoint), private=True)
+            Folder(path).copy(self.target.folder(SAVEPOINTS).folder(jobs[job.short_name].savepoint), private=True)
         for name, content in files.items():
             folder_of(self.target, name).write(Path(name).name, content)
         self.target.write(CONTENTS, _CONTENT.dump_json(backup, indent=2) + b"\n")

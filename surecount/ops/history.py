@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from surecount.audit import ConfigVersion, LostAtStart, Moment, Past
 from surecount.audit.offsets.retention import may_be_markers
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.engine.spec import Spec
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink
@@ -14,7 +14,7 @@ from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
 
 History = Mapping[str, Past]
-"""What the ledger knows about each job."""
+"""What the ledger knows about each job, by short name."""
 
 
 def history(pipeline: Pipeline, flink: Flink) -> History:
@@ -23,18 +23,18 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
     Failed commits of running jobs are added to the ledger first. Raises SurecountError if the ledger cannot be read.
     """
     folders = Folders.of(flink)
-    ledgers = {job: Ledger(folders.savepoints, pipeline, job) for job in pipeline.jobs}
+    ledgers = {job: Ledger(folders.savepoints, job.name) for job in pipeline.jobs}
     for job, ledger in ledgers.items():
-        if running := flink.running(pipeline.job(job).name):
+        if running := flink.running(job.name):
             note_failed_commits(flink, ledger, running.id)
     lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
-    return {job: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
+    return {job.short_name: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
 
 
-def past(pipeline: Pipeline, job: str, runs: Sequence[Run]) -> Past:
+def past(pipeline: Pipeline, job: Job, runs: Sequence[Run]) -> Past:
     """Summarise a lineage of one or more runs."""
     # A relay does not use the configuration.
-    found = versions(job, runs) if not pipeline.job(job).is_relay else []
+    found = versions(job, runs) if not job.is_relay else []
     last = runs[-1]
     if last.moved is not None:  # recovered from a backup: the copied topics have other ids
         return Past(found, moments(runs), unread=lost_at_start(pipeline, runs))
@@ -66,13 +66,13 @@ def moments(runs: Sequence[Run]) -> list[Moment]:
     ]
 
 
-def versions(job: str, runs: Sequence[Run]) -> list[ConfigVersion]:
+def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
     """The configuration versions in a lineage. A new version begins with a run that reads records differently."""
     found: list[ConfigVersion] = []
     last: Spec | None = None
     for run in runs:
         pipeline = run.pipeline()
-        spec = pipeline.aggregate_spec() if job == "aggregate" else pipeline.spec()
+        spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
         if spec != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             found.append(ConfigVersion(pipeline, begin))

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_until_running
 from surecount.flink.launch import WaitingClient
@@ -27,7 +27,7 @@ _END_TIMEOUT_S = 120.0
 class Listed:
     """A job's runs and snapshots, oldest first. ``newest`` is the snapshot that a start restores."""
 
-    job: str
+    job: Job
     runs: list[Run]
     snapshots: list[Snapshot]
     newest: Snapshot | None
@@ -37,7 +37,7 @@ class Life:
     """Control a pipeline's jobs on a cluster.
 
     ``on_step`` is called before each step. ``code`` is that of an earlier run, to start instead of the current code. If
-    a command fails half way, its SurecountError says which jobs are stopped.
+    a command fails half way, its SurecountError says which jobs are stopped. The methods take jobs of ``pipeline``.
     """
 
     def __init__(
@@ -53,16 +53,15 @@ class Life:
         self._on_step = on_step
         self._code = code
 
-    def running(self, jobs: Sequence[str]) -> dict[str, FlinkJob]:
+    def running(self, jobs: Sequence[Job]) -> dict[Job, FlinkJob]:
         """Find the ``jobs`` that run. Raises SurecountError if one of them runs twice."""
         found = {}
         for job in jobs:
-            name = self._pipeline.job(job).name
-            running = self._flink.all_running(name)
+            running = self._flink.all_running(job.name)
             if len(running) > 1:
                 ids = ", ".join(one.id for one in running)
                 raise SurecountError(
-                    f"{name} runs {len(running)} times, as jobs {ids}: each writes everything",
+                    f"{job.name} runs {len(running)} times, as jobs {ids}: each writes everything",
                     "cancel all but the newest run in `surecount snapshots PIPELINE` (Flink's UI, or "
                     "`flink cancel ID`); `surecount audit` finds the duplicates",
                     exit_code=1,
@@ -71,11 +70,11 @@ class Life:
                 found[job] = running[0]
         return found
 
-    def savepoint(self, jobs: Sequence[str]) -> dict[str, str]:
+    def savepoint(self, jobs: Sequence[Job]) -> dict[Job, str]:
         """Take a savepoint of each job while it runs on. Returns paths by job."""
         return {job: self._savepoint(job, running, stop=False) for job, running in self._all_running(jobs).items()}
 
-    def stop(self, jobs: Sequence[str]) -> dict[str, str]:
+    def stop(self, jobs: Sequence[Job]) -> dict[Job, str]:
         """Stop each running job with a savepoint, without draining it. Returns paths by job.
 
         Jobs that were stopped with a savepoint before are included. When this returns, everything that the jobs have
@@ -92,13 +91,13 @@ class Life:
 
     def start(
         self,
-        jobs: Sequence[str],
+        jobs: Sequence[Job],
         *,
         snapshot: str = LATEST,
         parallelism: int | None = None,
         accepted: Collection[str] = (),
         waiting: WaitingClient | None = None,
-    ) -> dict[str, str]:
+    ) -> dict[Job, str]:
         """Start each job that does not run, from ``snapshot``, by default its newest. Returns job ids by job.
 
         ``parallelism`` defaults to that of the job's last run. Errors of relays are raised after the other jobs were
@@ -108,7 +107,7 @@ class Life:
         for job, one in running.items():
             self._check_newest(job, one)
         ids = {}
-        troubles = Troubles(self._pipeline)
+        troubles = Troubles()
         for job in jobs:
             if job not in running:
                 with troubles.of(job):
@@ -116,7 +115,7 @@ class Life:
         troubles.check(ids)
         return ids
 
-    def rescale(self, jobs: Sequence[str], parallelism: int, accepted: Collection[str] = ()) -> dict[str, str]:
+    def rescale(self, jobs: Sequence[Job], parallelism: int, accepted: Collection[str] = ()) -> dict[Job, str]:
         """Stop each job that has another parallelism, and restart it from its savepoint. Returns job ids by job."""
         running = self._all_running(jobs, f"`surecount start --parallelism {parallelism}` starts what is stopped")
         running = {job: found for job, found in running.items() if self._parallelism(job) != parallelism}
@@ -132,7 +131,7 @@ class Life:
         for job, old in running.items():
             self._run(job, old.id)  # refuses a job that the ledger does not know
             # The old relay ran without knowing whether its next records still exist, so the new one may start without.
-            known = ["unchecked"] if self._pipeline.job(job).is_relay else []
+            known = ["unchecked"] if job.is_relay else []
             with self.successor(job, parallelism) as waiting:
                 path = self._stop(job, old)
                 with noted(
@@ -143,53 +142,52 @@ class Life:
         return ids
 
     @contextmanager
-    def successor(self, job: str, parallelism: int | None) -> Iterator[WaitingClient]:
+    def successor(self, job: Job, parallelism: int | None) -> Iterator[WaitingClient]:
         """Build the next job while the present one runs. Errors show before the stop, and the pause is shorter."""
-        name = self._pipeline.job(job).name
-        self._on_step(Step.BUILDING.of(name))
+        self._on_step(Step.BUILDING.of(job.name))
         building = build_successor(
             self._pipeline, self._file, self._flink, self._environment, job, parallelism or self._parallelism(job)
         )
         with ExitStack() as stack:
-            with noted(f"{name} was not stopped"):
+            with noted(f"{job.name} was not stopped"):
                 waiting = stack.enter_context(building)
             yield waiting
 
-    def snapshots(self, job: str) -> Listed:
+    def snapshots(self, job: Job) -> Listed:
         """List the snapshots of a job."""
         runs = self.ledger(job).runs()
         folders = self._folders()
         snapshots = read(lambda: folders.paths(runs), self._environment)
         return Listed(job, runs, snapshots, latest(folders.begun(runs), snapshots))
 
-    def _all_running(self, jobs: Sequence[str], hint: str = "see `surecount jobs`") -> dict[str, FlinkJob]:
+    def _all_running(self, jobs: Sequence[Job], hint: str = "see `surecount jobs`") -> dict[Job, FlinkJob]:
         running = self.running(jobs)
-        if missing := [self._pipeline.job(job).name for job in jobs if job not in running]:
+        if missing := [job.name for job in jobs if job not in running]:
             raise SurecountError(f"{', '.join(missing)} does not run", hint, exit_code=1)
         return running
 
-    def _check_newest(self, job: str, running: FlinkJob) -> None:
-        last, name = newest(self.ledger(job).runs()), self._pipeline.job(job).name
+    def _check_newest(self, job: Job, running: FlinkJob) -> None:
+        last = newest(self.ledger(job).runs())
         if last is None or last.job_id != running.id:
             known = (
                 f"the ledger's newest run is {last.number}, job {last.job_id}" if last else "the ledger knows no run"
             )
             raise SurecountError(
-                f"{name} runs as job {running.id}, but {known}",
+                f"{job.name} runs as job {running.id}, but {known}",
                 "cancel that job (Flink's UI, or `flink cancel ID`), then `surecount start` again",
                 exit_code=1,
             )
 
-    def _savepoint(self, job: str, running: FlinkJob, *, stop: bool) -> str:
-        name = self._pipeline.job(job).name
-        self._on_step((Step.STOPPING if stop else Step.SAVEPOINT).of(name))
+    def _savepoint(self, job: Job, running: FlinkJob, *, stop: bool) -> str:
+        self._on_step((Step.STOPPING if stop else Step.SAVEPOINT).of(job.name))
         wait_until_running(self._flink, running.id)  # during a failover Flink refuses savepoints
         timeout_s = self._pipeline.checkpoint.timeout / 1000 + 10
         note_failed_commits(self._flink, self.ledger(job), running.id)
-        with noted(f"{name} goes on as before" if not stop else f"{name} may have stopped, see `surecount jobs`"):
+        state = "may have stopped, see `surecount jobs`" if stop else "goes on as before"
+        with noted(f"{job.name} {state}"):
             return self._flink.savepoint(running.id, timeout_s, stop=stop)
 
-    def _stop(self, job: str, running: FlinkJob) -> str:
+    def _stop(self, job: Job, running: FlinkJob) -> str:
         run = self._run(job, running.id)
         path = self._savepoint(job, running, stop=True)
         # The job ends after its sinks have committed.
@@ -201,7 +199,7 @@ class Life:
         self.ledger(job).stopped(run, path)
         return path
 
-    def _savepoint_of_stopped(self, job: str) -> str | None:
+    def _savepoint_of_stopped(self, job: Job) -> str | None:
         """The savepoint with which a job was stopped. None if it ended in another way.
 
         If the command that stopped the job was killed before it noted the savepoint, note it now.
@@ -212,14 +210,13 @@ class Life:
         found = self.snapshots(job).newest
         if found is None or found.run.job_id != last.job_id or not found.savepoint:
             return None
-        self._on_step(Step.STOPPED.of(self._pipeline.job(job).name))
+        self._on_step(Step.STOPPED.of(job.name))
         self.ledger(job).stopped(last, found.path)
         return found.path
 
     def _start(
-        self, job: str, snapshot: str, parallelism: int | None, accepted: Collection[str], waiting: WaitingClient | None
+        self, job: Job, snapshot: str, parallelism: int | None, accepted: Collection[str], waiting: WaitingClient | None
     ) -> str:
-        name = self._pipeline.job(job).name
         if parallelism is None:
             parallelism = self._parallelism(job)
         job_id = submit(
@@ -227,27 +224,27 @@ class Life:
             job=job, parallelism=parallelism, snapshot=snapshot, accepted=accepted, code=self._code,
             waiting=waiting, on_step=self._on_step,
         )  # fmt: skip
-        self._on_step(Step.AWAITING.of(name))
+        self._on_step(Step.AWAITING.of(job.name))
         wait_until_running(self._flink, job_id)
-        confirm(self._pipeline, job, self._flink, job_id, self._on_step)
+        confirm(job, self._flink, job_id, self._on_step)
         return job_id
 
-    def _parallelism(self, job: str) -> int:
+    def _parallelism(self, job: Job) -> int:
         last = newest(self.ledger(job).runs())
         return last.parallelism if last else 1
 
-    def _run(self, job: str, job_id: str) -> Run:
+    def _run(self, job: Job, job_id: str) -> Run:
         found = next((run for run in self.ledger(job).runs() if run.job_id == job_id), None)
         if found is None:
             raise SurecountError(
-                f"the ledger does not know job {job_id}, which runs as {self._pipeline.job(job).name}",
+                f"the ledger does not know job {job_id}, which runs as {job.name}",
                 "surecount did not start it; stop it in Flink's UI, or with `flink cancel ID`",
             )
         return found
 
-    def ledger(self, job: str) -> Ledger:
+    def ledger(self, job: Job) -> Ledger:
         """The run ledger of a job."""
-        return Ledger(self._folders().savepoints, self._pipeline, job)
+        return Ledger(self._folders().savepoints, job.name)
 
     def _folders(self) -> Folders:
         return Folders.of(self._flink)
@@ -256,25 +253,24 @@ class Life:
 class Troubles:
     """Errors of relays, to be raised after the pipeline's other jobs have been started."""
 
-    def __init__(self, pipeline: Pipeline) -> None:
-        self._pipeline = pipeline
+    def __init__(self) -> None:
         self._found: list[SurecountError] = []
 
     @contextmanager
-    def of(self, job: str) -> Iterator[None]:
+    def of(self, job: Job) -> Iterator[None]:
         """Keep an error of a relay for later. Let an error of another job pass."""
         try:
             yield
         except SurecountError as error:
-            if not self._pipeline.job(job).is_relay:
+            if not job.is_relay:
                 raise
             self._found.append(error)
 
-    def check(self, started: Collection[str]) -> None:
+    def check(self, started: Collection[Job]) -> None:
         """Raise the errors that were kept, with the names of the ``started`` jobs."""
         if not self._found:
             return
-        names = ", ".join(self._pipeline.job(job).name for job in started) or "nothing"
+        names = ", ".join(job.name for job in started) or "nothing"
         messages = "\n".join(error.message for error in self._found)
         first = self._found[0]
         first.exit_code = 1

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from surecount.config import Job
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.flink.run_ledger import Run, job_ids_of_others
@@ -27,7 +28,7 @@ class Removable:
     what: str
 
 
-def find(life: Life, flink: Flink, job: str, keep: int) -> list[Removable]:
+def find(life: Life, flink: Flink, job: Job, keep: int) -> list[Removable]:
     """Find the removable folders of a job's snapshots. For ``keep`` and errors see :func:`removable`."""
     alive = {one.id for one in flink.jobs() if one.state in RUNNING_STATES}
     folders = Folders.of(flink)

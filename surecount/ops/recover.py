@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.restore import check_accepted
@@ -17,7 +17,7 @@ from surecount.flink.steps import OnStep, Step, unheard
 from surecount.flink.storage import Folder, uri_of
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
-from surecount.ops.backup import SAVEPOINTS, Backup, folder_of
+from surecount.ops.backup import SAVEPOINTS, Backup, JobBackup, folder_of
 from surecount.ops.offset_translation import translate
 from surecount.ops.recover_plan import Plan, Translations, plan
 
@@ -66,7 +66,7 @@ class Recovery:
         """
         if self.pipeline.name != self.backup.name:
             raise SurecountError(f"the backup is of {self.backup.name}, but the file describes {self.pipeline.name}")
-        if missing := set(self.backup.jobs) ^ set(self.pipeline.jobs):
+        if missing := set(self.backup.jobs) ^ {job.short_name for job in self.pipeline.jobs}:
             raise SurecountError(f"the backup and the file do not have the same jobs: {', '.join(sorted(missing))}")
         self._check_empty()
         self.on_step(Step.TOPICS.of(self.pipeline.name))
@@ -98,8 +98,8 @@ class Recovery:
         name, here, there = self.pipeline.name, self.folder.folder(SAVEPOINTS), Folders.of(self.flink).savepoints
         with ExitStack() as bringing:
             # Lock the ledgers first: no job may start from half a recovery, and no second recovery may begin.
-            for job in self.backup.jobs:
-                bringing.enter_context(Ledger(there, self.pipeline, job).recovering(self.folder.uri))
+            for job in self._jobs():
+                bringing.enter_context(Ledger(there, job.name).recovering(self.folder.uri))
             self.on_step(Step.GROUPS.of(name))
             for group, offsets in made.groups.items():
                 consumer_groups.commit(self.pipeline.kafka, group, offsets)
@@ -110,23 +110,25 @@ class Recovery:
             self.on_step(Step.COPYING.of(name))
             for one in self.backup.jobs.values():
                 here.folder(one.savepoint).copy(there.folder(one.savepoint))
-            for job, one in self.backup.jobs.items():
-                self.on_step(Step.LEDGER.of(self.pipeline.job(job).name))
-                kept, ledger = Ledger(here, self.pipeline, job), Ledger(there, self.pipeline, job)
-                moved = tuple((*at, offset) for at, offset in made.moved[job].items())
+            for job, one in self._jobs().items():
+                self.on_step(Step.LEDGER.of(job.name))
+                kept, ledger = Ledger(here, job.name), Ledger(there, job.name)
+                moved = tuple((*at, offset) for at, offset in made.moved[job.short_name].items())
                 ledger.moved(kept.runs()[-1], Moved(one.savepoint, moved))
                 kept.copy_events(ledger)
+
+    def _jobs(self) -> dict[Job, JobBackup]:
+        return {self.pipeline.job(short_name): one for short_name, one in self.backup.jobs.items()}
 
     def _check_empty(self) -> None:
         """Raise SurecountError if the pipeline has run here since the backup. An interrupted recovery can be
         repeated."""
         here, there = Folders.of(self.flink).savepoints, self.folder.folder(SAVEPOINTS)
         for job in self.pipeline.jobs:
-            name = self.pipeline.job(job).name
-            more = Ledger(here, self.pipeline, job).known() - Ledger(there, self.pipeline, job).known()
-            if self.flink.running(name) or more:
+            more = Ledger(here, job.name).known() - Ledger(there, job.name).known()
+            if self.flink.running(job.name) or more:
                 raise SurecountError(
-                    f"{name} runs, or {here.uri}/{LEDGER} has runs that the backup does not know",
+                    f"{job.name} runs, or {here.uri}/{LEDGER} has runs that the backup does not know",
                     "a recovery needs an empty stack; `surecount start` restores the newest snapshots here",
                     exit_code=1,
                 )
@@ -134,10 +136,10 @@ class Recovery:
     def _translate(self) -> Translations:
         """Translate the offsets of jobs, outputs and groups."""
         reads, writes, groups = {}, {}, {}
-        for job, one in self.backup.jobs.items():
-            self.on_step(Step.TRANSLATING.of(self.pipeline.job(job).name))
-            reads[job] = translate(self.pipeline.job(job).source, one.reads, count_after=False)
-            writes[job] = translate(self.pipeline.kafka, one.writes, count_after=True)
+        for job, one in self._jobs().items():
+            self.on_step(Step.TRANSLATING.of(job.name))
+            reads[job.short_name] = translate(job.source, one.reads, count_after=False)
+            writes[job.short_name] = translate(self.pipeline.kafka, one.writes, count_after=True)
         for group, fingerprints in self.backup.groups.items():
             self.on_step(Step.TRANSLATING.of(f"group {group}"))
             groups[group] = translate(self.pipeline.kafka, fingerprints, count_after=False)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.flink.restore_rules import Refusal
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.topic_rules import Topic
@@ -39,20 +39,21 @@ class Translations:
 def plan(pipeline: Pipeline, backup: Backup, there: Mapping[str, Topic], translations: Translations) -> Plan:
     """Plan a recovery. ``there`` are the existing topics on the pipeline's own cluster, with their own settings."""
     made = Plan(notes=list(_topic_changes(backup, there)))
-    read = {topic for job in backup.jobs for topic in pipeline.job(job).inputs}
-    for job, one in backup.jobs.items():
-        made.moved[job] = {}
+    read = {topic for name in backup.jobs for topic in pipeline.job(name).inputs}
+    for name, one in backup.jobs.items():
+        job = pipeline.job(name)
+        made.moved[name] = {}
         for fingerprint in one.reads:
-            _plan_input(made, job, fingerprint, translations.reads[job].get(fingerprint))
-        if job != "aggregate" and not pipeline.source.id_fields:
+            _plan_input(made, job, fingerprint, translations.reads[name].get(fingerprint))
+        if job.kind != "aggregate" and not pipeline.source.id_fields:
             # Relayed and replayed records keep their original offset as id.
             copies = {*pipeline.copies, pipeline.topics.replay}
             made.refusals += _moved_ids(
-                [fingerprint for fingerprint in one.reads if fingerprint.topic not in copies], made.moved[job]
+                [fingerprint for fingerprint in one.reads if fingerprint.topic not in copies], made.moved[name]
             )
         for fingerprint in one.writes:
             _plan_output(
-                made, fingerprint, translations.writes[job].get(fingerprint), read_by_us=fingerprint.topic in read
+                made, fingerprint, translations.writes[name].get(fingerprint), read_by_us=fingerprint.topic in read
             )
     for group, fingerprints in backup.groups.items():
         known = {
@@ -74,9 +75,9 @@ def plan(pipeline: Pipeline, backup: Backup, there: Mapping[str, Topic], transla
     return made
 
 
-def _plan_input(made: Plan, job: str, fingerprint: Fingerprint, found: Translation | None) -> None:
+def _plan_input(made: Plan, job: Job, fingerprint: Fingerprint, found: Translation | None) -> None:
     """Plan at which offset a job continues to read a partition."""
-    moved = made.moved[job]
+    moved = made.moved[job.short_name]
     where = f"{job} continues at {fingerprint}"
     whole = "restore or mirror each partition in its order, with records from before the backup"
     if found is None:

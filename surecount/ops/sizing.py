@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.engine.spec import Aggregate, Field
 
 MIB = 1 << 20
@@ -137,12 +137,12 @@ def estimate(pipeline: Pipeline, load: Load) -> Estimate:
     return Estimate(tuple(needs), memory.settings(load.slots), tuple(_warnings(pipeline, load, parallelism)))
 
 
-def seconds_per_record(pipeline: Pipeline, job: str, load: Load) -> float:
+def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
     """Return how long one slot works on a record. A relay only copies, which was not measured: as for decoding."""
     size = BYTE_S * max(0, load.value_bytes - _MEASURED_BYTES)
-    if job == "ingest":
+    if job.kind == "ingest":
         return INGEST_S + size
-    if pipeline.job(job).is_relay:
+    if job.is_relay:
         return RECORD_S + size
     batch = min(pipeline.performance.batch_records, _MAX_BATCH / max(1, load.value_bytes))
     # How many different keys are expected among the records of a batch.
@@ -168,12 +168,12 @@ def ids(pipeline: Pipeline, load: Load) -> int:
     return round(load.rate * pipeline.source.horizon / 1000) if pipeline.has_ingest else 0
 
 
-def _parallelism(pipeline: Pipeline, job: str, load: Load) -> int:
+def _parallelism(pipeline: Pipeline, job: Job, load: Load) -> int:
     return max(1, math.ceil(HEADROOM * load.rate * seconds_per_record(pipeline, job, load)))
 
 
-def _speed(job: str) -> str:
-    measured = "assumed speed" if job.startswith("relay.") else "measured speed"
+def _speed(job: Job) -> str:
+    measured = "assumed speed" if job.is_relay else "measured speed"
     return f"{measured}, at twice the rate"
 
 
@@ -229,12 +229,12 @@ def _mb(size: int) -> str:
     return f"{math.ceil(size / MIB)} mb"
 
 
-def _memory(pipeline: Pipeline, load: Load, parallelism: dict[str, int]) -> _Memory:
+def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Memory:
     """Estimate the memory of a TaskManager whose slots all run the job that needs most."""
     batch = min(_MAX_BATCH, pipeline.performance.batch_records * load.value_bytes)
     is_projected = pipeline.source.decode is None and load.value_bytes >= _PROJECTED_FROM and not pipeline.has_ingest
     heap = _READ_AHEAD + 2 * _MAX_BATCH + _SINK_BUFFER + (_WHOLE_VALUES if is_projected else 0)
-    of_ids = ID_MEMORY_BYTES * ids(pipeline, load) / parallelism.get("ingest", 1)
+    of_ids = ID_MEMORY_BYTES * ids(pipeline, load) / parallelism.get(pipeline.ingest_job, 1)
     worker = max(_LEAST_WORKER, round(WORKER_SPARE * (WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + of_ids)))
     total_heap = _FRAMEWORK + round(load.slots * heap * _G1_SPARE)
     direct = _FRAMEWORK + load.slots * _DIRECT
@@ -301,7 +301,7 @@ def _network(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     yield Need("Kafka", "between brokers", round(copies), "B/s", "to each further replica")
 
 
-def _warnings(pipeline: Pipeline, load: Load, parallelism: dict[str, int]) -> Iterator[str]:
+def _warnings(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> Iterator[str]:
     most = max(parallelism.values())
     if pipeline.state.buckets < most:
         yield (

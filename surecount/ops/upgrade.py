@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from surecount.config import Pipeline
+from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, hash_of_code, package
 from surecount.flink.launch import UnsettledError
@@ -33,7 +33,7 @@ class Upgrade:
     environment: dict[str, str]
     on_step: OnStep = unheard
 
-    def plans(self, jobs: Sequence[str], parallelism: int | None = None) -> list[Plan]:
+    def plans(self, jobs: Sequence[Job], parallelism: int | None = None) -> list[Plan]:
         """Plan the upgrade of each job. Raises SurecountError if a job has runs, but does not run now."""
         life = self._life()
         running = life.running(jobs)
@@ -46,7 +46,7 @@ class Upgrade:
             runs = life.ledger(job).runs()
             if runs and job not in running:
                 raise SurecountError(
-                    f"{self.pipeline.job(job).name} does not run",
+                    f"{job.name} does not run",
                     "`surecount start` starts it with the current pipeline file and code",
                     exit_code=1,
                 )
@@ -67,14 +67,14 @@ class Upgrade:
         within_s: float,
         parallelism: int | None = None,
         accepted: Collection[str] = (),
-    ) -> dict[str, str]:
+    ) -> dict[Job, str]:
         """Upgrade each job that changes. Returns job ids by job.
 
         Once it runs, a new version has ``within_s`` seconds to complete two checkpoints without a restart. The first
         one may complete before any record was read. If the new version fails, it is cancelled, and the old one
         continues from the newest snapshot. The SurecountError says what runs then, and also if the upgrade was refused.
         """
-        ids: dict[str, str] = {}
+        ids: dict[Job, str] = {}
         for one in plans:
             if one.run is None:
                 ids |= self._life().start([one.job], parallelism=parallelism)
@@ -82,15 +82,15 @@ class Upgrade:
                 ids[one.job] = self._upgrade(one.job, one.run, within_s, parallelism, accepted)
         return ids
 
-    def _upgrade(self, job: str, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]) -> str:
-        life, name = self._life(), self.pipeline.job(job).name
+    def _upgrade(self, job: Job, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]) -> str:
+        life = self._life()
         with life.successor(job, parallelism) as waiting:
             path = life.stop([job])[job]
             try:
-                with noted(f"{name} was stopped with savepoint {path}"):
+                with noted(f"{job.name} was stopped with savepoint {path}"):
                     ids = life.start([job], snapshot=path, parallelism=parallelism, accepted=accepted, waiting=waiting)
                 if job not in ids:
-                    raise TakenError(f"another command has started {name}")
+                    raise TakenError(f"another command has started {job.name}")
                 new = ids[job]
                 self._await_checkpoints(job, new, within_s)
             except (TakenError, UnsettledError):
@@ -100,43 +100,40 @@ class Upgrade:
                 raise SurecountError(f"{why}\n{self._roll_back(job, old)}", exit_code=1) from error
         return new
 
-    def _await_checkpoints(self, job: str, job_id: str, within_s: float) -> None:
-        name = self.pipeline.job(job).name
-        self.on_step(Step.WATCHING.of(name))
+    def _await_checkpoints(self, job: Job, job_id: str, within_s: float) -> None:
+        self.on_step(Step.WATCHING.of(job.name))
 
         def completed() -> bool:
             counts = self.flink.checkpoints(job_id)["counts"]
             if (state := self.flink.state(job_id)) in ("CANCELED", "FINISHED"):
-                raise TakenError(f"another command has stopped the new version of {name}, which is {state}")
+                raise TakenError(f"another command has stopped the new version of {job.name}, which is {state}")
             if state not in RUNNING_STATES or counts["restored"] > 1:
-                raise SurecountError(f"the new version of {name} fails: {self.flink.cause(job_id)}")
+                raise SurecountError(f"the new version of {job.name} fails: {self.flink.cause(job_id)}")
             return int(counts["completed"]) >= _CHECKPOINTS
 
-        wait_until(completed, within_s, f"{_CHECKPOINTS} checkpoints of the new {name}", poll_s=0.3)
+        wait_until(completed, within_s, f"{_CHECKPOINTS} checkpoints of the new {job.name}", poll_s=0.3)
 
-    def _roll_back(self, job: str, old: Run) -> str:
+    def _roll_back(self, job: Job, old: Run) -> str:
         """Start the old version again. Returns a sentence that says what runs now."""
-        name = self.pipeline.job(job).name
-        self.on_step(Step.GOING_BACK.of(name))
+        self.on_step(Step.GOING_BACK.of(job.name))
         life = self._life()
         running = life.running([job]).get(job)
         # Cancel only the new version, not a job that another command has started.
         if running is not None and running.id == life.ledger(job).job_id(old.number + 1):
             self.flink.cancel(running.id)
             ended = ("FINISHED", "FAILED", "CANCELED")
-            wait_until(lambda: self.flink.state(running.id) in ended, _CANCEL_TIMEOUT_S, f"{name} to be cancelled")
-        before = Life(
-            old.pipeline(self.pipeline), self.file, self.flink, self.environment, self.on_step,
-            code=life.ledger(job).code(old.code_hash),
-        )  # fmt: skip
+            wait_until(lambda: self.flink.state(running.id) in ended, _CANCEL_TIMEOUT_S, f"{job.name} to be cancelled")
+        old_pipeline = old.pipeline(self.pipeline)
+        old_job, old_code = old_pipeline.job(job.short_name), life.ledger(job).code(old.code_hash)
+        before = Life(old_pipeline, self.file, self.flink, self.environment, self.on_step, code=old_code)
         # If the new version completed a checkpoint, continue from there: its output up to it is committed.
         try:
-            again = before.start([job], parallelism=old.parallelism)
+            again = before.start([old_job], parallelism=old.parallelism)
         except SurecountError as error:
-            return f"{name} does not run, since the old version cannot be started either: {error.message}"
-        if job not in again:
-            return f"another command has started {name} meanwhile"
-        return f"{name} runs again as it did in run {old.number}, as job {again[job]}"
+            return f"{job.name} does not run, since the old version cannot be started either: {error.message}"
+        if old_job not in again:
+            return f"another command has started {job.name} meanwhile"
+        return f"{job.name} runs again as it did in run {old.number}, as job {again[old_job]}"
 
     def _downtime(self, running: FlinkJob, run: Run) -> Downtime:
         latest = self.flink.checkpoints(running.id)["latest"]["completed"]
@@ -148,13 +145,13 @@ class Upgrade:
         return Life(self.pipeline, self.file, self.flink, self.environment, self.on_step)
 
 
-def refused(plans: Sequence[Plan], pipeline: Pipeline) -> None:
+def refused(plans: Sequence[Plan]) -> None:
     """Raise SurecountError with every change that a job's state does not allow."""
-    lines = [f"{pipeline.job(one.job).name}: {refusal}" for one in plans for refusal in one.refusals]
+    lines = [f"{one.job.name}: {refusal}" for one in plans for refusal in one.refusals]
     if lines:
         raise SurecountError("\n".join(lines), exit_code=1)
 
 
-def as_json(plans: Sequence[Plan], ids: Mapping[str, str]) -> list[dict[str, object]]:
+def as_json(plans: Sequence[Plan], ids: Mapping[Job, str]) -> list[dict[str, object]]:
     """Plans as JSON, with the ids of the started jobs."""
     return [{**one.to_dict(), "started": ids.get(one.job)} for one in plans]

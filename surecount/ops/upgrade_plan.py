@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from surecount.config import Pipeline, format_duration
+from surecount.config import Job, Pipeline, format_duration
 from surecount.flink.restore_rules import Refusal, refused_successor
 from surecount.flink.run_ledger import Run, config_of
 
@@ -33,7 +33,7 @@ class Plan:
     ``refusals`` are changes that the job's state does not allow.
     """
 
-    job: str
+    job: Job
     run: Run | None
     changes: tuple[str, ...]
     refusals: tuple[Refusal, ...] = ()
@@ -42,7 +42,7 @@ class Plan:
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
         return {
-            "job": self.job,
+            "job": self.job.short_name,
             "run": self.run.number if self.run else None,
             "changes": list(self.changes),
             "refusals": [asdict(refusal) for refusal in self.refusals],
@@ -52,7 +52,7 @@ class Plan:
 
 def plan(
     pipeline: Pipeline,
-    job: str,
+    job: Job,
     run: Run | None,
     code_hash: str,
     versions: Mapping[str, str],

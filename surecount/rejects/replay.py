@@ -66,8 +66,8 @@ class Targets:
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._clean, self._replay = pipeline.topics.clean, pipeline.topics.replay
-        self._ingest = f"{pipeline.name}.ingest" if pipeline.has_ingest else None
-        self._aggregate, self._aggregated = f"{pipeline.name}.aggregate", pipeline.aggregated_topics
+        self._ingest = pipeline.ingest_job.name if pipeline.has_ingest else None
+        self._aggregate, self._aggregated = pipeline.aggregate_job.name, pipeline.aggregated_topics
         self._has_ingest = pipeline.has_ingest
         self._by_kafka = pipeline.source.event_time == "kafka"
         self.topics = pipeline.replayed_topics

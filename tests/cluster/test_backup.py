@@ -78,7 +78,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
     folder = Folder(tmp_path.joinpath("backup").as_uri())
     backup_run = backups.BackupRun(run.pipeline, run.file, run.flink, run.stack.flink_env(), folder)
     backup = backup_run.run()
-    assert list(life.running(run.pipeline.jobs)) == ["aggregate"]  # the job keeps running
+    assert list(life.running(run.pipeline.jobs)) == [run.job]  # the job keeps running
     assert backups.load(folder) == backup
     with pytest.raises(SurecountError, match="holds a backup"):
         backup_run.run()
@@ -132,9 +132,9 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
 
     second_life = Life(second.pipeline, second.file, second.flink, second_stack.flink_env())
     ids = second_life.start(second.pipeline.jobs)
-    wait_until(lambda: second.flink.checkpoints(ids["aggregate"])["counts"]["completed"] >= 2, 60, "checkpoints")
-    second_life.rescale(["aggregate"], 1)
-    assert [run.generation for run in second_life.ledger("aggregate").runs()] == [0, 1, 1]
+    wait_until(lambda: second.flink.checkpoints(ids[second.job])["counts"]["completed"] >= 2, 60, "checkpoints")
+    second_life.rescale([second.job], 1)
+    assert [run.generation for run in second_life.ledger(second.job).runs()] == [0, 1, 1]
     with pytest.raises(SurecountError, match="has runs that the backup does not know"):
         recovery(second).prepare()
     sent = generate(second.pipeline, Options(events=2_000, keys=50, rate=500, disorder_ms=500, seed=14))
@@ -173,4 +173,4 @@ def test_a_pipeline_that_runs_on_another_flink_cluster_is_refused(
     run_for(second, "stop")
     assert "runs as" in run_for(run, "start", "--accept", "namesake")
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    assert life.ledger("aggregate").runs()[-1].accepted == ("namesake",)
+    assert life.ledger(run.job).runs()[-1].accepted == ("namesake",)

@@ -51,7 +51,7 @@ def findings_of(row: dict[str, Any]) -> str:
 
 def start(run: Running) -> str:
     """Start the aggregate job, and return its id."""
-    return Life(run.pipeline, run.file, run.flink, run.stack.flink_env()).start(["aggregate"])["aggregate"]
+    return Life(run.pipeline, run.file, run.flink, run.stack.flink_env()).start([run.job])[run.job]
 
 
 def completed(run: Running, job: str) -> int:
@@ -139,7 +139,7 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
         producer.produce(f"{run.pipeline.name}.in", b'{"ts":%d,"customer":"c","amount":1}' % at_ms)
         producer.flush(30)
 
-    results = run.pipeline.job("aggregate").transactional_id_prefix("results")
+    results = run.job.transactional_id_prefix("results")
 
     def sink_transactions() -> list[Transaction]:
         send(began + 8_000)  # closes the first window once the clock has passed its end
@@ -223,7 +223,8 @@ def test_status_reports_running_jobs_without_results(make: Callable[..., Running
         rejecting.pipeline.kafka, f"{rejecting.pipeline.name}.in", "message.timestamp.after.max.ms", str((1 << 63) - 1)
     )
     life = Life(rejecting.pipeline, rejecting.file, rejecting.flink, rejecting.stack.flink_env())
-    ingest, aggregate = life.start(["ingest"])["ingest"], start(waiting)
+    job = rejecting.pipeline.ingest_job
+    ingest, aggregate = life.start([job])[job], start(waiting)
     now = time.time_ns() // 1_000_000
 
     def send_with_one_partition_behind() -> None:

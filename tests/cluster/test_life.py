@@ -16,7 +16,6 @@ from surecount.kafka import clients
 from surecount.waiting import wait_until
 from tests.support.commands import run_command, run_for, run_json
 from tests.support.pipelines import (
-    JOBS,
     PIPELINE,
     Load,
     Running,
@@ -66,7 +65,7 @@ def test_books_balance_after_a_rescale_and_a_crash_under_load(
     assert "does not run" in run_for(run, "savepoint", expect=1)
 
     # A running job would remove the checkpoints that are listed here.
-    listed = life_of(run).snapshots("aggregate")
+    listed = life_of(run).snapshots(run.job)
     first, second, third = listed.runs
     assert [run.parallelism for run in listed.runs] == [1, 2, 2]
     assert [run.accepted for run in listed.runs] == [("compacted_source",), (), ()]
@@ -86,11 +85,9 @@ def test_books_balance_after_a_rescale_and_a_crash_under_load(
     removed = {row["path"] for row in json.loads(run_command(run.file.parent, *prune, "--json"))}
     assert {saved, second.snapshot} < removed
     assert any(path.endswith(crashed) for path in removed)
-    assert [snapshot.path for snapshot in life_of(run).snapshots("aggregate").snapshots if snapshot.savepoint] == [
-        stopped
-    ]
+    assert [snapshot.path for snapshot in life_of(run).snapshots(run.job).snapshots if snapshot.savepoint] == [stopped]
     assert "nothing to remove" in run_command(run.file.parent, *prune)
-    life_of(run).start(JOBS)
+    life_of(run).start([run.job])
 
 
 def test_starts_that_would_lose_or_double_results_are_refused(make: Callable[..., Running]) -> None:
@@ -98,59 +95,59 @@ def test_starts_that_would_lose_or_double_results_are_refused(make: Callable[...
     run = make(PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 min"'), partitions=1)
     life, source = life_of(run), f"{run.pipeline.name}.in"
     now = int(time.time() * 1000) // 5_000 * 5_000
-    life.start(JOBS)
+    life.start([run.job])
     send(run, 10, now)
     wait_for_checkpoint(run, 10)
     with pytest.raises(SurecountError, match="99 more slots are needed, but 3 are free"):
-        life.rescale(JOBS, 100)
+        life.rescale([run.job], 100)
     with pytest.raises(SurecountError, match=r"200 is more than state\.max_parallelism, 128") as refused:
-        life.rescale(JOBS, 200)
+        life.rescale([run.job], 200)
     assert refused.value.exit_code == 2
-    older = life.savepoint(JOBS)["aggregate"]
+    older = life.savepoint([run.job])[run.job]
     send(run, 10, now)
-    newest = life.stop(JOBS)["aggregate"]
+    newest = life.stop([run.job])[run.job]
     send(run, 10, now)
 
     text = run.file.read_text()
     with pytest.raises(SurecountError, match=r"not_newest(?s:.*)max parallelism 128") as refused:
-        life_of(changed(run, text + "\n[state]\nmax_parallelism = 64\n")).start(JOBS, snapshot=older)
+        life_of(changed(run, text + "\n[state]\nmax_parallelism = 64\n")).start([run.job], snapshot=older)
     assert newest in str(refused.value)
     run.file.write_text(text)
 
     with pytest.raises(SurecountError, match="there is no snapshot at"):
-        life.start(JOBS, snapshot=f"{newest}x")
+        life.start([run.job], snapshot=f"{newest}x")
 
     admin = AdminClient(clients.properties(run.pipeline.kafka))
     for deleted in admin.delete_records([TopicPartition(source, 0, 25)]).values():
         assert deleted.result(timeout=10).low_watermark == 25
     with pytest.raises(SurecountError, match=r"offsets 20 to 24 are deleted, 5 that"):
-        life.start(JOBS)
+        life.start([run.job])
 
     # With the loss accepted, the job starts, and counts 5 records less.
-    job = life.start(JOBS, accepted=["records_gone"])["aggregate"]
-    assert life.ledger("aggregate").runs()[-1].accepted == ("records_gone",)
+    job = life.start([run.job], accepted=["records_gone"])[run.job]
+    assert life.ledger(run.job).runs()[-1].accepted == ("records_gone",)
     wait_for_checkpoint(run, 30)
 
     drain(run, job)
     assert [result["count"] for result in results(run)] == [25]
     with pytest.raises(SurecountError, match="closed every window"):
-        life.start(JOBS)
+        life.start([run.job])
 
     # The job was drained before the window had ended: later records of the window are counted in a correction.
-    life.start(JOBS, accepted=["drained"])
+    life.start([run.job], accepted=["drained"])
     send(run, 5, now)
     wait_until(lambda: run.read(run.pipeline.topics.corrections), 60, "a correction")
     (correction,) = run.read(run.pipeline.topics.corrections)
     assert json.loads(correction.value())["count"] == 5
-    life.stop(JOBS)
+    life.stop([run.job])
 
     # The old savepoint was taken before the window's result was written, so the window gets a second result.
-    job = life.start(JOBS, snapshot=older, accepted=["not_newest", "records_gone"])["aggregate"]
+    job = life.start([run.job], snapshot=older, accepted=["not_newest", "records_gone"])[run.job]
 
     # The consumer group does not tell how far this run has read: earlier runs have already committed this offset.
     def read() -> int:
-        life.savepoint(JOBS)
-        return life.snapshots("aggregate").newest.offsets[source, 0]
+        life.savepoint([run.job])
+        return life.snapshots(run.job).newest.offsets[source, 0]
 
     wait_until(lambda: read() == 35, 60, "a savepoint after the last record", seen=read)
     drain(run, job)

@@ -22,7 +22,6 @@ from surecount.kafka import clients, topics
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.pipelines import (
-    JOBS,
     Running,
     changed,
     drain,
@@ -86,22 +85,22 @@ def test_state_that_does_not_fit_the_pipeline_file_is_refused(
     run = make(PIPELINE, partitions=1)
     text, name = run.file.read_text(), run.pipeline.name
     now = int(time.time() * 1000) // 60_000 * 60_000
-    life_of(run).start(JOBS)
+    life_of(run).start([run.job])
     send(run, 10, now, keys=5)
     send(run, 10, now, keys=5, topic="more")
     wait_for_checkpoint(run, 10)
     wait_for_checkpoint(run, 10, topic="more")
-    life_of(run).stop(JOBS)
+    life_of(run).stop([run.job])
     without = changed(run, text.replace('[[aggregate]]\nname = "gone"\nkey = ["customer"]\nwindow = "1 min"\n', ""))
-    life_of(without).start(JOBS)
+    life_of(without).start([without.job])
     send(run, 10, now, keys=5)
     wait_for_checkpoint(run, 20)
-    life_of(without).stop(JOBS)
+    life_of(without).stop([without.job])
     send(run, 10, now, keys=5)
     send(run, 10, now, keys=5, topic="more")
     run = changed(run, apply_changes(text, INCOMPATIBLE_CHANGES, name))
     with pytest.raises(SurecountError) as refused:
-        life_of(run).start(JOBS)
+        life_of(run).start([run.job])
     for message in (
         f"it would continue to read {name}.more (partition 0 from offset 10)",
         f"its results are in {name}.results, but topics.results is {name}.elsewhere",
@@ -116,7 +115,7 @@ def test_state_that_does_not_fit_the_pipeline_file_is_refused(
     monkeypatch.setattr(restore, "check_restore", lambda *_, **__: None)
     run = changed(run, apply_changes(text, INCOMPATIBLE_CHANGES[1:], name))
     topics.ensure_outputs(run.pipeline)
-    job = life_of(run).start(JOBS)["aggregate"]
+    job = life_of(run).start([run.job])[run.job]
     wait_for_checkpoint(run, 30)
     wait_for_checkpoint(run, 20, topic="more")
     drain(run, job)
@@ -191,7 +190,7 @@ def test_starts_of_ingest_and_relay_that_would_lose_records_are_refused(
     text, name = run.file.read_text(), run.pipeline.name
     now = int(time.time() * 1000)
     far_kafka = run.pipeline.kafka_of(run.pipeline.pathways[1])
-    jobs = ("relay.far", "ingest")
+    relay_job, ingest_job = jobs = run.pipeline.jobs[:2]
     life_of(run).start(jobs)
     send(run, 5, now, keys=5)
     wait_for_checkpoint(run, 5, job="ingest")
@@ -209,20 +208,20 @@ def test_starts_of_ingest_and_relay_that_would_lose_records_are_refused(
     with paused_broker(far):
         with pytest.raises(SurecountError, match=r"does not answer(?s:.*)--accept unchecked(?s:.*)ingest was started"):
             life_of(run).start(jobs)
-        assert list(life_of(run).running(jobs)) == ["ingest"]
+        assert list(life_of(run).running(jobs)) == [ingest_job]
         life_of(run).start(jobs, accepted=["unchecked"])
     # The relay fails, because 8 records that arrived while it was stopped are deleted.
-    flink, relay = run.flink, life_of(run).running(jobs)["relay.far"].id
+    flink, relay = run.flink, life_of(run).running(jobs)[relay_job].id
     wait_until(lambda: "out of range" in flink.cause(relay), 60, "the relay to fail", seen=lambda: flink.cause(relay))
     flink.cancel(relay)
     wait_until(lambda: flink.state(relay) == "CANCELED", 60, "the relay to end")
-    life_of(run).start(["relay.far"], accepted=["records_gone"])
+    life_of(run).start([relay_job], accepted=["records_gone"])
     wait_for_checkpoint(run, 20, job="relay.far", topic="far", kafka=far_kafka)
-    life_of(run).stop(["relay.far"])
+    life_of(run).stop([relay_job])
     assert len(run.read(f"{name}.pathway.far")) == 10 + 2
     # The last 10 records had the ids c0 to c9. c0 to c7 were deleted; c8 and c9 are new.
     wait_until(lambda: len(run.read(run.pipeline.topics.clean)) == 5 + 2, 60, "the remaining events in the clean topic")
-    life_of(run).stop(["ingest"])
+    life_of(run).stop([ingest_job])
 
     run = changed(
         run, text.replace('event_id = "customer"', 'event_id = "country"') + "[state]\nmax_parallelism = 64\n"

@@ -18,7 +18,7 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.ops.history import history
 from surecount.waiting import wait_until
-from tests.support.pipelines import JOBS, PIPELINE, Running, life_of, send, wait_for_checkpoint
+from tests.support.pipelines import PIPELINE, Running, life_of, send, wait_for_checkpoint
 
 
 def recreate(run: Running, topic: str) -> None:
@@ -62,7 +62,7 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     output, source = run.pipeline.topics.corrections, run.pipeline.source.topics[0]
     at_ms = time.time_ns() // 1_000_000 // 5_000 * 5_000
     send(run, 100, at_ms)
-    job = life_of(run).start(JOBS)["aggregate"]
+    job = life_of(run).start([run.job])[run.job]
     wait_for_checkpoint(run, 100)
 
     def problems() -> list[str]:
@@ -78,8 +78,8 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
         assert len(found) == len(recreated)
         for topic, problem in zip(recreated, found, strict=True):
             assert f"{topic} was deleted and recreated while the job" in problem
-        (ledger_entry,) = life_of(run).ledger("aggregate").runs()
-        findings = topic_ids.check_job("aggregate", ledger_entry, topic_ids.current_ids(run.pipeline, "aggregate"))
+        (ledger_entry,) = life_of(run).ledger(run.job).runs()
+        findings = topic_ids.check_job("aggregate", ledger_entry, topic_ids.current_ids(run.pipeline, run.job))
         assert [finding.state for finding in findings] == ["fail"] * len(recreated)
         assert differences(len(recreated)) == [("topic_made_anew", topic) for topic in recreated]
 
@@ -93,9 +93,9 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     cancel_after_failure(run, job, f"{source} was deleted and recreated")
 
     with pytest.raises(SurecountError, match="its records before offset 100 of partition 0 would be skipped"):
-        life_of(run).start(JOBS)
+        life_of(run).start([run.job])
     # If accepted, the job continues at that offset. The new topic's first 100 records stay lost.
-    job = life_of(run).start(JOBS, accepted=["topic_made_anew"])["aggregate"]
+    job = life_of(run).start([run.job], accepted=["topic_made_anew"])[run.job]
     wait_for_checkpoint(run, 300)
 
     # Retention overtakes the running job. A fetch that is under way gets the first of these records only.
@@ -107,4 +107,4 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
             deleted.result(timeout=10)
     cancel_after_failure(run, job, "out of range")
     with pytest.raises(SurecountError, match=r"offsets 30[01] to 989 are deleted"):
-        life_of(run).start(JOBS)
+        life_of(run).start([run.job])

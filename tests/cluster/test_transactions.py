@@ -51,7 +51,7 @@ def failed_commits(run: Running, job: str) -> dict[str, int]:
 def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits(make: Callable[..., Running]) -> None:
     run = make(PIPELINE.replace("10 s", "15 min"), partitions=1)
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    job = life.start(["aggregate"])["aggregate"]
+    job = life.start([run.job])[run.job]
     take_checkpoint(run, job)
     send_rejects(run)
     rejects = run.pipeline.topics.rejects
@@ -60,7 +60,7 @@ def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits
     wait_until(lambda: len(run.read(rejects)) == BAD, 60, "the commit")
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
-    job = life.start(["aggregate"])["aggregate"]
+    job = life.start([run.job])[run.job]
 
     def committed_before() -> float:
         metrics.refresh(run.flink)
@@ -75,25 +75,23 @@ def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits
 def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..., Running]) -> None:
     run = make(PIPELINE, partitions=1)
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    job = life.start(["aggregate"])["aggregate"]
+    job = life.start([run.job])[run.job]
     take_checkpoint(run, job)
     send_rejects(run)
 
     def read() -> int:
-        return max(life.snapshots("aggregate").newest.offsets.values(), default=0)
+        return max(life.snapshots(run.job).newest.offsets.values(), default=0)
 
-    wait_until(
-        lambda: life.savepoint(["aggregate"]) and read() == BAD, 60, "a savepoint after the last record", seen=read
-    )
+    wait_until(lambda: life.savepoint([run.job]) and read() == BAD, 60, "a savepoint after the last record", seen=read)
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
-    newest = life.snapshots("aggregate").newest
+    newest = life.snapshots(run.job).newest
     assert newest is not None
     ids = {transactional_id for transactional_id, _, _ in newest.committables}
     assert ids
 
     def states() -> set[str]:
-        prefix = run.pipeline.job("aggregate").transactional_id_prefix()
+        prefix = run.job.transactional_id_prefix()
         found = transactions(run.pipeline.kafka, run.stack.flink_env(), [prefix])
         return {transaction.state for transaction in found if transaction.id in ids}
 
@@ -101,16 +99,16 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
     assert read_committed(run.pipeline, run.pipeline.topics.rejects, settle_s=90) == []
     wait_until(lambda: states() == {"CompleteAbort"}, 30, "the transactions to be aborted", seen=states)
     with pytest.raises(SurecountError, match=r"transactions that exceeded sink\.transaction_timeout"):
-        life.start(["aggregate"])
+        life.start([run.job])
 
     # If accepted, the job starts, and the records of those transactions are lost.
-    job = life.start(["aggregate"], accepted=["transactions_gone"])["aggregate"]
-    assert life.ledger("aggregate").runs()[-1].accepted == ("transactions_gone",)
+    job = life.start([run.job], accepted=["transactions_gone"])[run.job]
+    assert life.ledger(run.job).runs()[-1].accepted == ("transactions_gone",)
     wait_until(lambda: failed_commits(run, job).get("rejects"), 60, "the failed commit")
     # The source commits its offsets after a checkpoint. After the savepoint of `stop`, it may end before the commit.
     take_checkpoint(run, job)
     wait_for_checkpoint(run, BAD)
-    life.stop(["aggregate"])
+    life.stop([run.job])
     assert run.read(run.pipeline.topics.rejects) == []
     report = audit(run.pipeline)
     assert [difference.kind for difference in report.differences] == ["reject_missing"] * BAD

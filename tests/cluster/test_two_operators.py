@@ -45,12 +45,12 @@ def run_together(run: Running, *commands: tuple[str, ...]) -> list[tuple[int, st
 
 def submit_again(run: Running, state: str) -> None:
     """Submit the newest run again, as a slow command would. Flink refuses it, because its job exists in this state."""
-    ledger = life_of(run).ledger("aggregate")
+    ledger = life_of(run).ledger(run.job)
     last = ledger.runs()[-1]
     with TemporaryDirectory() as folder:
         unzip_code(ledger.code(last.code_hash), Path(folder) / "code")
         with pytest.raises(TakenError, match=f"another command has submitted run 1 of .* is {state}"):
-            launch(run.pipeline, run.flink, run.stack.flink_env(), "aggregate", last, Path(folder), moved=False)
+            launch(run.pipeline, run.flink, run.stack.flink_env(), run.job, last, Path(folder), moved=False)
 
 
 def test_of_two_simultaneous_starts_only_one_submits_the_job(make: Callable[..., Running]) -> None:
@@ -71,7 +71,7 @@ def test_of_two_simultaneous_starts_only_one_submits_the_job(make: Callable[...,
     submit_again(run, "CANCELED")
     second = run_together(run, ("start",), ("start",))
     assert sorted(code for code, _ in second) == [0, 1], second
-    assert [one.number for one in life_of(run).ledger("aggregate").runs()] == [1, 2]
+    assert [one.number for one in life_of(run).ledger(run.job).runs()] == [1, 2]
     check_each_result_once(run, 100, at_ms)
 
 
@@ -113,9 +113,9 @@ def test_a_killed_command_can_be_repeated_or_names_the_next_command(make: Callab
         output = run_for(run, *killed.command, expect=killed.code)
         print(number, killed.command, output)
         assert killed.output in output, f"{killed.command}, killed at {killed.step!r}"
-    runs = life_of(run).ledger("aggregate").runs()
+    runs = life_of(run).ledger(run.job).runs()
     assert [one.parallelism for one in runs] == [1, 1, 2, 2, 2, 1, 2]
-    assert life_of(run).running(["aggregate"])["aggregate"].id == runs[-1].job_id
+    assert life_of(run).running([run.job])[run.job].id == runs[-1].job_id
     check_each_result_once(run, 10 * len(KILLED_COMMANDS), at_ms)
 
 

@@ -37,7 +37,6 @@ key = ["channel"]
 sum = [{ field = "tax", type = "decimal", scale = 2 }]
 window = "5 s"
 """
-JOBS = ("aggregate",)
 
 
 def changed(run: Running, change: Callable[[str], str]) -> Running:
@@ -57,7 +56,7 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
     run = changed(all_aggregates, lambda text: text.replace(C, ""))
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
     feeding = load(all_aggregates.pipeline, rate=1_000, keys=50, disorder_ms=500, bad=0.01, seed=5)
-    life.start(JOBS)
+    life.start([run.job])
     wait_until(lambda: run.read(run.pipeline.topics.results), 60, "results of a and b")
     assert "aggregate stays as it is" in run_for(run, "upgrade")
 
@@ -80,9 +79,9 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
     crashing = changed(run, lambda text: text.replace("[source]", '[source]\ndecode = "deadly:decode"'))
     upgrade = upgrade_of(crashing)
     with pytest.raises(SurecountError, match=r"t\d+\.aggregate runs again as it did in run 2") as failed:
-        upgrade.run(upgrade.plans(JOBS), within_s=20)
+        upgrade.run(upgrade.plans([crashing.job]), within_s=20)
     print(failed.value)
-    runs = life.ledger("aggregate").runs()
+    runs = life.ledger(run.job).runs()
     assert [run.number for run in runs] == [1, 2, 3, 4]
     assert runs[2].snapshot == runs[1].stopped_with
     assert runs[1].job_id == second
@@ -100,6 +99,6 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
     assert "aggregate 'b' has ended" in " ".join(report.notes)
 
     with_b_again = changed(run, lambda text: text + B)
-    assert [str(refusal) for refusal in upgrade_of(with_b_again).plans(JOBS)[0].refusals] == [
+    assert [str(refusal) for refusal in upgrade_of(with_b_again).plans([with_b_again.job])[0].refusals] == [
         "aggregate 'b' existed in run 1 and was removed later\n  → give the new aggregate another name"
     ]

@@ -118,7 +118,7 @@ def test_a_late_relay_does_not_hold_back_the_watermark(make: Callable[..., Runni
         partitions=1,
     )
     name = run.pipeline.name
-    submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job="ingest")
+    submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=run.pipeline.ingest_job)
     producer = _producer(run)
     numbers = count()
     began = now_ms()
@@ -237,7 +237,9 @@ def test_forged_headers_change_neither_origin_nor_watermark(make: Callable[..., 
     wait_until(watermark_advances, 60, "a watermark that does not wait for the replay topic", poll_s=0.5)
     assert recent in found
     # The metric counts records of the source topic and of the replay topic.
-    wait_until(lambda: run.flink.records_read(jobs["ingest"]) == len(sent) + 2, 30, "the metric of records read")
+    wait_until(
+        lambda: run.flink.records_read(jobs[run.pipeline.ingest_job]) == len(sent) + 2, 30, "the metric of records read"
+    )
     report = audit(run.pipeline)
     assert report.balanced, report.summary()
     assert report.ingest is not None and report.ingest.total.duplicates == 0

@@ -17,7 +17,8 @@ from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
 from tests.savepoints import records
-from tests.savepoints.make import HERE, JOBS, count, produce, running
+from tests.savepoints.make import HERE, count, produce, running
+from tests.support.pipelines import Running
 
 MINUTE = 60_000
 VERSIONS = sorted(folder.name for folder in HERE.iterdir() if folder.name.isdigit())
@@ -66,15 +67,15 @@ def test_jobs_continue_from_a_savepoint_of_an_earlier_release(version: str, stac
     topics.ensure_source(run.pipeline, 1)
     topics.ensure_outputs(run.pipeline)
     life = Life(run.pipeline, run.file, run.flink, stack.flink_env())
-    for job in JOBS:
+    for job in run.pipeline.jobs:
         newest = life.snapshots(job).newest
         assert newest is not None
         for (topic, partition), offset in newest.offsets.items():
             produce(run, [b"read before"] * offset, topic, partition)
-    life.start(JOBS)
+    life.start(run.pipeline.jobs)
     new = [record for record in records.after() if int(record["id"].split()[1]) >= records.READ]
     # Two more batches close all earlier windows: clean records carry the watermark that ingest had before their batch.
-    expected, clean = offset_of_clean(life), count(run, "kept.clean")
+    expected, clean = offset_of_clean(life, run), count(run, "kept.clean")
     for events in (records.after(), *([event] for event in records.closing())):
         produce(run, [records.encode(event) for event in events])
         expected += len(new) if len(events) > 1 else 1
@@ -109,7 +110,7 @@ def test_jobs_continue_from_a_savepoint_of_an_earlier_release(version: str, stac
     assert found["corrections"] == corrected
 
 
-def offset_of_clean(life: Life) -> int:
+def offset_of_clean(life: Life, run: Running) -> int:
     """Return the offset in the clean topic from which the aggregate job continued. Earlier records are filler."""
-    offsets = life.ledger("aggregate").runs()[-1].offsets
+    offsets = life.ledger(run.job).runs()[-1].offsets
     return offsets[0][2]

@@ -50,7 +50,7 @@ HUGE = b'{"pad": "%s"}' % (b"x" * 70_000_000)
 def test_copies_on_other_pathways_are_removed(make: Callable[..., Running], stack: Stack) -> None:
     # Under another host name, the stack's broker counts as a second cluster.
     run = make(PIPELINE.replace("WEST", stack.bootstrap_servers.replace("127.0.0.1", "localhost")))
-    assert run.pipeline.jobs == ("relay.west", "ingest", "aggregate")
+    assert [job.short_name for job in run.pipeline.jobs] == ["relay.west", "ingest", "aggregate"]
     name, outputs = run.pipeline.name, run.pipeline.topics
     for topic in ("two", "three"):
         alter(run.pipeline.kafka, f"{name}.{topic}", "compression.type", "zstd")

@@ -78,7 +78,9 @@ def send(run: Running, topic: str, *values: bytes, at_ms: int, relayed: str | No
 
 
 def start(run: Running, job: str, snapshot: str | None = None) -> str:
-    job_id = submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=job, snapshot=snapshot)
+    job_id = submit(
+        run.pipeline, run.file, run.flink, run.stack.flink_env(), job=run.pipeline.job(job), snapshot=snapshot
+    )
     wait_until_running(run.flink, job_id)
     return job_id
 

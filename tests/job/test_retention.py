@@ -14,7 +14,7 @@ from surecount.kafka import clients
 from surecount.kafka.reader import DeletedError, TopicReader
 from surecount.ops.history import history
 from surecount.waiting import wait_until
-from tests.support.pipelines import JOBS, PIPELINE, Running, life_of, results, send, wait_for_checkpoint
+from tests.support.pipelines import PIPELINE, Running, life_of, results, send, wait_for_checkpoint
 
 
 def delete_before(run: Running, topic: str, offset: int) -> None:
@@ -62,7 +62,7 @@ def test_the_audit_reports_only_uncounted_deleted_records_as_lost(make: Callable
     assert report.balanced, report.summary()
 
     # Input is deleted while the job is stopped.
-    life_of(run).stop(JOBS)
+    life_of(run).stop([run.job])
     send(run, 20, first + 60_000)
     delete_before(run, source, 110)
     report = audited(run)
@@ -70,7 +70,7 @@ def test_the_audit_reports_only_uncounted_deleted_records_as_lost(make: Callable
     assert "offsets 101 to 109: deleted unread; up to 9 records are lost" in report.summary()
 
     # If the job is started anyway, the loss is only a note.
-    life_of(run).start(JOBS, accepted=["records_gone"])
+    life_of(run).start([run.job], accepted=["records_gone"])
     wait_for_checkpoint(run, 121)
     report = audited(run)
     assert report.balanced, report.summary()

@@ -104,9 +104,9 @@ def test_a_missing_source_topic_is_reported(make: Callable[..., Running]) -> Non
 
 def test_a_start_without_state_is_refused_if_there_are_results(make: Callable[..., Running]) -> None:
     run = make(PIPELINE)
-    check_outputs_empty(run.pipeline, "aggregate")
+    check_outputs_empty(run.pipeline, run.job)
     producer = Producer(clients.properties(run.pipeline.kafka))
     producer.produce(run.pipeline.topics.results, b"an earlier run's")
     producer.flush()
     with pytest.raises(SurecountError, match="earlier run"):
-        check_outputs_empty(run.pipeline, "aggregate")
+        check_outputs_empty(run.pipeline, run.job)

@@ -19,7 +19,6 @@ from tests.savepoints import records
 from tests.support.pipelines import Running, read_committed
 
 HERE = Path(__file__).parent
-JOBS = ("ingest", "aggregate")
 
 
 def main(version: str) -> None:
@@ -35,7 +34,7 @@ def main(version: str) -> None:
         topics.ensure_source(run.pipeline, 1)
         topics.ensure_outputs(run.pipeline)
         life = Life(run.pipeline, run.file, run.flink, stack.flink_env(), print)
-        life.start(JOBS)
+        life.start(run.pipeline.jobs)
         values = [records.encode(event) for event in records.before()]
         clean = count(run, run.pipeline.topics.clean)
         # In two parts: a clean record says how far ingest's watermark was when its batch came.
@@ -50,7 +49,7 @@ def main(version: str) -> None:
         committed = run.flink.checkpoints(run.flink.running("kept.aggregate").id)["counts"]["completed"]
         # A checkpoint later nothing is left to be committed, which no other cluster could do.
         wait_until(lambda: completed(run) > committed + 1, 120, "another checkpoint")
-        life.stop(JOBS)
+        life.stop(run.pipeline.jobs)
         shutil.copytree(stack.savepoints_dir, target, ignore=shutil.ignore_patterns("*-stopped-*", "code-*"))
     finally:
         stack.down(purge=True)

@@ -19,7 +19,7 @@ from confluent_kafka import Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, OffsetSpec
 
 from surecount import config
-from surecount.config import Kafka, Pipeline
+from surecount.config import Job, Kafka, Pipeline
 from surecount.flink.bounded import wait_for_end, wait_until_running
 from surecount.flink.rest import Flink
 from surecount.flink.restore import LATEST
@@ -84,6 +84,11 @@ class Running:
     def flink(self) -> Flink:
         return Flink(self.stack.flink_url)
 
+    @property
+    def job(self) -> Job:
+        """The aggregate job."""
+        return self.pipeline.aggregate_job
+
     def submit(self, *, bounded: bool = False, parallelism: int = 1, snapshot: str | None = None) -> str:
         """Submit all jobs, and wait until they run or, if bounded, have ended. Returns the aggregate job's id."""
         ids = self.submit_all(bounded=bounded, parallelism=parallelism, snapshot=snapshot)
@@ -93,12 +98,12 @@ class Running:
         """Like :meth:`submit`, but return the ids of all jobs by name."""
         ids = {}
         for job in self.pipeline.jobs:
-            ids[job] = submit(
+            ids[job.short_name] = submit(
                 self.pipeline, self.file, self.flink, self.stack.flink_env(),
                 job=job, bounded=bounded, parallelism=parallelism, snapshot=snapshot,
             )  # fmt: skip
             if bounded:  # the next job reads what this one has written
-                wait_for_end(self.flink, ids[job], lambda _: None)
+                wait_for_end(self.flink, ids[job.short_name], lambda _: None)
         if not bounded:
             for job_id in ids.values():
                 wait_until_running(self.flink, job_id)
@@ -214,9 +219,6 @@ def repeated(send: Callable[[], None]) -> Iterator[None]:
         sending.result()
 
 
-JOBS = ("aggregate",)
-
-
 def life_of(run: Running) -> Life:
     """Return the operations behind ``surecount start``, ``stop`` and so on, for a pipeline."""
     return Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
@@ -230,7 +232,8 @@ def changed(run: Running, text: str) -> Running:
 
 def start_bounded(run: Running, job: str) -> str:
     """Start a job from its newest snapshot, as a bounded job that ends at the current end of its input."""
-    return submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=job, bounded=True, snapshot=LATEST)
+    found = run.pipeline.job(job)
+    return submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=found, bounded=True, snapshot=LATEST)
 
 
 def send(

@@ -19,7 +19,6 @@ from surecount.flink.transactions import transactions
 from surecount.waiting import wait_until
 
 SINKS, STORAGE = "sinks", "storage"
-_JOBS = ("aggregate",)
 _WITHIN_S = 240.0
 _LOOP = 5
 
@@ -31,7 +30,7 @@ def id_taken(scene: Scene) -> Iterator[None]:
     raw = producer(pipeline.kafka)
     raw.produce(pipeline.source.topics[0], b"no JSON", partition=0)
     raw.flush(30)
-    prefix = pipeline.job("aggregate").transactional_id_prefix("rejects")
+    prefix = pipeline.aggregate_job.transactional_id_prefix("rejects")
 
     def opened() -> str:
         found = transactions(pipeline.kafka, scene.environment)
@@ -43,7 +42,7 @@ def id_taken(scene: Scene) -> Iterator[None]:
     yield
     # A restart from the present checkpoint would repeat the commit, and fail again.
     scene.checkpoint(SINKS)
-    scene.life(SINKS).ledger("aggregate").settle()
+    scene.life(SINKS).ledger(pipeline.aggregate_job).settle()
 
 
 @contextmanager
@@ -51,7 +50,7 @@ def cancelled(scene: Scene) -> Iterator[None]:
     """Someone cancels a job in Flink."""
     scene.flink.cancel(scene.job(SINKS))
     yield
-    scene.life(SINKS).start(_JOBS)
+    scene.life(SINKS).start(scene.pipeline(SINKS).jobs)
 
 
 def restart(scene: Scene, name: str, *accepted: str) -> None:
@@ -59,7 +58,7 @@ def restart(scene: Scene, name: str, *accepted: str) -> None:
     flink, job = scene.flink, scene.job(name)
     flink.cancel(job)
     wait_until(lambda: flink.state(job) == "CANCELED", _WITHIN_S, "the job to end")
-    scene.life(name).start(_JOBS, accepted=accepted)
+    scene.life(name).start(scene.pipeline(name).jobs, accepted=accepted)
 
 
 @contextmanager
@@ -80,11 +79,11 @@ def worker_crashes(scene: Scene) -> Iterator[None]:
 def submitted_twice(scene: Scene) -> Iterator[None]:
     """Someone submits a running job again, without surecount."""
     pipeline, file = scene.pipelines[SINKS]
-    known = scene.life(SINKS).ledger("aggregate").runs()[-1]
+    known = scene.life(SINKS).ledger(pipeline.aggregate_job).runs()[-1]
     second = replace(known, job_id=uuid4().hex, snapshot=None)
     with TemporaryDirectory(prefix="surecount-drill-") as folder:
         package(Path(folder) / "code", file, pipeline.source.decode)
-        launch(pipeline, scene.flink, scene.environment, "aggregate", second, Path(folder), moved=False)
+        launch(pipeline, scene.flink, scene.environment, pipeline.aggregate_job, second, Path(folder), moved=False)
     yield
     scene.flink.cancel(second.job_id)
 

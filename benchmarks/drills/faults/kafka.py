@@ -23,7 +23,6 @@ from surecount.waiting import wait_until
 KEPT = "kept"
 RETENTION_S = 360
 _WEEK_S = 604_800
-_JOBS = ("aggregate",)
 _REQUESTS, _REQUEST_BYTES = 7, 220_000
 
 
@@ -85,7 +84,7 @@ def unread(scene: Scene) -> Iterator[None]:
     pipeline = scene.pipeline(KEPT)
     topic = pipeline.source.topics[0]
     alter(pipeline.kafka, topic, "retention.ms", RETENTION_S * 1000)
-    scene.life(KEPT).stop(_JOBS)
+    scene.life(KEPT).stop(pipeline.jobs)
     yield
     alter(pipeline.kafka, topic, "retention.ms", _WEEK_S * 1000)
 
@@ -95,7 +94,7 @@ def deleted(scene: Scene) -> Iterator[None]:
     """Records are deleted that a stopped job has not read."""
     pipeline = scene.pipeline(KEPT)
     life = scene.life(KEPT)
-    life.stop(_JOBS)
+    life.stop(pipeline.jobs)
     read = _ends(pipeline)
 
     def unread() -> dict[tuple[str, int], int]:
@@ -107,7 +106,7 @@ def deleted(scene: Scene) -> Iterator[None]:
     for of_partition in admin.delete_records([TopicPartition(*one, end) for one, end in ends.items()]).values():
         of_partition.result(timeout=10)
     yield
-    life.start(_JOBS, accepted=["records_gone"])
+    life.start(pipeline.jobs, accepted=["records_gone"])
 
 
 @contextmanager

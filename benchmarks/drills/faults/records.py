@@ -35,7 +35,7 @@ def clocks_ahead(scene: Scene) -> Iterator[None]:
     yield
     for stream in streams:
         stream.ahead_s = 0
-    life, jobs = scene.life(PIPELINE), ("aggregate",)
+    life, jobs = scene.life(PIPELINE), [scene.pipeline(PIPELINE).aggregate_job]
     life.stop(jobs)
     end_taskmanager(scene.stack)
     life.start(jobs)

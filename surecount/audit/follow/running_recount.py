@@ -68,7 +68,7 @@ class RunningRecount:
         self._state = replace(state or State(), tables={})
         self._share = share
         self._max_ahead_ms = pipeline.source.max_ahead
-        self._ingest, self._topics = f"{pipeline.name}.ingest", pipeline.topics
+        self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
         self._version_at, self._plans = ConfigVersions(self.versions), Plans(self.versions)
         self._inputs = [InputReader(version.pipeline) for version in self.versions]
         self._identities = list(map(identity, self._plans.all))

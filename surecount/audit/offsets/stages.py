@@ -27,28 +27,17 @@ class Stage:
 
 def relay_stage(pipeline: Pipeline, pathway: Pathway) -> Stage:
     """The relay job of a pathway on another cluster."""
-    return Stage(
-        pipeline.group_id(f"relay.{pathway.name}"),
-        pipeline.kafka_of(pathway),
-        pathway.topics,
-        pipeline.kafka,
-        [pipeline.relay_topic(pathway)],
-        _RELAY_CHECKPOINT_MS,
-    )
+    job = pipeline.relay_job(pathway)
+    return Stage(job.group_id, job.source, job.inputs, pipeline.kafka, job.outputs, _RELAY_CHECKPOINT_MS)
 
 
 def ingest_stage(pipeline: Pipeline) -> Stage:
     """The ingest job."""
-    topics = pipeline.topics
-    outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
-    return _on_one_cluster(pipeline, "ingest", [*pipeline.ingested_topics, topics.replay], outputs)
+    job = pipeline.ingest_job
+    return Stage(job.group_id, job.source, job.inputs, pipeline.kafka, job.outputs, pipeline.checkpoint.interval)
 
 
 def aggregate_stage(pipeline: Pipeline) -> Stage:
-    """The aggregate job."""
-    return _on_one_cluster(pipeline, "aggregate", pipeline.aggregated_topics, pipeline.topics.all)
-
-
-def _on_one_cluster(pipeline: Pipeline, job: str, sources: Sequence[str], outputs: Sequence[str]) -> Stage:
-    kafka = pipeline.kafka
-    return Stage(pipeline.job(job).group_id, kafka, sources, kafka, outputs, pipeline.checkpoint.interval)
+    """The aggregate job. Its outputs include the rejects, also behind ingest."""
+    job, outputs = pipeline.aggregate_job, pipeline.topics.all
+    return Stage(job.group_id, job.source, job.inputs, pipeline.kafka, outputs, pipeline.checkpoint.interval)

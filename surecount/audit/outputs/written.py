@@ -50,7 +50,7 @@ class OutputIntake:
         pathway_partitions: PathwayPartitions,
         differences: Differences,
     ) -> None:
-        self._job = f"{pipeline.name}.ingest"
+        self._job = pipeline.ingest_job.name
         self._topics = pipeline.topics
         self._judge = judge
         self._raw = raw

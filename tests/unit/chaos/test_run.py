@@ -69,7 +69,7 @@ def test_no_address_of_the_pipeline_file_is_used(
     found = moved(monkeypatch, tmp_path, original)
     for text in ("example", "client.id"):
         assert text not in found.model_dump_json()
-    assert found.jobs == original.jobs
+    assert [job.short_name for job in found.jobs] == [job.short_name for job in original.jobs]
     assert {found.kafka_of(p).bootstrap_servers for p in found.pathways} <= {"own:1", "other:1"}
 
 

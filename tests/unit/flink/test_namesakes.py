@@ -11,7 +11,7 @@ from tests.support.snapshots import pipeline
 def test_a_first_start_is_refused_if_kafka_knows_a_job_of_that_name() -> None:
     def found(committed: dict[TopicPartition, int], *ids: str) -> str:
         known = [Transaction(name, "Empty", 1, 1, None, 900_000, ()) for name in ids]
-        return "\n".join(map(str, unknown_to_ledger(pipeline(), "aggregate", committed, known)))
+        return "\n".join(map(str, unknown_to_ledger(pipeline().aggregate_job, committed, known)))
 
     assert found({}, "surecount.shop.ingest.clean-0", "surecount.shops.aggregate.results-0", "reports") == ""
     assert "transactional ids surecount.shop.aggregate.results-0" in found({}, "surecount.shop.aggregate.results-0")

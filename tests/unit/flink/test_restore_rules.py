@@ -20,6 +20,7 @@ from surecount.flink.transactions import Transaction
 from surecount.kafka.partition import TopicPartition
 from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
 
+JOB = pipeline().aggregate_job
 FIXED = (
     "sources",
     "buckets",
@@ -40,11 +41,11 @@ def codes(
     now: Pipeline | None = None,
 ) -> set[str]:
     """The codes of all refusals. For each code, all others are accepted."""
-    refused = set()
+    refused, now = set(), now or pipeline()
     for code in (*ACCEPTABLE, *FIXED):
         others = {*ACCEPTABLE, *FIXED} - {code}
         try:
-            check_restore(now or pipeline(), job, snapshot, NEWEST, held, parallelism, others)
+            check_restore(now, now.job(job), snapshot, NEWEST, held, parallelism, others)
         except SurecountError as error:
             assert error.exit_code == 1
             refused.add(code)
@@ -97,7 +98,7 @@ def listed(state: str, epoch: int, producer_id: int = 40, name: str = COMMITTABL
 )
 def test_a_snapshot_is_refused_if_its_transactions_are_gone(transactions: list[Transaction], gone: bool) -> None:
     def check(snapshot: Snapshot, accepted: tuple[str, ...] = ()) -> None:
-        check_restore(pipeline(), "aggregate", snapshot, snapshot, HELD, 1, accepted, [RUN], transactions)
+        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, accepted, [RUN], transactions)
 
     if gone:
         with pytest.raises(SurecountError, match=r"exceeded sink\.transaction_timeout: p\.results-0-1"):
@@ -112,8 +113,8 @@ def test_a_snapshot_of_a_bounded_run_is_only_for_a_bounded_run() -> None:
     ending = checkpoint(replace(RUN, bounded=True), 7)
     for snapshot, bounded in ((NEWEST, True), (ending, False)):
         with pytest.raises(SurecountError, match="end"):
-            check_restore(pipeline(), "aggregate", snapshot, snapshot, HELD, 1, ACCEPTABLE, bounded=bounded)
-    check_restore(pipeline(), "aggregate", ending, ending, HELD, 1, bounded=True)
+            check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, ACCEPTABLE, bounded=bounded)
+    check_restore(pipeline(), JOB, ending, ending, HELD, 1, bounded=True)
 
 
 def test_offsets_that_kafka_still_has_are_accepted() -> None:
@@ -125,7 +126,7 @@ def test_a_recreated_topic_is_refused_if_its_first_records_would_be_skipped() ->
     snapshot = replace(NEWEST, run=replace(RUN, topic_ids={"in": "A"}), offsets={("in", 0): 70, ("in", 1): 0})
 
     def check(ids: dict[str, str] | None, chosen: Snapshot = snapshot) -> None:
-        check_restore(pipeline(), "aggregate", chosen, chosen, {("in", 0): (0, 99), ("in", 1): (0, 9)}, 1, ids=ids)
+        check_restore(pipeline(), JOB, chosen, chosen, {("in", 0): (0, 99), ("in", 1): (0, 9)}, 1, ids=ids)
 
     with pytest.raises(
         SurecountError, match=r"records before offset 70 of partition 0 would be skipped(?s:.*)topic_made_anew"
@@ -143,7 +144,7 @@ def test_offsets_are_unchecked_if_kafka_does_not_answer() -> None:
 
 def test_the_missing_records_are_named() -> None:
     with pytest.raises(SurecountError, match=r"in partition 1: offsets 2 to 4 are deleted, 3 that"):
-        check_restore(pipeline(), "aggregate", replace(NEWEST, offsets={("in", 1): 2}), NEWEST, HELD, 1)
+        check_restore(pipeline(), JOB, replace(NEWEST, offsets={("in", 1): 2}), NEWEST, HELD, 1)
 
 
 @pytest.mark.parametrize(
@@ -165,15 +166,15 @@ def test_a_removed_aggregate_cannot_be_added_again() -> None:
     ended = replace(run(2, NEWEST.path), config=config_of(pipeline(aggregate=without)))
     fork = replace(run(3, NEWEST.path), config=config_of(pipeline(aggregate=without)))
     snapshot = checkpoint(ended, 9)
-    check_restore(pipeline(aggregate=without), "aggregate", snapshot, snapshot, HELD, 1, (), [RUN, ended])
+    check_restore(pipeline(aggregate=without), JOB, snapshot, snapshot, HELD, 1, (), [RUN, ended])
     with pytest.raises(SurecountError, match="aggregate 'b' existed in run 1 and was removed later"):
-        check_restore(pipeline(), "aggregate", snapshot, snapshot, HELD, 1, ACCEPTABLE, [RUN, ended])
+        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, ACCEPTABLE, [RUN, ended])
     # Run 2 added the aggregate and was undone. The snapshot continues run 1, so the aggregate is new.
     taken_back = replace(run(2, NEWEST.path), config=config_of(pipeline()))
     back = replace(fork, number=3)
     snapshot = checkpoint(back, 9)
     before = replace(RUN, config=config_of(pipeline(aggregate=without)))
-    check_restore(pipeline(), "aggregate", snapshot, snapshot, HELD, 1, (), [before, taken_back, back])
+    check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, (), [before, taken_back, back])
 
 
 @pytest.mark.parametrize(
@@ -187,14 +188,14 @@ def test_a_removed_aggregate_cannot_be_added_again() -> None:
 def test_an_aggregate_keeps_its_key_and_sums(change: dict[str, Any], part: str) -> None:
     changed = pipeline(aggregate=[{**CONTENT["aggregate"][0], **change}, CONTENT["aggregate"][1]])
     with pytest.raises(SurecountError, match=f"aggregate 'a' had {part}"):
-        check_restore(changed, "aggregate", NEWEST, NEWEST, HELD, 1, ACCEPTABLE)
-    check_restore(changed, "ingest", NEWEST, NEWEST, HELD, 1)
+        check_restore(changed, changed.aggregate_job, NEWEST, NEWEST, HELD, 1, ACCEPTABLE)
+    check_restore(changed, changed.ingest_job, NEWEST, NEWEST, HELD, 1)
 
 
 def test_aggregates_can_be_added_and_removed_and_windows_can_change() -> None:
     other = {"name": "c", "key": ["z"], "window": "1 h"}
     changed = pipeline(aggregate=[{**CONTENT["aggregate"][0], "window": "5 min"}, other])
-    check_restore(changed, "aggregate", NEWEST, NEWEST, HELD, 128)
+    check_restore(changed, changed.aggregate_job, NEWEST, NEWEST, HELD, 128)
 
 
 def test_only_the_outputs_of_the_job_itself_matter() -> None:
@@ -227,7 +228,7 @@ def test_a_consumer_group_that_is_ahead_of_all_runs_belongs_to_another_job(
 ) -> None:
     def check(accepted: tuple[str, ...] = ()) -> None:
         snapshot = replace(newest, run=last)
-        check_restore(pipeline(), "aggregate", snapshot, snapshot, HELD, 1, accepted, [last], committed=committed)
+        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, accepted, [last], committed=committed)
 
     check(("namesake",))
     if not refused:

@@ -12,11 +12,11 @@ import pytest
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import LEDGER, Ledger, Lost, Moved, TakenError, begun, newest
 from surecount.flink.storage import Folder, uri_of
-from tests.support.runs import PIPELINE, a_run
+from tests.support.runs import a_run
 
 
 def ledger(tmp_path: Path, job: str = "aggregate") -> Ledger:
-    return Ledger(Folder(tmp_path.as_uri()), PIPELINE, job)
+    return Ledger(Folder(tmp_path.as_uri()), f"shop.{job}")
 
 
 def test_runs_are_read_as_they_were_written(tmp_path: Path) -> None:
@@ -56,7 +56,7 @@ def test_a_file_that_is_not_understood_is_an_error(tmp_path: Path, content: str)
 def test_a_folder_that_cannot_be_reached_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(SurecountError, match="cannot be reached from this machine"):
-        Ledger(Folder((tmp_path / "file").as_uri()), PIPELINE, "aggregate").add(a_run())
+        Ledger(Folder((tmp_path / "file").as_uri()), "shop.aggregate").add(a_run())
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_failed_commits_are_remembered_until_they_are_accepted(tmp_path: Path) -
     of_job.note_lost(second, 0, {"rejects": 1})
 
     # The next command reads them, even if it knows only the name of the job.
-    again = Ledger.named(Folder(tmp_path.as_uri()), "shop.aggregate")
+    again = Ledger(Folder(tmp_path.as_uri()), "shop.aggregate")
     known = [(lost.number, lost.restarts, lost.commits) for lost in again.lost()]
     assert known == [(1, 0, {"results": 3}), (1, 1, {"results": 1, "rejects": 4}), (2, 0, {"rejects": 1})]
     assert len(again.runs()) == 2

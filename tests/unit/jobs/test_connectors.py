@@ -19,7 +19,9 @@ PIPELINE = config.parse(SHOP, "shop.toml")
 
 def read(topics: list[str], *, bounded: bool = False) -> dict[str, str]:
     arguments = Namespace(bounded=bounded, generation=0, moved=[], topic_ids={})
-    return connectors.record_batch_properties(PIPELINE, "ingest", topics, arguments, uid="1_kafka", projected=False)
+    return connectors.record_batch_properties(
+        PIPELINE, PIPELINE.ingest_job, topics, arguments, uid="1_kafka", projected=False
+    )
 
 
 def test_a_bounded_source_does_not_discover_partitions() -> None:

@@ -157,7 +157,7 @@ def test_samples_of_a_view() -> None:
 
 
 def test_clusters_of_pathways_have_their_own_labels() -> None:
-    facts = replace(FACTS, pipeline=RELAYED, remote={"west": AWAY}, jobs=dict.fromkeys(RELAYED.jobs))
+    facts = replace(FACTS, pipeline=RELAYED, remote={"west": AWAY}, jobs=dict.fromkeys(map(str, RELAYED.jobs)))
     found = collect(Collected(facts))
     assert found[catalog.CLUSTER_UP] == {("shop", "flink"): 1, ("shop", "kafka"): 1, ("shop", "pathway.west"): 0}
 

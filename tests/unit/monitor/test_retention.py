@@ -17,20 +17,20 @@ WEEK = 604_800_000
 
 
 def test_unread_offsets_begin_at_the_committed_offset_or_the_beginning_of_the_log() -> None:
-    assert unread(FACTS, "aggregate") == {("in", 0): range(60, 100)}
+    assert unread(FACTS, FACTS.pipeline.aggregate_job) == {("in", 0): range(60, 100)}
     held = replace(KAFKA, offsets={("in", 0): Offsets(80, 100, 100)})
-    assert unread(replace(FACTS, kafka=held), "aggregate") == {("in", 0): range(80, 100)}
+    assert unread(replace(FACTS, kafka=held), FACTS.pipeline.aggregate_job) == {("in", 0): range(80, 100)}
 
 
 def test_a_quiet_partition_whose_offset_kafka_has_forgotten_is_not_unread() -> None:
-    assert unread(replace(FACTS, committed={"aggregate": {("in", 0): 100}}), "aggregate") == {}
+    assert unread(replace(FACTS, committed={"aggregate": {("in", 0): 100}}), FACTS.pipeline.aggregate_job) == {}
 
 
 def test_transaction_markers_are_not_unread() -> None:
     def found(high: int) -> object:
         clean = replace(KAFKA, offsets={("shop.clean", 0): Offsets(0, high, high)})
         facts = replace(FACTS, pipeline=RELAYED, kafka=clean, committed={"aggregate": {("shop.clean", 0): 100}})
-        return unread(facts, "aggregate")
+        return unread(facts, FACTS.pipeline.aggregate_job)
 
     assert found(102) == {}
     assert found(200) == {("shop.clean", 0): range(100, 200)}
@@ -46,7 +46,7 @@ def test_transaction_markers_are_not_unread() -> None:
     ],
 )
 def test_the_headroom_is_unknown_without_offsets(changes: dict[str, Any]) -> None:
-    assert unread(replace(FACTS, **changes), "aggregate") is None
+    assert unread(replace(FACTS, **changes), FACTS.pipeline.aggregate_job) is None
     assert headrooms(replace(FACTS, **changes)) == {}
 
 

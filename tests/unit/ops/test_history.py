@@ -35,7 +35,7 @@ SECOND = run(2, {"in": 55}, {"in": 50})
 
 
 def test_read_times_and_topic_ids_come_from_the_ledger() -> None:
-    found = past(PIPELINE, "ingest", [FIRST, SECOND])
+    found = past(PIPELINE, PIPELINE.ingest_job, [FIRST, SECOND])
     # The first run had read nothing before it began. Records that were deleted before that are not lost.
     assert found.moments == [Moment(2_000, {("in", 0): 55})] and found.unread == []
     assert (found.topic_ids, found.output_ids) == ({"in": "i2"}, {"shop.clean": "c2"})
@@ -44,17 +44,17 @@ def test_read_times_and_topic_ids_come_from_the_ledger() -> None:
 
 def test_unread_records_that_were_deleted_before_a_run_began_are_found() -> None:
     lost = [run(2, {"in": 55}, {"in": 80}), run(3, {"in": 90}, {"in": 91}, accepted=("records_gone",))]
-    assert past(PIPELINE, "ingest", [FIRST, *lost]).unread == [
+    assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, *lost]).unread == [
         LostAtStart(2, "in", 0, 55, 80, accepted=False),
         LostAtStart(3, "in", 0, 90, 91, accepted=True),
     ]
     # Clean records are written in transactions, whose markers no one reads.
     markers = run(2, {"shop.clean": 55}, {"shop.clean": 57})
-    assert past(PIPELINE, "aggregate", [FIRST, markers]).unread == []
+    assert past(PIPELINE, PIPELINE.aggregate_job, [FIRST, markers]).unread == []
 
 
 def test_ids_and_offsets_from_before_a_recovery_are_ignored() -> None:
     moved = replace(SECOND, moved=Moved("savepoint-1", (("in", 0, 5),)))
-    assert past(PIPELINE, "ingest", [FIRST, moved]).topic_ids == {}
+    assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved]).topic_ids == {}
     third = run(3, {"in": 7}, {"in": 0}, generation=1)
-    assert past(PIPELINE, "ingest", [FIRST, moved, third]).moments == [Moment(3_000, {("in", 0): 7})]
+    assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved, third]).moments == [Moment(3_000, {("in", 0): 7})]

@@ -14,6 +14,7 @@ from surecount.flink.snapshots import Folders, Snapshot, latest
 from surecount.flink.storage import Folder
 from surecount.ops.life import Listed
 from surecount.ops.prune import Removable, removable
+from tests.support.runs import PIPELINE
 
 
 class Disk:
@@ -50,7 +51,7 @@ class Disk:
         return folder
 
     def removable(self, keep: int = 1, alive: tuple[str, ...] = (), others: tuple[str, ...] = ()) -> list[Removable]:
-        listed = Listed("aggregate", self.runs, self.snapshots, latest(self.runs, self.snapshots))
+        listed = Listed(PIPELINE.aggregate_job, self.runs, self.snapshots, latest(self.runs, self.snapshots))
         return removable(listed, self.folders, alive, others, keep)
 
     def removed(self, **options: object) -> list[Folder]:

@@ -43,13 +43,15 @@ def pipeline(aggregates: int = 1, window: str = "1 min", **source: Any) -> Pipel
 )
 def test_the_time_of_one_slot_is_as_measured(records: int, load: Load, aggregates: int, seconds: float) -> None:
     """Within 10 %. The factors of the model come from these runs."""
-    taken = sizing.START_S + records * sizing.seconds_per_record(pipeline(aggregates), "aggregate", load)
+    shop = pipeline(aggregates)
+    taken = sizing.START_S + records * sizing.seconds_per_record(shop, shop.aggregate_job, load)
     assert taken == pytest.approx(seconds, rel=0.1)
 
 
 def test_the_time_of_ingest_is_as_measured() -> None:
     """5,000,000 events, and duplicates of 10 % of them."""
-    each = sizing.seconds_per_record(pipeline(event_id=["id"]), "ingest", LOAD)
+    shop = pipeline(event_id=["id"])
+    each = sizing.seconds_per_record(shop, shop.ingest_job, LOAD)
     assert sizing.START_S + 5_500_000 * each == pytest.approx(48.8, rel=0.1)
 
 

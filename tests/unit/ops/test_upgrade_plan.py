@@ -33,11 +33,12 @@ RUN = Run(3, "a" * 32, 1, None, 2, False, config_of(pipeline()), "", "code", VER
 
 def planned(now: Pipeline | None = None, **more: Any) -> Plan:
     given: dict[str, Any] = {"code_hash": "code", "versions": VERSIONS, **more}
-    return plan(now or pipeline(), "aggregate", RUN, **given)
+    now = now or pipeline()
+    return plan(now, now.aggregate_job, RUN, **given)
 
 
 def test_an_unchanged_pipeline_has_no_changes() -> None:
-    assert planned() == Plan("aggregate", RUN, ())
+    assert planned() == Plan(pipeline().aggregate_job, RUN, ())
     assert planned(parallelism=2).changes == ()
     # The same sum, written another way.
     aggregates = [{**CONTENT["aggregate"][0], "sum": [{"field": "x"}]}, CONTENT["aggregate"][1]]
@@ -104,7 +105,7 @@ def test_a_parallelism_that_the_state_does_not_allow_is_refused_before_the_stop(
 
 
 def test_a_job_without_a_run_is_listed_as_new() -> None:
-    assert plan(pipeline(), "ingest", None, "code", VERSIONS).changes == ("the job is new",)
+    assert plan(pipeline(), pipeline().ingest_job, None, "code", VERSIONS).changes == ("the job is new",)
 
 
 def test_possible_secrets_are_not_stored_and_come_from_the_current_file() -> None:
@@ -124,7 +125,7 @@ def test_an_earlier_run_continues_with_the_current_security_settings() -> None:
     assert run.pipeline() == before
     assert run.pipeline(after) == after
     assert run.pipeline(pipeline()) == pipeline()
-    changes = plan(after, "aggregate", run, "code", VERSIONS).changes
+    changes = plan(after, after.aggregate_job, run, "code", VERSIONS).changes
     assert changes == ("kafka.security.ca_file: /old/ca.pem → /new/ca.pem",)
 
 
