@@ -136,7 +136,7 @@ def _status() -> RenderableType:
     )
     stack = StackStatus(".surecount", True, True, "localhost:9092", "http://localhost:8081", None, processes, ())
     shares = healthy.examined("shares", healthy.job(flow=replace(healthy.FLOW, **_NEW_CLIENT)))
-    problems = tuple(finding.seen for finding in shares.telling)
+    problems = tuple(finding.seen for finding in shares.notable)
     job = JobHealth("5c0c4dd7b2f64b7c9a3f8d6f1be0a714", "shop.aggregate", "RUNNING", _NOW - 2 * _DAY, problems)
     store = healthy.STORE
     view = ViewHealth("shop", store.store, store.database, store.state, store.since_ms, store.complete_ms)

@@ -86,8 +86,8 @@ class Recount:
         numbers: dict[str, list[int]] = defaultdict(list)
         for headers in map(_HEADERS, messages):
             for name, value in headers or ():
-                if name == HEADER and (told := _parse(value)) is not None and told[0] in self._spools:
-                    numbers[told[0]].append(told[1])
+                if name == HEADER and (parsed := _parse(value)) is not None and parsed[0] in self._spools:
+                    numbers[parsed[0]].append(parsed[1])
         for spool, found in numbers.items():
             self._add(spool, topic_partition, np.array(found, np.int64))
 

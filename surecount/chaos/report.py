@@ -73,7 +73,7 @@ def to_dict(account: Account) -> dict[str, Any]:
         "logs": account.logs,
         "notes": list(account.notes),
         "failure": account.failure,
-        "told": None if account.told is None else list(account.told),
+        "told": None if account.doctor_findings is None else list(account.doctor_findings),
     }
 
 
@@ -143,7 +143,7 @@ def markdown(account: Account, picture: str) -> str:
         "## Judge",
         "",
         *(["Not judged."] if account.books is None else _verdict(account.verdict)),
-        *_doctor_findings(account.told),
+        *_doctor_findings(account.doctor_findings),
         "",
         "## Faults",
         "",

@@ -215,7 +215,7 @@ class _Run:
         """Keep the doctor's findings about failed commits; its other findings are the injected faults."""
         for row in diagnose(self._pipeline, self._flink, self._stack.flink_env()):
             if row.check.id == "failed_commits" and row.state == "fail":
-                for finding in row.telling:
+                for finding in row.notable:
                     self._doctor_findings.append(finding.seen)
                     watcher.add_event("note", f"doctor: {finding.seen}")
 
@@ -302,17 +302,17 @@ class _Run:
             verdict=verdict,
             notes=(*(sent.notes if sent else ()), *(books.notes if books else ())),
             failure=failure,
-            told=tuple(self._doctor_findings) if self._request.may_lose else None,
+            doctor_findings=tuple(self._doctor_findings) if self._request.may_lose else None,
         )
 
 
 def with_clients(books: Report, acknowledged: int) -> Report:
     """Compare what clients were told with the books of the spool."""
     accepted = sum(spool.accepted for spool in books.spools)
-    told = f"clients were told that {acknowledged:,} events are accepted"
+    message = f"clients were told that {acknowledged:,} events are accepted"
     if acknowledged == accepted:
-        return joined([books], notes=[told])
-    return joined([books], [Difference("spool_missing", f"{told}, and the spool has accepted {accepted:,}")])
+        return joined([books], notes=[message])
+    return joined([books], [Difference("spool_missing", f"{message}, and the spool has accepted {accepted:,}")])
 
 
 def _now_ms() -> int:

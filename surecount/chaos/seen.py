@@ -94,8 +94,8 @@ class Account:
 
     ``command`` repeats the run. ``happened`` has the events of the timeline. ``sent`` and ``results`` are pairs: a
     second since the load began, and the number of records sent or received in it. ``books`` is None if the run ended
-    before the audit, for the reason in ``failure``. ``logs`` is the folder with the logs of a failed run. ``told`` has
-    the doctor's findings about lost commits, or None if no fault of the run may lose records.
+    before the audit, for the reason in ``failure``. ``logs`` is the folder with the logs of a failed run.
+    ``doctor_findings`` are those about lost commits, or None if no fault of the run may lose records.
     """
 
     pipeline: str
@@ -112,7 +112,7 @@ class Account:
     logs: str | None = None
     notes: tuple[str, ...] = field(default=())
     failure: str | None = None
-    told: tuple[str, ...] | None = None
+    doctor_findings: tuple[str, ...] | None = None
 
     @property
     def faults(self) -> int:
@@ -136,4 +136,4 @@ class Account:
         if self.books.balanced and self.verdict.passed:
             return True
         lost = {violation.kind for violation in self.verdict.violations}
-        return bool(self.told and lost and lost <= LOST and not self.books.balanced)
+        return bool(self.doctor_findings and lost and lost <= LOST and not self.books.balanced)

@@ -59,7 +59,7 @@ def doctor(
 def print_notes(rows: Iterable[Row]) -> None:
     """Print warnings on standard error."""
     for row in rows:
-        lines = [f"{row.check.id}: {finding.seen}" for finding in row.telling]
+        lines = [f"{row.check.id}: {finding.seen}" for finding in row.notable]
         text = "\n".join([*lines, *(f"  → {mend}" for mend in row.mends)])
         err.print(f"note: {text}", style="yellow")
 
@@ -71,7 +71,7 @@ def view(rows: Sequence[Row], *, show_all: bool) -> RenderableType:
     lines: list[RenderableType] = []
     for row in shown:
         lines.append(Text.assemble((f"{row.state:<8}", _STYLES[row.state]), (row.check.id, "bold")))
-        lines += [indented(Text(finding.seen), 8) for finding in row.telling]
+        lines += [indented(Text(finding.seen), 8) for finding in row.notable]
         if row.mends:
             lines.append(indented(Text(row.check.why, style="dim"), 8))
             lines += [indented(Text(mend, style=_STYLES[row.state]), 10, "→ ") for mend in row.mends]

@@ -52,7 +52,7 @@ def summary(facts: Facts) -> dict[str, Any]:
         "jobs": [_job(name, job, facts.now_ms) for name, job in jobs.items()],
         "pathways": _pathways(facts, jobs),
         "checks": [
-            {"id": row.check.id, "state": row.state, "told": "; ".join(finding.seen for finding in row.telling)}
+            {"id": row.check.id, "state": row.state, "told": "; ".join(finding.seen for finding in row.notable)}
             for row in rows
             if row.state != "ok"
         ],

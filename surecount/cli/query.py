@@ -105,16 +105,16 @@ def _written(value: Any, column: str) -> str:
 def current(answer: Answer) -> str:
     """Say how current an answer is."""
     as_of = answer.as_of
-    told = ["the database is being filled"]
+    parts = ["the database is being filled"]
     if as_of.complete_until:
         age = f", {rough_duration(as_of.behind_s * 1000)} ago" if as_of.behind_s > FRESH_S else ""
-        told = [f"complete until {as_of.complete_until}{age}"]
+        parts = [f"complete until {as_of.complete_until}{age}"]
     if as_of.store != "primary":
-        told.append(f"from the {as_of.store} store")
+        parts.append(f"from the {as_of.store} store")
     if as_of.kept_since:
-        told.append(f"windows until {as_of.kept_since} are deleted")
+        parts.append(f"windows until {as_of.kept_since} are deleted")
     if as_of.missing:
-        told.append(f"{as_of.missing:,} records are missing: see `surecount doctor`")
+        parts.append(f"{as_of.missing:,} records are missing: see `surecount doctor`")
     if answer.next:
-        told.append(f"more rows: --after {answer.next}")
-    return "; ".join(told)
+        parts.append(f"more rows: --after {answer.next}")
+    return "; ".join(parts)

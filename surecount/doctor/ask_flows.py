@@ -74,14 +74,14 @@ def _time(value: float | None) -> int | None:
 
 
 def _splits(found: Mapping[str, Spread], topics: Collection[str]) -> dict[str, Split]:
-    told: dict[str, dict[str, float]] = {}
+    by_split: dict[str, dict[str, float]] = {}
     for match, spread in _matches(_SPLIT, found):
-        told.setdefault(match[1], {})[match[2]] = spread.max
+        by_split.setdefault(match[1], {})[match[2]] = spread.max
     return {
         _partition(name, topics): Split(
             _time(of.get("currentWatermark")), of.get("idleTimeMsPerSecond", 0) >= _IDLE_MS_PER_SECOND
         )
-        for name, of in told.items()
+        for name, of in by_split.items()
     }
 
 

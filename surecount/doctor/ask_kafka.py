@@ -120,7 +120,7 @@ def with_transactions(
     kafka: Kafka, environment: Mapping[str, str], facts: KafkaFacts, prefixes: Collection[str] = ()
 ) -> KafkaFacts:
     """Add open transactions, the cluster's feature levels, and which of the ``prefixes`` are hidden from this user."""
-    told = or_unknown(lambda: ask(kafka, environment, about=prefixes))
-    if isinstance(told, Unknown):
-        return replace(facts, transactions=told, features=told)
-    return replace(facts, transactions=told.transactions, features=told.features, hidden_ids=told.hidden)
+    answer = or_unknown(lambda: ask(kafka, environment, about=prefixes))
+    if isinstance(answer, Unknown):
+        return replace(facts, transactions=answer, features=answer)
+    return replace(facts, transactions=answer.transactions, features=answer.features, hidden_ids=answer.hidden)

@@ -52,7 +52,7 @@ class Row:
         return max((finding.state for finding in self.findings), key=_ORDER.index)
 
     @property
-    def telling(self) -> tuple[Finding, ...]:
+    def notable(self) -> tuple[Finding, ...]:
         """The findings that are not ok, or all if every one is."""
         return tuple(finding for finding in self.findings if finding.state != "ok") or self.findings
 

@@ -176,20 +176,16 @@ def plain(version: str) -> str:
 
 def run_versions(facts: Facts) -> Iterator[Finding]:
     """A running job was submitted by this version of surecount."""
-    jobs, runs = require(facts.jobs), require(facts.runs)
-    told = False
-    for name, job in jobs.items():
-        run = next((run for run in runs.get(name, ()) if job is not None and run.job_id == job.id), None)
-        if job is None:
-            continue
-        told = True
+    jobs, runs = facts.running_jobs(), require(facts.runs)
+    for job, running in jobs:
+        run = next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None)
         if run is None:
-            yield Finding("warn", f"{job.name} runs, but the ledger does not know job {job.id}")
+            yield Finding("warn", f"{running.name} runs, but the ledger does not know job {running.id}")
         elif (was := run.versions.get("surecount")) != __version__:
-            yield Finding("warn", f"{job.name} was submitted by surecount {was}, but this is {__version__}")
+            yield Finding("warn", f"{running.name} was submitted by surecount {was}, but this is {__version__}")
         else:
-            yield Finding("ok", f"{job.name} was submitted by surecount {__version__}")
-    if not told:
+            yield Finding("ok", f"{running.name} was submitted by surecount {__version__}")
+    if not jobs:
         yield Finding("ok", "no job runs")
 
 

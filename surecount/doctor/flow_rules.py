@@ -90,14 +90,14 @@ def _check_windows(job: RunningJob) -> Finding:
     if flow.newest_ms is None or job.bounded or not _waits_too_long(job):
         return Finding("ok", f"{job.name}: {where}")
     lagging = _lagging_partitions(job)
-    told = (
+    message = (
         f"{job.name}: {where}, but windows up to {timestamp(flow.newest_ms)} have had records for "
         f"{rough_duration(job.now_ms - (flow.since_ms or job.now_ms))}, and cannot close before it gets there"
         + (f"; it waits for {first_few(lagging)}" if lagging else "")
     )
     # If all pathways are relayed, windows wait for the slowest one by design.
     by_design = job.pipeline.has_ingest and all(map(job.pipeline.is_relayed, job.pipeline.pathways))
-    return Finding("warn" if by_design and not _is_stuck(job) else "fail", told, _WAIT_MEND)
+    return Finding("warn" if by_design and not _is_stuck(job) else "fail", message, _WAIT_MEND)
 
 
 def _waits_too_long(job: RunningJob) -> bool:

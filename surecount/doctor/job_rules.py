@@ -30,10 +30,10 @@ def check_restarts(job: JobFacts, now_ms: int) -> Finding:
         return Finding("warn", f"{job.name} restarted {job.restarts} time(s){_because(job.cause)}")
     age = now_ms - job.restarted_ms
     count = max(job.restarts, 1)  # Flink's numRestarts metric may not include this restart yet
-    told = f"{job.name} restarted {count} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
+    message = f"{job.name} restarted {count} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
     if job.completed_ms is None or job.completed_ms < job.restarted_ms:
-        return Finding("fail", f"{told}; it has completed no checkpoint since")
-    return Finding("fail" if age < RECENT_MS else "warn", told)
+        return Finding("fail", f"{message}; it has completed no checkpoint since")
+    return Finding("fail" if age < RECENT_MS else "warn", message)
 
 
 def _because(cause: str) -> str:
@@ -55,13 +55,13 @@ def check_checkpoints(job: JobFacts, now_ms: int) -> Finding:
         if job.completed_ms
         else "has completed no checkpoint yet"
     )
-    told = f"{job.name} {when}; the interval is {format_duration(job.interval_ms)}"
+    message = f"{job.name} {when}; the interval is {format_duration(job.interval_ms)}"
     if age > job.interval_ms + job.timeout_ms:
-        return Finding("fail", told)
+        return Finding("fail", message)
     if age > 3 * job.interval_ms + 10_000:
-        return Finding("warn", told)
+        return Finding("warn", message)
     failed = f"; {job.failed_lately} failed before it" if job.failed_lately else ""
-    return Finding("ok", told + failed)
+    return Finding("ok", message + failed)
 
 
 def check_commits(job: JobFacts) -> Finding:
@@ -75,8 +75,8 @@ def check_commits(job: JobFacts) -> Finding:
 
 def check_lost_commits(name: str, lost: Iterable[Lost]) -> Finding:
     """The same, for all failed commits in the ledger."""
-    if told := [f"{_commits(one.commits)} in run {one.number}, seen {timestamp(one.at_ms)}" for one in lost]:
-        return Finding("fail", f"{name}: commits failed: {'; '.join(told)}")
+    if failures := [f"{_commits(one.commits)} in run {one.number}, seen {timestamp(one.at_ms)}" for one in lost]:
+        return Finding("fail", f"{name}: commits failed: {'; '.join(failures)}")
     return Finding("ok", f"{name}: no commit is known to have failed")
 
 
@@ -143,10 +143,10 @@ def slots(facts: Facts) -> Iterator[Finding]:
     """There are enough free slots for the jobs that do not run."""
     found = require(facts.slots)
     needed = sum(found.needed.values())
-    told = f"{found.free} slot(s) are free, {needed} needed" + (
+    message = f"{found.free} slot(s) are free, {needed} needed" + (
         f" by {', '.join(found.needed)}" if found.needed else ", as no job is to be started"
     )
-    yield Finding("warn" if needed > found.free else "ok", told)
+    yield Finding("warn" if needed > found.free else "ok", message)
 
 
 def parallelism(facts: Facts) -> Iterator[Finding]:
@@ -160,8 +160,8 @@ def parallelism(facts: Facts) -> Iterator[Finding]:
 
 def _parallelism(facts: Facts, job: Job, last: Run) -> Finding:
     partitions = len(_inputs(facts, job))
-    told = f"{job} has parallelism {last.parallelism}, and reads {partitions} partitions"
-    return Finding("warn" if last.parallelism > partitions else "ok", told)
+    message = f"{job} has parallelism {last.parallelism}, and reads {partitions} partitions"
+    return Finding("warn" if last.parallelism > partitions else "ok", message)
 
 
 def idle_partitions(facts: Facts) -> Iterator[Finding]:
@@ -180,9 +180,9 @@ def _idle_partitions(facts: Facts, job: Job) -> Finding:
         for topic_partition in inputs
         if topic_partition in offsets and offsets[topic_partition].high == offsets[topic_partition].low
     ]
-    told = f"{job}: {len(empty)} of {len(inputs)} partitions are empty"
+    message = f"{job}: {len(empty)} of {len(inputs)} partitions are empty"
     waits = f"; windows wait up to {format_duration(wait)} for each of them (source.idle_after)"
-    return Finding("warn" if empty and wait > LONG_IDLE_MS else "ok", told + (waits if empty else ""))
+    return Finding("warn" if empty and wait > LONG_IDLE_MS else "ok", message + (waits if empty else ""))
 
 
 def _per_job(jobs: Iterable[Job], rule: Callable[[Job], Finding]) -> Iterator[Finding]:

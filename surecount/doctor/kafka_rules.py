@@ -65,8 +65,8 @@ def transaction_max_timeout(facts: Facts) -> Iterator[Finding]:
         return
     wanted = f"sink.transaction_timeout is {format_duration(asked)}"
     if low := {broker: limit for broker, limit in limits.items() if limit < asked}:
-        told = ", ".join(f"broker {broker} allows {format_duration(limit)}" for broker, limit in low.items())
-        yield Finding("fail", f"{wanted}, and {told}")
+        allowed = ", ".join(f"broker {broker} allows {format_duration(limit)}" for broker, limit in low.items())
+        yield Finding("fail", f"{wanted}, and {allowed}")
     else:
         yield Finding("ok", f"{wanted}, and the brokers allow {format_duration(min(limits.values()))}")
 
@@ -160,8 +160,8 @@ def _future_replication(kafka: KafkaFacts, name: str) -> tuple[int, int] | None:
     if isinstance(kafka.settings, Unknown):
         return None
     keys = _INTERNAL_SETTINGS[name]
-    told = [tuple(int(of[key]) for key in keys) for of in kafka.settings.values() if all(key in of for key in keys)]
-    return min((copies[0], copies[1]) for copies in told) if told else None
+    defaults = [tuple(int(of[key]) for key in keys) for of in kafka.settings.values() if all(key in of for key in keys)]
+    return min((copies[0], copies[1]) for copies in defaults) if defaults else None
 
 
 @per_cluster
@@ -289,8 +289,8 @@ def _limit(topic: Topic) -> Finding:
             else f"up to {rough_duration(limit)} ahead of the broker's clock"
         )
         return Finding("warn", f"{topic.name} accepts timestamps {ahead} ({_LIMITS[0]}={limit})")
-    told = f"{topic.name} accepts timestamps up to {rough_duration(limit)} ahead of the broker's clock"
-    return Finding("warn" if limit > AHEAD_MS else "ok", told)
+    message = f"{topic.name} accepts timestamps up to {rough_duration(limit)} ahead of the broker's clock"
+    return Finding("warn" if limit > AHEAD_MS else "ok", message)
 
 
 # Brokers before Kafka 3.6 have the second one.

@@ -139,16 +139,16 @@ def open_on_topics(
 def _group(facts: Facts, prefix: str, job: Job | None, members: list[Transaction]) -> Finding:
     now, oldest = facts.now_ms, max(members, key=lambda found: found.age_ms(facts.now_ms))
     topics = first_few(sorted({topic for found in members for topic, _ in found.topic_partitions}))
-    told = f"{prefix}: {len(members)} open on {topics}, the oldest is {_describe(oldest, now)}"
+    message = f"{prefix}: {len(members)} open on {topics}, the oldest is {_describe(oldest, now)}"
     age, left = oldest.age_ms(now), oldest.timeout_ms - oldest.age_ms(now)
     if job is None:
         mend = "its producer has to commit or abort it; if it is gone, the broker aborts it in " + rough_duration(left)
-        return Finding("warn", told, mend) if age > patience_ms(facts.pipeline) else Finding("ok", told)
+        return Finding("warn", message, mend) if age > patience_ms(facts.pipeline) else Finding("ok", message)
     if age > oldest.timeout_ms / 2:
-        return Finding("fail", f"{told}; the broker aborts it in {rough_duration(left)}")
+        return Finding("fail", f"{message}; the broker aborts it in {rough_duration(left)}")
     if not isinstance(facts.jobs, Unknown) and facts.jobs[job.short_name] is None:
-        return Finding("warn", f"{told}, and job {job} does not run; the broker aborts it in {rough_duration(left)}")
-    return Finding("warn" if age > patience_ms(facts.pipeline) else "ok", told)
+        return Finding("warn", f"{message}, and job {job} does not run; the broker aborts it in {rough_duration(left)}")
+    return Finding("warn" if age > patience_ms(facts.pipeline) else "ok", message)
 
 
 def _job_of(pipeline: Pipeline, transactional_id: str) -> Job | None:

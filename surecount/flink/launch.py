@@ -200,8 +200,8 @@ def _command(
 def _error_lines(output: str) -> str:
     """The last lines of the output without stack frames and log warnings: Python's error and Java's causes."""
     lines = [line.rstrip() for line in output.splitlines() if line.strip()]
-    telling = [
+    relevant = [
         line for line in lines
         if not re.match(r"\s+at |\s+\.\.\. \d+ more|WARNING|SLF4J", line)
     ]  # fmt: skip
-    return "\n".join(telling[-_SHOWN_LINES:])
+    return "\n".join(relevant[-_SHOWN_LINES:])

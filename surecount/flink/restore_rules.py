@@ -301,7 +301,7 @@ def _changes(was: Pipeline, now: Pipeline, job: Job) -> Iterator[Refusal]:
 def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
     """Refuse to reuse the name of a removed aggregate.
 
-    The new aggregate would find remaining state of the old one, and their results could not be told apart.
+    The new aggregate would find remaining state of the old one, and readers could not distinguish their results.
     """
     if job.kind != "aggregate":
         return

@@ -37,5 +37,5 @@ class Step(StrEnum):
         return f"{self} {name}"
 
 
-def unheard(_: str) -> None:
+def ignore_step(_: str) -> None:
     """Ignore a step."""

@@ -21,7 +21,7 @@ from surecount.flink.restore import LATEST, check_accepted, find, first_offsets,
 from surecount.flink.restore_rules import EARLIEST, refused_successor
 from surecount.flink.run_ledger import Ledger, Run, TakenError, begun, config_of, hash_of, newest, now_ms
 from surecount.flink.snapshots import Folders
-from surecount.flink.steps import OnStep, Step, unheard
+from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.flink.storage import uri_of
 from surecount.flink.unfinished import Outcome, check_not_finished, check_same, outcome_of
 from surecount.kafka import consumer_groups, topics
@@ -52,7 +52,7 @@ def submit(
     accepted: Collection[str] = (),
     code: bytes | None = None,
     waiting: WaitingClient | None = None,
-    on_step: OnStep = unheard,
+    on_step: OnStep = ignore_step,
 ) -> str:
     """Submit one job of a pipeline and return its id.
 
@@ -216,7 +216,7 @@ def resets(offsets: Iterable[tuple[str, int, int]], available: Mapping[tuple[str
     return found
 
 
-def confirm(job: Job, flink: Flink, job_id: str, on_step: OnStep = unheard) -> None:
+def confirm(job: Job, flink: Flink, job_id: str, on_step: OnStep = ignore_step) -> None:
     """Check that a job which was just started is the newest run in the ledger and the only running job of its name.
 
     Otherwise cancel it and raise TakenError.

@@ -43,17 +43,17 @@ class SpoolPosition:
     def of(cls, spool: str, mark: Mark) -> SpoolPosition:
         """Read a committed position. Metadata that no spool has written counts as empty."""
         try:
-            told = json.loads(mark.metadata)
-            numbers = [int(told[name]) for name in ("end", "aside", "lost", "at")]
-            return cls(spool, str(told["run"]), mark.offset, *numbers)
+            metadata = json.loads(mark.metadata)
+            numbers = [int(metadata[name]) for name in ("end", "aside", "lost", "at")]
+            return cls(spool, str(metadata["run"]), mark.offset, *numbers)
         except (ValueError, TypeError, KeyError):
             return cls(spool, "", mark.offset, mark.offset, 0, 0, 0)
 
     @property
     def mark(self) -> Mark:
         """The position for Kafka."""
-        told: dict[str, Any] = {"run": self.run, "end": self.end, "aside": self.aside, "lost": self.lost}
-        return Mark(self.position, json.dumps({**told, "at": self.at_ms}))
+        metadata: dict[str, Any] = {"run": self.run, "end": self.end, "aside": self.aside, "lost": self.lost}
+        return Mark(self.position, json.dumps({**metadata, "at": self.at_ms}))
 
 
 def group_of(pipeline: Pipeline, spool: str) -> str:

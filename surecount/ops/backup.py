@@ -26,7 +26,7 @@ from surecount.flink.code import beside
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import LEDGER, now_ms
 from surecount.flink.snapshots import Folders, maker, read
-from surecount.flink.steps import OnStep, unheard
+from surecount.flink.steps import OnStep, ignore_step
 from surecount.flink.storage import Folder
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
@@ -135,7 +135,7 @@ class BackupRun:
     flink: Flink
     environment: dict[str, str]
     target: Folder
-    on_step: OnStep = unheard
+    on_step: OnStep = ignore_step
 
     def run(self) -> Backup:
         """Stop the running jobs, read all offsets, and start the jobs again.

@@ -16,7 +16,7 @@ from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.restore import LATEST
 from surecount.flink.run_ledger import Ledger, Run, newest
 from surecount.flink.snapshots import Folders, Snapshot, latest, read
-from surecount.flink.steps import OnStep, Step, unheard
+from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.flink.submit import build_successor, confirm, submit
 from surecount.waiting import wait_until
 
@@ -46,7 +46,7 @@ class Life:
         file: Path,
         flink: Flink,
         environment: dict[str, str],
-        on_step: OnStep = unheard,
+        on_step: OnStep = ignore_step,
         code: bytes | None = None,
     ) -> None:
         self._pipeline, self._file, self._flink, self._environment = pipeline, file, flink, environment

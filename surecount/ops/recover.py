@@ -13,7 +13,7 @@ from surecount.flink.rest import Flink
 from surecount.flink.restore import check_accepted
 from surecount.flink.run_ledger import LEDGER, Ledger, Moved
 from surecount.flink.snapshots import Folders
-from surecount.flink.steps import OnStep, Step, unheard
+from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.flink.storage import Folder, uri_of
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
@@ -57,7 +57,7 @@ class Recovery:
     backup: Backup
     pipeline: Pipeline
     flink: Flink
-    on_step: OnStep = unheard
+    on_step: OnStep = ignore_step
 
     def prepare(self) -> tuple[Plan, list[str]]:
         """Create missing topics, and translate offsets. Returns the plan and the names of the created topics.

@@ -13,7 +13,7 @@ from surecount.flink.code import check_decode, hash_of_code, package
 from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Run, TakenError
-from surecount.flink.steps import OnStep, Step, unheard
+from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.flink.submit import versions
 from surecount.ops.life import Life, noted
 from surecount.ops.upgrade_plan import Downtime, Plan, plan
@@ -31,7 +31,7 @@ class Upgrade:
     file: Path
     flink: Flink
     environment: dict[str, str]
-    on_step: OnStep = unheard
+    on_step: OnStep = ignore_step
 
     def plans(self, jobs: Sequence[Job], parallelism: int | None = None) -> list[Plan]:
         """Plan the upgrade of each job. Raises SurecountError if a job has runs, but does not run now."""

@@ -281,12 +281,12 @@ def fill(
 
     ``wrote`` gets the positions after each commit. Raises SurecountError for a problem that does not pass.
     """
-    told: set[type] = set()
+    reported: set[type] = set()
 
     def tell_once(error: SurecountError, then: str) -> None:
         """Tell of a kind of problem once, until the database is written again."""
-        if type(error) not in told:
-            told.add(type(error))
+        if type(error) not in reported:
+            reported.add(type(error))
             tell(f"{error.message}; {then}")
 
     while not ended.wait(breaker.wait_s()):
@@ -296,7 +296,7 @@ def fill(
             with Session(pipeline, database) as session:
                 while not ended.is_set():
                     if session.step():
-                        told.clear()
+                        reported.clear()
                         breaker.succeeded()
                         wrote(session.positions)
         except UnavailableError as error:

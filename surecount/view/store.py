@@ -103,7 +103,7 @@ class Store:
             return read_positions(self._connection, self.tables)
 
     def clock_ms(self) -> int:
-        """The database's clock in ms since 1970, by which ages are told."""
+        """The database's clock in ms since 1970, from which ages are computed."""
         with self._database.begin(self._connection, _ASK_S):
             return read_clock(self._connection)
 

@@ -46,14 +46,20 @@ def members(pipeline: Pipeline, tell: Callable[[str], None] = lambda _: None) ->
 
 
 def _changed(
-    reporter: Reporter, store: str, url: str, tell: Callable[[str], None], told: list[str], state: State, reason: str
+    reporter: Reporter,
+    store: str,
+    url: str,
+    tell: Callable[[str], None],
+    last_logged: list[str],
+    state: State,
+    reason: str,
 ) -> None:
     """Log and report a change of a circuit breaker. A probe that fails for the same reason as before is not logged."""
     reason = reason.removeprefix(f"{url}: ")
     reporter.changed(state, reason)
     text = f"{store} store {url}: circuit breaker {state}{f': {reason}' if reason else ''}"
-    if state != "half-open" and told[-1:] != [text]:
-        told[:] = [text]
+    if state != "half-open" and last_logged[-1:] != [text]:
+        last_logged[:] = [text]
         tell(text)
 
 

@@ -190,7 +190,7 @@ def test_a_token_is_asked_for(browser: Browser, pipeline: Pipeline, tmp_path: Pa
                 expect(page.get_by_label("Bearer token")).to_be_visible()
 
 
-def test_a_stale_database_is_told(browser: Browser, pipeline: Pipeline) -> None:
+def test_a_stale_database_is_reported(browser: Browser, pipeline: Pipeline) -> None:
     fill(pipeline, pipeline.view, [], behind_s=7_200)
     with opened(browser, pipeline) as page:
         expect(page.get_by_role("alert")).to_contain_text("not current")

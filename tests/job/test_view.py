@@ -179,8 +179,8 @@ def test_the_audit_names_what_differs(shop: tuple[Pipeline, Path], postgres: Pos
     report = audit.report(opened)
     changed = report.difference_count
     assert not report.balanced and changed == len(report.differences) >= 4
-    told = {(one.aggregate, str(one.key), one.start) for one in report.differences}
-    assert ("per_customer", "{'customer': 'c1'}", "2026-01-01T00:01:00.000Z") in told
+    reported = {(one.aggregate, str(one.key), one.start) for one in report.differences}
+    assert ("per_customer", "{'customer': 'c1'}", "2026-01-01T00:01:00.000Z") in reported
     assert any("the primary store has nothing in its windows" in one.detail for one in report.differences)
 
 

@@ -187,7 +187,7 @@ def expect_problem(check: str, state: str, changes: Mapping[str, Any], seen: str
     """Assert that a check finds a problem, describes it, and suggests a fix."""
     found = examined(check, changes)
     assert found.state == state, found
-    assert any(seen in finding.seen for finding in found.telling if finding.state == state), found.telling
+    assert any(seen in finding.seen for finding in found.notable if finding.state == state), found.notable
     assert found.mends
 
 

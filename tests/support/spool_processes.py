@@ -148,7 +148,7 @@ class Spools:
 
     @property
     def log(self) -> str:
-        """The problems that processes have told."""
+        """The problems that processes have reported."""
         return self._log.read_text(encoding="utf-8") if self._log.exists() else ""
 
     def account(self) -> Account:

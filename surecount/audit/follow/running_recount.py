@@ -104,7 +104,7 @@ class RunningRecount:
         return self._state.positions
 
     def findings(self) -> Findings:
-        """What was found since the last call. The state counts it already, so it must be told before that is saved."""
+        """What was found since the last call. The state counts it already, so report it before the state is saved."""
         found, self._found = self._found, Differences()
         notes = [
             f"{number:,} records were rejected as {reason}, and the audit accepts that"

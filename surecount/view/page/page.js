@@ -194,10 +194,10 @@ async function showKey() {
 
 function showState(about) {
   const asOf = about.as_of ?? {};
-  const told = about.error ? [] : [asOf.complete_until ? `Complete until ${time(asOf.complete_until)} UTC` : "The database is being filled"];
-  if (asOf.store === "alternate") told.push("from the alternate store");
-  if (asOf.missing) told.push(`${number(asOf.missing)} records are missing`);
-  find("state").textContent = told.join(", ");
+  const parts = about.error ? [] : [asOf.complete_until ? `Complete until ${time(asOf.complete_until)} UTC` : "The database is being filled"];
+  if (asOf.store === "alternate") parts.push("from the alternate store");
+  if (asOf.missing) parts.push(`${number(asOf.missing)} records are missing`);
+  find("state").textContent = parts.join(", ");
   const isStale = asOf.age_s == null || asOf.age_s > STALE_S;
   complain(about.error ?? (isStale ? "These numbers are not current." : ""));
 }

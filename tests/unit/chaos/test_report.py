@@ -93,16 +93,16 @@ UNEVEN = replace(BOOKS, difference_count=1)
     ("change", "passed"),
     [
         ({}, True),
-        ({"told": ()}, False),
-        ({"told": None}, False),
+        ({"doctor_findings": ()}, False),
+        ({"doctor_findings": None}, False),
         ({"books": BOOKS}, False),
         ({"verdict": replace(LOST, violations=(*LOST.violations, Violation("doubled", "z")))}, False),
         ({"verdict": RUN.verdict}, False),
-        ({"verdict": RUN.verdict, "books": BOOKS, "told": ()}, True),
+        ({"verdict": RUN.verdict, "books": BOOKS, "doctor_findings": ()}, True),
     ],
 )
 def test_an_allowed_loss_passes_only_if_judge_audit_and_doctor_report_it(change: dict[str, Any], passed: bool) -> None:
-    account = replace(RUN, **{"verdict": LOST, "books": UNEVEN, "told": ("commits failed",), **change})
+    account = replace(RUN, **{"verdict": LOST, "books": UNEVEN, "doctor_findings": ("commits failed",), **change})
     assert account.passed == passed
     if not change:
         page = markdown(account, "timeline.svg")

@@ -87,5 +87,5 @@ def test_clients_and_spool_have_to_agree() -> None:
     assert with_clients(books, 1_000).balanced
     report = with_clients(books, 1_001)
     assert not report.balanced
-    told = "clients were told that 1,001 events are accepted, and the spool has accepted 1,000"
-    assert report.summary().endswith(f"; 1 differs: {told}")
+    message = "clients were told that 1,001 events are accepted, and the spool has accepted 1,000"
+    assert report.summary().endswith(f"; 1 differs: {message}")

@@ -37,5 +37,5 @@ def test_each_pathway_has_its_own_state() -> None:
     assert "warn" in {check["state"] for check in found["checks"]}
 
 
-def test_an_absent_flink_is_told() -> None:
+def test_an_absent_flink_is_reported() -> None:
     assert summary(replace(healthy.FACTS, jobs=Away("no Flink answers"))) == {"error": "no Flink answers"}

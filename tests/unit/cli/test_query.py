@@ -49,11 +49,11 @@ def query(*arguments: str) -> tuple[str, str]:
 
 
 def test_a_table_has_all_digits(file: str) -> None:
-    out, told = query(file, "per_customer", "--key", "customer=ada")
+    out, note = query(file, "per_customer", "--key", "customer=ada")
     [heads, _, row] = out.splitlines()
     assert heads.split() == ["start", "end", "customer", "key.count", "count", "late", "amount", "tax", "weight"]
     assert row.split()[-5:] == ["1,002", "2", f"{10**40 - 1:,}", "0.20", "1.0"]
-    assert told.startswith("complete until 20")
+    assert note.startswith("complete until 20")
 
 
 def test_csv_has_heads_and_plain_numbers(file: str) -> None:
@@ -72,12 +72,12 @@ def test_json_is_the_answer_of_the_api(file: str) -> None:
     assert content["rows"][0]["sum"]["amount"] == 10**40 + 6 and content["as_of"]["store"] == "primary"
 
 
-def test_pages_and_old_answers_are_told(file: str) -> None:
+def test_pages_and_old_answers_are_reported(file: str) -> None:
     pipeline = config.load(Path(file))
     fill(pipeline, pipeline.view, [], behind_s=7_200)
-    _, told = query(file, "per_customer", "--limit", "1")
-    assert ", 2 h ago; more rows: --after " in told
-    after = told.split()[-1]
+    _, note = query(file, "per_customer", "--limit", "1")
+    assert ", 2 h ago; more rows: --after " in note
+    after = note.split()[-1]
     assert 'a,"b"\\x1b[31m' in query(file, "per_customer", "--limit", "1", "--after", after)[0]
 
 

@@ -24,9 +24,9 @@ def examined(*findings: Finding, then_unknown: bool = False) -> Row:
 def test_the_worst_finding_is_the_state_of_a_row() -> None:
     row = examined(GOOD, BAD, Finding("warn", "slow"))
     assert row.state == "fail"
-    assert [finding.seen for finding in row.telling] == ["no leader", "slow"]
+    assert [finding.seen for finding in row.notable] == ["no leader", "slow"]
     assert row.mends == ["restart it", "look at them"]
-    assert examined(GOOD).telling == (GOOD,)
+    assert examined(GOOD).notable == (GOOD,)
 
 
 def test_a_missing_fact_keeps_the_findings_before_it() -> None:

@@ -91,13 +91,13 @@ def test_each_check_is_tested_with_a_problem() -> None:
 def test_other_clusters_are_checked_if_a_remote_one_does_not_answer() -> None:
     found = examined("in_sync", {"pipeline": RELAYED, "remote": {"west": Unknown("no broker answers")}})
     assert [finding.state for finding in found.findings] == ["ok", "unknown"]
-    assert "pathway west: no broker answers" in found.telling[0].seen
+    assert "pathway west: no broker answers" in found.notable[0].seen
 
 
 def test_a_missing_right_is_reported_with_principal_topic_and_purpose() -> None:
     found = examined("rights", {"lacking": (Lacking(needed(SHOP, ["operator"])[0], ("DescribeConfigs",)),)})
     assert found.state == "warn"
-    assert found.telling[0].seen == (
+    assert found.notable[0].seen == (
         "User:ANONYMOUS lacks DescribeConfigs on topic in at localhost:9092: audit recounts it, doctor checks it; "
         "`rejects replay` sends to it"
     )

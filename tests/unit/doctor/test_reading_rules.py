@@ -69,7 +69,7 @@ def test_prefixes_that_begin_with_one_another_are_found() -> None:
 def test_records_held_back_for_a_moment_are_mentioned_but_ok(changes: dict[str, Any]) -> None:
     found = examined("last_stable_offset", changes)
     assert found.state == "ok"
-    assert "12 records" in found.telling[0].seen
+    assert "12 records" in found.notable[0].seen
 
 
 @pytest.mark.parametrize("topic", ["elsewhere", "__consumer_offsets"])

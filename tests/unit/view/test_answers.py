@@ -117,7 +117,7 @@ def test_the_primary_database_answers_again_when_it_has_caught_up(two: Pipeline)
     wait_until(lambda: answers.as_of().store == "primary", 20, "the primary database to answer")
 
 
-def test_without_a_database_the_reason_is_told(two: Pipeline) -> None:
+def test_without_a_database_the_reason_is_reported(two: Pipeline) -> None:
     with pytest.raises(UnavailableError, match="unable to open") as caught:
         Answers(two).as_of()
     assert "surecount view" in caught.value.hint
@@ -134,7 +134,7 @@ def test_a_slow_question_does_not_open_the_breaker(filled: Pipeline) -> None:
     assert answers.as_of().store == "primary"
 
 
-def test_an_unknown_aggregate_of_the_database_is_told(filled: Pipeline) -> None:
+def test_an_unknown_aggregate_of_the_database_is_reported(filled: Pipeline) -> None:
     changed = shop(filled.view.model_dump(exclude_unset=True), key=["shop"])
     with pytest.raises(NotYetError, match="no table") as caught:
         ask(changed)
