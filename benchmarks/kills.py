@@ -72,23 +72,23 @@ def run(kills: int, rate: int, seed: int) -> None:
             for number, program in enumerate(("surecount spool", *_QUEUES)):
                 folder = Path(name, f"run-{number}")
                 folder.mkdir()
-                place = Spools(stack, folder, f"run{number}")
-                place.create_topics()
-                made = _rsyslog(place, folder, _QUEUES[program]) if program in _QUEUES else _spool(place)
+                spools = Spools(stack, folder, f"run{number}")
+                spools.create_topics()
+                made = _rsyslog(spools, folder, _QUEUES[program]) if program in _QUEUES else _spool(spools)
                 with err.status(program):
-                    table.add_row(program, *_measure(made, place, kills, rate, random.Random(seed)))
+                    table.add_row(program, *_measure(made, spools, kills, rate, random.Random(seed)))
         finally:
             stack.down(purge=True)
     out.print(table)
 
 
-def _measure(program: Program, place: Spools, kills: int, rate: int, chance: random.Random) -> list[str]:
+def _measure(program: Program, spools: Spools, kills: int, rate: int, chance: random.Random) -> list[str]:
     running, client = program
     began = time.monotonic()
     with clients(client, _CLIENTS, rate=rate) as senders:
         for _ in range(kills):
             is_frozen, life_s = chance.random() < _FROZEN, chance.uniform(*_LIFE_S)
-            with frozen_broker(place.stack) if is_frozen else nullcontext(), running():
+            with frozen_broker(spools.stack) if is_frozen else nullcontext(), running():
                 wait_for(senders, 1)
                 time.sleep(life_s)
         seconds = time.monotonic() - began
@@ -96,40 +96,40 @@ def _measure(program: Program, place: Spools, kills: int, rate: int, chance: ran
             wait_for(senders, 1)
             for sender in senders:
                 sender.end()
-            _wait_until_quiet(place)
-    found = judge([sender.journal for sender in senders], place.records())
+            _wait_until_quiet(spools)
+    found = judge([sender.journal for sender in senders], spools.records())
     numbers = (found.acknowledged, round(found.acknowledged / seconds), found.lost, found.doubled, found.reordered)
     return [f"{number:,}" for number in numbers]
 
 
-def _wait_until_quiet(place: Spools) -> None:
+def _wait_until_quiet(spools: Spools) -> None:
     """Wait until the topic does not grow any more."""
     ends: Ranges = {}
     since = time.monotonic()
     while time.monotonic() < since + _QUIET_S:
-        now = topics.offsets(place.pipeline.kafka, place.pipeline.pathways[0].topics)
+        now = topics.offsets(spools.pipeline.kafka, spools.pipeline.pathways[0].topics)
         if now != ends:
             ends, since = now, time.monotonic()
         time.sleep(0.5)
 
 
-def _spool(place: Spools) -> Program:
+def _spool(spools: Spools) -> Program:
     @contextmanager
     def running() -> Iterator[None]:
-        place.start()
+        spools.start()
         try:
             yield
         finally:
-            place.kill()
+            spools.kill()
 
-    return running, place.client
+    return running, spools.client
 
 
-def _rsyslog(place: Spools, folder: Path, queue: str) -> Program:
+def _rsyslog(spools: Spools, folder: Path, queue: str) -> Program:
     port, file = pick(set()), folder / "rsyslog.conf"
     text = _RSYSLOG.format(
-        folder=folder, host=HOST, port=port, queue=queue, servers=place.stack.bootstrap_servers,
-        topic=place.pipeline.pathways[0].topics[0],
+        folder=folder, host=HOST, port=port, queue=queue, servers=spools.stack.bootstrap_servers,
+        topic=spools.pipeline.pathways[0].topics[0],
     )  # fmt: skip
     file.write_text(text, encoding="utf-8")
     pid_file = folder / "pid"

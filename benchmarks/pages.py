@@ -1,6 +1,6 @@
 """Write the tables that benchmarks print into the pages of the docs.
 
-A page marks each place with the arguments of its benchmark::
+A page marks each table with the arguments of its benchmark::
 
     <!-- bench latency --seconds 75 -->
     <!-- end -->
@@ -21,7 +21,7 @@ from surecount.errors import SurecountError
 from surecount.local.layout import PROJECT
 
 PAGES = (PROJECT / "docs/results.md", PROJECT / "docs/growth.md")
-_PLACE = re.compile(r"^<!-- bench ([^\n]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+_SECTION = re.compile(r"^<!-- bench ([^\n]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 _TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 
 
@@ -42,7 +42,7 @@ def run(only: Sequence[str]) -> None:
 
 def commands(page: str) -> list[str]:
     """Return the arguments of each benchmark that a page shows."""
-    return _PLACE.findall(page)
+    return _SECTION.findall(page)
 
 
 def with_tables(page: str, arguments: str, printed: str, where: str) -> str:
@@ -55,7 +55,7 @@ def with_tables(page: str, arguments: str, printed: str, where: str) -> str:
         raise SurecountError(f"the benchmark {arguments} printed no table", exit_code=1)
     source = f'{where}: `make bench ARGS="{arguments}"`\n'
     filled = "\n".join([f"<!-- bench {arguments} -->\n", *tables, source, "<!-- end -->"])
-    return _PLACE.sub(lambda place: filled if place[1] == arguments else place[0], page)
+    return _SECTION.sub(lambda section: filled if section[1] == arguments else section[0], page)
 
 
 def _output(arguments: str) -> str:

@@ -38,8 +38,8 @@ class Keys:
         found = self._recent.intersection(digests)
         asked = np.frombuffer(b"".join(digests), _DIGEST)
         for run in self._runs:
-            places = np.minimum(np.searchsorted(run, asked), len(run) - 1)
-            found.update(one.ljust(DIGEST_BYTES, b"\0") for one in asked[run[places] == asked].tolist())
+            indexes = np.minimum(np.searchsorted(run, asked), len(run) - 1)
+            found.update(one.ljust(DIGEST_BYTES, b"\0") for one in asked[run[indexes] == asked].tolist())
         return found
 
     def add(self, digests: Collection[bytes]) -> None:

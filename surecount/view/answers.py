@@ -25,7 +25,7 @@ from surecount.view.queries import BadQueryError, Query
 from surecount.view.records import Shape, format_ms
 from surecount.view.statements import Selection, corrections_of, rows_of
 from surecount.view.store import read_clock, read_missing, read_positions
-from surecount.view.tables import Entry, Place, Tables
+from surecount.view.tables import Entry, Namespace, Tables
 
 FRESH_S = 15.0
 """A database that is behind by less is current."""
@@ -110,7 +110,7 @@ class Answers:
         self._members = []
         for name, setting in settings.items():
             database = Database(pipeline.name, setting, read_only=True, timeout_s=timeout_s)
-            tables = Tables(Place.of(pipeline.name, in_postgres=database.is_postgres))
+            tables = Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres))
             breaker = Breaker(view.open_after, view.probe_every / 1000)
             self._members.append(_Member(name, database, breaker, tables))
 

@@ -8,14 +8,13 @@ from contextlib import contextmanager
 from sqlalchemy import Connection, Table, select
 
 from surecount import config
-from surecount.audit.view import places
-from surecount.audit.view.digests import Numbers, Place
+from surecount.audit.view import row_keys
+from surecount.audit.view.digests import Numbers, RowKey
 from surecount.audit.view.tables import Contents, Missing
 from surecount.view.database import Database
 from surecount.view.layout import read_entries
 from surecount.view.store import read_missing, read_positions
-from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Tables
-from surecount.view.tables import Place as Schema
+from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _LONGEST_S = 6 * 3_600
 _ROWS_AT_ONCE = 10_000
@@ -25,7 +24,7 @@ _ROWS_AT_ONCE = 10_000
 def read_contents(pipeline: str, store: str, setting: config.Store) -> Iterator[Contents]:
     """Read a database in one transaction, while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
-    tables = Tables(Schema.of(pipeline, in_postgres=database.is_postgres))
+    tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
     connection = database.connect()
     try:
         if database.is_postgres:
@@ -49,19 +48,19 @@ def read_contents(pipeline: str, store: str, setting: config.Store) -> Iterator[
         database.close()
 
 
-def _rows(connection: Connection, tables: Tables) -> Iterator[tuple[Place, Numbers]]:
+def _rows(connection: Connection, tables: Tables) -> Iterator[tuple[RowKey, Numbers]]:
     for entry in read_entries(connection, tables).values():
         windows, all_keys, corrections = tables.of(entry)
-        yield from _of_table(connection, windows, places.WINDOWS, entry, [], entry.key)
-        yield from _of_table(connection, all_keys, places.ALL_KEYS, entry, [], ())
+        yield from _of_table(connection, windows, row_keys.WINDOWS, entry, [], entry.key)
+        yield from _of_table(connection, all_keys, row_keys.ALL_KEYS, entry, [], ())
         at = ["partition", "kafka_offset"]
-        yield from _of_table(connection, corrections, places.CORRECTIONS, entry, at, entry.key)
+        yield from _of_table(connection, corrections, row_keys.CORRECTIONS, entry, at, entry.key)
 
 
 def _of_table(
     connection: Connection, table: Table, kind: str, entry: Entry, at: list[str], key: tuple[str, ...]
-) -> Iterator[tuple[Place, Numbers]]:
-    """The rows of a table. ``at`` are columns at the beginning of a place, ``key`` those of key fields."""
+) -> Iterator[tuple[RowKey, Numbers]]:
+    """The rows of a table. ``at`` are columns at the beginning of a row key, ``key`` those of key fields."""
     names = [name for name, _ in entry.shape.key][: len(key)]
     numbers = {COUNT: COUNT} | ({LATE_BY: LATE_BY} if at else {LATE: LATE})
     numbers |= {f"sum.{field}": column for field, column in entry.sums.items()}
@@ -70,5 +69,5 @@ def _of_table(
     first, last = len(at), len(at) + len(key)
     for row in streamed:
         fields = [part for name, value in zip(names, row[first:last], strict=True) for part in (name, value)]
-        place = (kind, entry.shape.aggregate, *row[:first], *fields, *row[last : last + 2])
-        yield place, dict(zip(numbers, row[last + 2 :], strict=True))
+        row_key = (kind, entry.shape.aggregate, *row[:first], *fields, *row[last : last + 2])
+        yield row_key, dict(zip(numbers, row[last + 2 :], strict=True))

@@ -336,7 +336,7 @@ def check_rebuild(pipeline: Pipeline, database: Database) -> None:
 
 
 def rebuild(pipeline: Pipeline, database: Database) -> None:
-    """Fill new tables from all that Kafka has, and put them in the place of the present ones."""
+    """Fill new tables from all that Kafka has, and replace the present ones with them."""
     check_replaceable(pipeline.name, database)
     drop_spare(pipeline.name, database)  # an earlier rebuild may have been killed
     with Session(pipeline, database, is_spare=True) as session:

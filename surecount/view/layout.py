@@ -11,7 +11,7 @@ from sqlalchemy.schema import CreateSchema, SetColumnComment
 from surecount.errors import SurecountError
 from surecount.view.bulk import execute, quoted
 from surecount.view.records import Shape
-from surecount.view.tables import POSTGRES, Entry, Place, Tables, new_entry
+from surecount.view.tables import POSTGRES, Entry, Namespace, Tables, new_entry
 
 VERSION = 1
 """The version of the tables. Another one needs ``--rebuild``."""
@@ -34,7 +34,7 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
 
     Raises SurecountError if the tables are another pipeline's, or of another version.
     """
-    schema = tables.place.schema
+    schema = tables.namespace.schema
     if connection.dialect.name == POSTGRES:
         encoding = connection.exec_driver_sql("SHOW server_encoding").scalar_one()
         if encoding != "UTF8":
@@ -111,24 +111,24 @@ def _add_columns(connection: Connection, tables: Tables, entry: Entry, old: Entr
 
 def drop(connection: Connection, tables: Tables) -> None:
     """Drop all tables of a view, if there are any. Fails if other objects of the database depend on them."""
-    names = set(inspect(connection).get_table_names(schema=tables.place.schema))
+    names = set(inspect(connection).get_table_names(schema=tables.namespace.schema))
     if tables.entries.name in names:
         mine = [name for name in tables.names(read_entries(connection, tables).values()) if name in names]
         for name in mine:
-            execute(connection, f"DROP TABLE {quoted(tables.place.schema, name)}")
-    if tables.place.schema is not None and inspect(connection).has_schema(tables.place.schema):
-        execute(connection, f"DROP SCHEMA {quoted(tables.place.schema)}")
+            execute(connection, f"DROP TABLE {quoted(tables.namespace.schema, name)}")
+    if tables.namespace.schema is not None and inspect(connection).has_schema(tables.namespace.schema):
+        execute(connection, f"DROP SCHEMA {quoted(tables.namespace.schema)}")
 
 
-def replace_main(connection: Connection, spare: Tables, main: Place) -> None:
-    """Put the spare tables in the place of the main ones. Whoever could read those can read these."""
+def replace_main(connection: Connection, spare: Tables, main: Namespace) -> None:
+    """Replace the main tables with the spare ones. Whoever could read those can read these."""
     if main.schema is not None:
-        for grant in connection.scalars(_GRANTS, {"main": main.schema, "spare": spare.place.schema}).all():
+        for grant in connection.scalars(_GRANTS, {"main": main.schema, "spare": spare.namespace.schema}).all():
             execute(connection, grant)
     drop(connection, Tables(main))
-    if spare.place.schema is not None:
-        execute(connection, f"ALTER SCHEMA {quoted(spare.place.schema)} RENAME TO {quoted(main.schema)}")
+    if spare.namespace.schema is not None:
+        execute(connection, f"ALTER SCHEMA {quoted(spare.namespace.schema)} RENAME TO {quoted(main.schema)}")
         return
     for name in spare.names(read_entries(connection, spare).values()):
-        new = name.removeprefix(spare.place.prefix)
+        new = name.removeprefix(spare.namespace.prefix)
         execute(connection, f"ALTER TABLE {quoted(name)} RENAME TO {quoted(new)}")

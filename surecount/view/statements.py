@@ -59,19 +59,19 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None) ->
     rows = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
     if query.is_grouped:
         rows = rows.group_by(*groups.values())
-    place: list[Any] = []
+    cursor: list[Any] = []
     if query.after is not None:
-        place = _read_position(query.after, [columns[name].type for name in order])
+        cursor = _read_position(query.after, [columns[name].type for name in order])
         if order[0] == "start" and not (query.descending and query.span):
             # The comparison of all columns implies this one, but only this one can use an index.
-            limit = literal(place[0].value, Moment())
+            limit = literal(cursor[0].value, Moment())
             rows = rows.where(table.c[START] <= limit if query.descending else table.c[START] >= limit)
     found = rows.subquery()
     by_name = dict(zip(columns, found.c, strict=True))
     sorting = [_sortable(by_name[name]) for name in order]
     selected = select(found).order_by(*(one.desc() if query.descending else one for one in sorting))
-    if place:
-        here, there = tuple_(*sorting), tuple_(*map(_sortable, place))
+    if cursor:
+        here, there = tuple_(*sorting), tuple_(*map(_sortable, cursor))
         selected = selected.where(here < there if query.descending else here > there)
     return Selection(selected.limit(query.limit + 1), tuple(columns), order)
 

@@ -33,7 +33,7 @@ from surecount.view import layout
 from surecount.view.bulk import Staged, stage
 from surecount.view.database import Database
 from surecount.view.records import Batch, Missing, Shape, Total
-from surecount.view.tables import COUNT, END, LATE, LATE_BY, POSTGRES, START, Entry, Place, Tables
+from surecount.view.tables import COUNT, END, LATE, LATE_BY, POSTGRES, START, Entry, Namespace, Tables
 
 _REPLACE_S = 600
 _ASK_S = 10
@@ -81,7 +81,7 @@ class Store:
         ``is_spare`` stands for the tables that a rebuild fills beside the present ones. Raises UnavailableError.
         """
         self._database, self._pipeline = database, pipeline
-        self.tables = Tables(Place.of(pipeline, in_postgres=database.is_postgres, is_spare=is_spare))
+        self.tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=is_spare))
         self._connection = database.connect()
         try:
             with database.begin(self._connection):
@@ -146,8 +146,8 @@ class Store:
         return more
 
     def replace_main(self) -> None:
-        """Put these spare tables in the place of the present ones."""
-        main = Place.of(self._pipeline, in_postgres=self._database.is_postgres)
+        """Replace the present tables with these spare ones."""
+        main = Namespace.of(self._pipeline, in_postgres=self._database.is_postgres)
         with self._database.begin(self._connection, _REPLACE_S):
             layout.replace_main(self._connection, self.tables, main)
 
@@ -239,11 +239,11 @@ def read_missing(connection: Connection, tables: Tables) -> list[Missing]:
 
 def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartition, Position], list[Missing]]:
     """How far each partition is read, and which offsets are missing. Both are empty without tables."""
-    tables = Tables(Place.of(pipeline, in_postgres=database.is_postgres))
+    tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
     connection = database.connect()
     try:
         with database.begin(connection):
-            if not inspect(connection).has_table(tables.positions.name, schema=tables.place.schema):
+            if not inspect(connection).has_table(tables.positions.name, schema=tables.namespace.schema):
                 return {}, []
             return read_positions(connection, tables), read_missing(connection, tables)
     finally:
@@ -256,7 +256,7 @@ def check_replaceable(pipeline: str, database: Database) -> None:
         return
     with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
         try:
-            layout.drop(connection, Tables(Place.of(pipeline, in_postgres=True)))
+            layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=True)))
         except DependentObjectsStillExist as error:
             raise SurecountError(
                 f"the tables in {database} cannot be replaced: {error.diag.message_detail}",
@@ -270,7 +270,7 @@ def drop_spare(pipeline: str, database: Database) -> None:
     connection = database.connect()
     try:
         with database.begin(connection):
-            layout.drop(connection, Tables(Place.of(pipeline, in_postgres=database.is_postgres, is_spare=True)))
+            layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=True)))
     finally:
         connection.close()
 

@@ -82,15 +82,15 @@ _Name = Text().with_variant(Text(collation="C"), POSTGRES)
 
 
 @dataclass(frozen=True)
-class Place:
+class Namespace:
     """Where a view's tables are: a schema of PostgreSQL, or the names in SQLite that begin with ``prefix``."""
 
     schema: str | None
     prefix: str = ""
 
     @classmethod
-    def of(cls, pipeline: str, *, in_postgres: bool, is_spare: bool = False) -> Place:
-        """The place of a pipeline's view; ``is_spare`` is for the tables that ``--rebuild`` fills beside it."""
+    def of(cls, pipeline: str, *, in_postgres: bool, is_spare: bool = False) -> Namespace:
+        """The namespace of a pipeline's view; ``is_spare`` is for the tables that ``--rebuild`` fills beside it."""
         if not in_postgres:
             return cls(None, _SPARE if is_spare else "")
         is_reserved = pipeline.startswith("pg_") or pipeline in ("public", "information_schema")
@@ -168,10 +168,10 @@ def _free(name: str, taken: Collection[str]) -> str:
 class Tables:
     """The tables of a view as SQLAlchemy's objects. May be used by several threads."""
 
-    def __init__(self, place: Place) -> None:
-        self.place = place
+    def __init__(self, namespace: Namespace) -> None:
+        self.namespace = namespace
         self._lock = threading.Lock()
-        self.metadata = MetaData(schema=place.schema)
+        self.metadata = MetaData(schema=namespace.schema)
         self.about = self._table(
             "_view",
             Column("id", Text, primary_key=True, comment="identifies the view; consumer groups are named after it"),
@@ -267,11 +267,11 @@ class Tables:
         """The names of all tables, without schema."""
         own = [table.name for table in (self.about, self.positions, self.entries, self.books, self.missing)]
         of_aggregates = [name for entry in entries for name in names_of(entry.name)]
-        return [*own, *(self.place.prefix + name for name in of_aggregates)]
+        return [*own, *(self.namespace.prefix + name for name in of_aggregates)]
 
     def _key(self, name: str) -> str:
-        full = self.place.prefix + name
-        return full if self.place.schema is None else f"{self.place.schema}.{full}"
+        full = self.namespace.prefix + name
+        return full if self.namespace.schema is None else f"{self.namespace.schema}.{full}"
 
     def _of_aggregate(self, name: str, entry: Entry, *columns: Column[Any], comment: str) -> Table:
         """Return the known table, or a new one if that lacks a column for a sum."""
@@ -284,7 +284,7 @@ class Tables:
     def _table(self, name: str, *columns: Column[Any], comment: str) -> Table:
         if (old := self.metadata.tables.get(self._key(name))) is not None:
             self.metadata.remove(old)
-        return Table(self.place.prefix + name, self.metadata, *columns, comment=comment)
+        return Table(self.namespace.prefix + name, self.metadata, *columns, comment=comment)
 
 
 def _key_columns(entry: Entry, *, primary_key: bool) -> list[Column[Any]]:

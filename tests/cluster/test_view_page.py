@@ -132,7 +132,7 @@ def test_numbers_are_exact_and_corrections_are_shown_as_such(browser: Browser, p
         assert [row[:2] for row in cells(page, "Rejects")] == [["mistyped_field", "1"], ["not_json", "1"]]
 
 
-def test_new_results_appear_and_the_keyboard_s_place_stays(browser: Browser, pipeline: Pipeline) -> None:
+def test_new_results_appear_and_the_keyboard_focus_stays(browser: Browser, pipeline: Pipeline) -> None:
     with opened(browser, pipeline) as page:
         expect(section(page, "Top keys").get_by_role("button").first).to_be_visible()
         page.keyboard.press("Tab")

@@ -1,8 +1,8 @@
 """Compare two large sets of sums, in little memory and in any order.
 
-Each number is weighted by a hash of its place, and added to the digest of one of 4,096 parts. Two sets have the same
-digests if each place has the same sums, however many numbers made them up. Only the places of parts that differ have to
-be looked at.
+Each number is weighted by a hash of its row key, and added to the digest of one of 4,096 parts. Two sets have the same
+digests if each row has the same sums, however many numbers made them up. Only the rows of parts that differ have to
+be compared.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from decimal import Context, Decimal, Inexact
 from functools import lru_cache
 from hashlib import blake2b
 
-Place = tuple[str | int, ...]
-"""Where a number belongs, such as a table, a key and a window."""
+RowKey = tuple[str | int, ...]
+"""What identifies a row, such as a table, a key and a window."""
 Numbers = Mapping[str, int | Decimal | None]
-"""Numbers of a place by name. None counts as 0."""
+"""Numbers of a row by name. None counts as 0."""
 
 _PARTS = 4_096
 _PRIME = (1 << 127) - 1
@@ -29,10 +29,10 @@ class Digests:
         self._sums = [0] * _PARTS
         self.added = 0
 
-    def add(self, place: Place, numbers: Numbers) -> None:
-        """Add numbers to those of a place."""
+    def add(self, row_key: RowKey, numbers: Numbers) -> None:
+        """Add numbers to those of a row."""
         self.added += 1
-        weight = _hash(place)
+        weight = _hash(row_key)
         total = sum(_name_weight(name) * _residue(number) for name, number in numbers.items() if number)
         self._sums[weight % _PARTS] = (self._sums[weight % _PARTS] + weight * total) % _PRIME
 
@@ -42,32 +42,32 @@ class Digests:
 
 
 class Totals:
-    """The numbers of each place in some parts."""
+    """The numbers of each row in some parts."""
 
     def __init__(self, parts: Collection[int]) -> None:
         self._parts = parts
-        self._places: dict[Place, dict[str, Decimal]] = {}
+        self._rows: dict[RowKey, dict[str, Decimal]] = {}
 
-    def add(self, place: Place, numbers: Numbers) -> None:
-        """Add numbers to those of a place, if it is in these parts."""
-        if _hash(place) % _PARTS in self._parts:
-            total = self._places.setdefault(place, {})
+    def add(self, row_key: RowKey, numbers: Numbers) -> None:
+        """Add numbers to those of a row, if it is in these parts."""
+        if _hash(row_key) % _PARTS in self._parts:
+            total = self._rows.setdefault(row_key, {})
             for name, number in numbers.items():
                 total[name] = _EXACT.add(total.get(name, Decimal()), Decimal(number or 0))
 
-    def differences(self, other: Totals) -> Iterator[tuple[Place, Numbers, Numbers]]:
-        """The places that differ from those of another set, with the numbers of both. Zeros are left out."""
-        for place in sorted({*self._places, *other._places}, key=repr):
+    def differences(self, other: Totals) -> Iterator[tuple[RowKey, Numbers, Numbers]]:
+        """The rows that differ from those of another set, with the numbers of both. Zeros are left out."""
+        for row_key in sorted({*self._rows, *other._rows}, key=repr):
             here, there = (
-                {name: number for name, number in places.get(place, {}).items() if number}
-                for places in (self._places, other._places)
+                {name: number for name, number in rows.get(row_key, {}).items() if number}
+                for rows in (self._rows, other._rows)
             )
             if here != there:
-                yield place, here, there
+                yield row_key, here, there
 
 
-def _hash(place: Place) -> int:
-    return int.from_bytes(blake2b(repr(place).encode("utf-8", "surrogatepass"), digest_size=15).digest(), "little")
+def _hash(row_key: RowKey) -> int:
+    return int.from_bytes(blake2b(repr(row_key).encode("utf-8", "surrogatepass"), digest_size=15).digest(), "little")
 
 
 @lru_cache(maxsize=4096)

@@ -17,8 +17,8 @@ from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.offsets.read_ranges import Progress, first_appended
 from surecount.audit.offsets.retention import Evidence
 from surecount.audit.records.times import FOREVER, NEVER
-from surecount.audit.view.digests import Digests, Numbers, Place, Totals
-from surecount.audit.view.places import places_of, stored_time
+from surecount.audit.view.digests import Digests, Numbers, RowKey, Totals
+from surecount.audit.view.row_keys import rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from surecount.config import Pipeline
 
 _MAX_PARTS = 64
-"""How many parts the second reading looks at. Each has a 4,096th of all places."""
+"""How many parts the second reading looks at. Each has a 4,096th of all rows."""
 
 
 @dataclass(frozen=True)
@@ -56,12 +56,12 @@ class Contents:
     positions: Mapping[TopicPartition, int]
     missing: Sequence[Missing]
     kept_since: str
-    rows: Iterable[tuple[Place, Numbers]]
+    rows: Iterable[tuple[RowKey, Numbers]]
 
 
 Open = Callable[[], AbstractContextManager[Contents]]
 """Opens a database. Each call sees its contents at that moment."""
-Take = Callable[[Place, Numbers], None]
+Take = Callable[[RowKey, Numbers], None]
 
 
 class TableAudit:
@@ -89,7 +89,7 @@ class TableAudit:
         )  # fmt: skip
 
     def _look_at(self, opened: Open, parts: frozenset[int]) -> list[Difference]:
-        """Compare the places of some parts one by one."""
+        """Compare the rows of some parts one by one."""
         expected, found = Totals(parts), Totals(parts)
         contents, _ = self._read(opened, found.add, expected.add)
         return [_difference(contents.store, *one) for one in expected.differences(found)]
@@ -103,13 +103,13 @@ class TableAudit:
         with rare_garbage_collection():
             with opened() as contents:
                 since = max(since, contents.kept_since)
-                for place, numbers in contents.rows:
-                    if place[-1] > since:  # type: ignore[operator]
-                        take_row(place, numbers)
+                for row_key, numbers in contents.rows:
+                    if row_key[-1] > since:  # type: ignore[operator]
+                        take_row(row_key, numbers)
             ranges = {at: (starts[at], max(starts[at], end)) for at, end in contents.positions.items() if at in starts}
-            for place, numbers in self._records(ranges, contents.missing):
-                if place[-1] > since:  # type: ignore[operator]
-                    take_record(place, numbers)
+            for row_key, numbers in self._records(ranges, contents.missing):
+                if row_key[-1] > since:  # type: ignore[operator]
+                    take_record(row_key, numbers)
         return contents, since
 
     def _kept(self) -> tuple[dict[TopicPartition, int], str]:
@@ -120,8 +120,8 @@ class TableAudit:
         deleted_ms = max(first_appended(cut, self._open).values(), default=NEVER)
         return {at: begin for at, (begin, _) in ranges.items()}, stored_time(self._evidence.latest(deleted_ms))
 
-    def _records(self, ranges: Ranges, missing: Sequence[Missing]) -> Iterator[tuple[Place, Numbers]]:
-        """What records add to each place. Those that the view says it does not have are left out."""
+    def _records(self, ranges: Ranges, missing: Sequence[Missing]) -> Iterator[tuple[RowKey, Numbers]]:
+        """What records add to each row. Those that the view says it does not have are left out."""
         total = sum(end - begin for begin, end in ranges.values())
         with self._open(ranges) as reader:
             while not reader.done:
@@ -130,7 +130,7 @@ class TableAudit:
                     for message in run.messages:
                         offset = offset_of(message)
                         if not any(one.first_offset <= offset <= one.last_offset for one in gaps):
-                            yield from places_of(run.topic_partition[1], offset, message.value())
+                            yield from rows_of(run.topic_partition[1], offset, message.value())
                 if self._on_progress is not None:
                     self._on_progress(reader.offsets_read, total)
 
@@ -138,9 +138,9 @@ class TableAudit:
         return TopicReader(self._pipeline.kafka, ranges, spread_ms=FOREVER, timeout_s=self._timeout_s)
 
 
-def _difference(store: str, place: Place, expected: Numbers, found: Numbers) -> Difference:
+def _difference(store: str, row_key: RowKey, expected: Numbers, found: Numbers) -> Difference:
     """A difference between a table and the topics."""
-    table, aggregate, *fields, start, end = place
+    table, aggregate, *fields, start, end = row_key
 
     def shown(numbers: Numbers) -> str:
         return ", ".join(f"{name} {number}" for name, number in sorted(numbers.items())) or "nothing"

@@ -52,21 +52,21 @@ async function ask(path, parameters = []) {
 // Replaces a table, unless it is the same. Focus and open details stay in rows that are still there.
 // A head that begins with # is of numbers. A cell is a text, or has a node, and a text that changes with it.
 function show(id, heads, rows, empty) {
-  const place = find(id);
+  const container = find(id);
   const shape = JSON.stringify([heads, empty, rows.map((row) => [row.className, row.cells.map((cell) => cell?.text ?? cell)])]);
-  if (place.dataset.shape === shape) return;
-  place.dataset.shape = shape;
-  if (!rows.length) return place.replaceChildren(element("p", { className: "note", textContent: empty }));
+  if (container.dataset.shape === shape) return;
+  container.dataset.shape = shape;
+  if (!rows.length) return container.replaceChildren(element("p", { className: "note", textContent: empty }));
   const isNumber = (index) => heads[index].startsWith("#");
   const cell = (content, index) => element("td", { className: isNumber(index) ? "number" : "" },
     content?.node ?? (isNumber(index) ? number(content) : visible(content ?? "")));
   const head = element("tr", {}, ...heads.map((text, index) =>
     element("th", { scope: "col", className: isNumber(index) ? "number" : "", textContent: text.replace(/^#/, "") })));
   const body = rows.map((row) => element("tr", { className: row.className ?? "" }, ...row.cells.map(cell)));
-  const focused = place.contains(document.activeElement) ? document.activeElement.dataset.id : undefined;
-  const open = new Set([...place.querySelectorAll("details[open]")].map((one) => one.dataset.id));
-  place.replaceChildren(element("table", {}, element("thead", {}, head), element("tbody", {}, ...body)));
-  for (const one of place.querySelectorAll("[data-id]")) {
+  const focused = container.contains(document.activeElement) ? document.activeElement.dataset.id : undefined;
+  const open = new Set([...container.querySelectorAll("details[open]")].map((one) => one.dataset.id));
+  container.replaceChildren(element("table", {}, element("thead", {}, head), element("tbody", {}, ...body)));
+  for (const one of container.querySelectorAll("[data-id]")) {
     if (one.tagName === "DETAILS") one.open = open.has(one.dataset.id);
     if (one.dataset.id === focused) one.focus();
   }
@@ -93,14 +93,14 @@ async function showSeries(asOf) {
   const { rows } = await ask(`v1/${one.name}`, [["group_by", find("span").value], ...since(asOf)]);
   if (asked !== question()) return;
   const withLate = find("column").value === "count" && rows.some((row) => row.late);
-  const place = find("series");
-  place.setAttribute("aria-label", `Bars: ${columnText()} of ${one.name} for ${spanText()}. The table below has the numbers.`);
-  draw(place, rows, withLate);
+  const container = find("series");
+  container.setAttribute("aria-label", `Bars: ${columnText()} of ${one.name} for ${spanText()}. The table below has the numbers.`);
+  draw(container, rows, withLate);
   show("series-table", ["start (UTC)", `#${columnText()}`, "#of these late"],
     [...rows].reverse().map((row) => ({ cells: [time(row.start), amount(row), row.late] })), "No windows yet");
 }
 
-function draw(place, rows, withLate) {
+function draw(container, rows, withLate) {
   const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
   const look = JSON.stringify([columnText(), spanMs(), withLate, color("--text")]);
   const data = [rows.map((row) => Date.parse(row.start) / 1000), rows.map((row) => Number(amount(row) ?? 0))];
@@ -124,7 +124,7 @@ function draw(place, rows, withLate) {
   });
   const half = spanMs() / 2000;
   const plot = new uPlot({
-    width: place.clientWidth, height: 240, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), "Etc/UTC"),
+    width: container.clientWidth, height: 240, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), "Etc/UTC"),
     cursor: { drag: { x: false, y: false } },
     scales: { x: { range: (_plot, from, to) => [from - half, to + half] }, y: { range: (_plot, from, to) => [Math.min(0, from), Math.max(0, to) * 1.05 || 1] } },
     series: [
@@ -133,7 +133,7 @@ function draw(place, rows, withLate) {
       ...(withLate ? [series("of these late", color("--late"), (row) => row.late)] : []),
     ],
     axes: [{ ...axis, values: ticks }, { ...axis, size: 60, values: (_plot, values) => values.map((value) => short.format(value)) }],
-  }, data, place);
+  }, data, container);
   state.chart = { plot, look };
 }
 

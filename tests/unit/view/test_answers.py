@@ -13,7 +13,7 @@ from surecount.config import Pipeline
 from surecount.view.answers import Answers, NotYetError
 from surecount.view.database import Database, TooLongError, UnavailableError
 from surecount.view.queries import parse
-from surecount.view.tables import Place, Tables
+from surecount.view.tables import Namespace, Tables
 from surecount.waiting import wait_until
 from tests.support.filled_view import SOME, fill, shop, window
 from tests.support.postgres import needs_postgres
@@ -153,7 +153,7 @@ def test_the_alternate_database_answers_while_the_primary_one_is_locked(view: di
 
 def test_windows_that_are_being_deleted_are_left_out(filled: Pipeline) -> None:
     database, since = Database("shop", filled.view), "2026-01-06T00:00:00.000Z"
-    about = Tables(Place.of("shop", in_postgres=database.is_postgres)).about
+    about = Tables(Namespace.of("shop", in_postgres=database.is_postgres)).about
     with database.connect() as connection, database.begin(connection):
         connection.execute(about.update().values(kept_since=since))
     assert [row["start"] for row in ask(filled, group_by=["day"])] == [since]

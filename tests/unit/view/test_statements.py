@@ -76,8 +76,8 @@ FORGED: list[Any] = [
 ]
 
 
-def cursor(place: Any) -> str:
-    return urlsafe_b64encode(json.dumps(place).encode()).decode()
+def cursor(position: Any) -> str:
+    return urlsafe_b64encode(json.dumps(position).encode()).decode()
 
 
 @pytest.mark.parametrize("after", [*map(cursor, FORGED), "x", "ü", "[]", cursor([START, "ada", 1, START])[:-2]])

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.view.records import Shape
-from surecount.view.tables import Entry, Place, names_of, new_entry
+from surecount.view.tables import Entry, Namespace, names_of, new_entry
 
 NAMES = st.text(min_size=1, max_size=90).filter(lambda text: text.isprintable()) | st.sampled_from(
     ["count", "Count", "late", "window_start", "partition", "x" * 70, "x" * 71, "X" * 70, "count_2"]
@@ -35,7 +35,7 @@ def test_tables_are_unique(aggregates: list[str]) -> None:
 
 
 def test_schemas_that_postgres_reserves_get_another_name() -> None:
-    schemas = [Place.of(name, in_postgres=True).schema for name in ("shop", "public", "pg_x", "a" * 63)]
+    schemas = [Namespace.of(name, in_postgres=True).schema for name in ("shop", "public", "pg_x", "a" * 63)]
     assert schemas == ["shop", "view_public", "view_pg_x", "a" * 63]
-    spare = Place.of("a" * 63, in_postgres=True, is_spare=True).schema
+    spare = Namespace.of("a" * 63, in_postgres=True, is_spare=True).schema
     assert spare is not None and len(spare) <= 63 and spare.endswith("~new")

@@ -1,13 +1,13 @@
-"""Where a result or a correction belongs in the tables of a view, as docs/view.md describes them.
+"""The rows of a view's tables to which a result or a correction adds, as docs/view.md describes them.
 
-Each aggregate has three tables. A place in them is a tuple that begins with the table and the aggregate, and ends with
-start and end of the window:
+Each aggregate has three tables. A row key is a tuple that begins with the table and the aggregate, and ends with
+start and end of the window. Between them it has:
 
 - ``WINDOWS``: name and value of each key field
-- ``ALL_KEYS``: nothing else
+- ``ALL_KEYS``: nothing
 - ``CORRECTIONS``: partition, offset, name and value of each key field
 
-Besides sums, the numbers of a place are ``count``, ``late`` and ``late_by_ms``.
+Besides sums, the numbers of a row are ``count``, ``late`` and ``late_by_ms``.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ from typing import Any
 
 from surecount.audit.records import times
 from surecount.audit.records.times import FOREVER, NEVER
-from surecount.audit.view.digests import Numbers, Place
+from surecount.audit.view.digests import Numbers, RowKey
 
 WINDOWS, ALL_KEYS, CORRECTIONS = "windows", "windows of all keys", "corrections"
 
 _KEY_BYTES = 2_400
 
 
-def places_of(partition: int, offset: int, value: bytes | None) -> Iterator[tuple[Place, Numbers]]:
-    """What a record adds to each place. Nothing for one that is malformed, which the audit of the jobs reports."""
+def rows_of(partition: int, offset: int, value: bytes | None) -> Iterator[tuple[RowKey, Numbers]]:
+    """What a record adds to each row. Nothing for a malformed record, which the audit of the jobs reports."""
     try:
         record: dict[str, Any] = json.loads(value or b"", parse_float=Decimal)
         aggregate, key, late_by_ms = record["aggregate"], record["key"], record.get("late_by_ms")
@@ -48,7 +48,7 @@ def places_of(partition: int, offset: int, value: bytes | None) -> Iterator[tupl
 
 
 def stored_key(value: str | int, fields: int) -> str | int:
-    """The value of a key field as databases hold it, if the key has so many ``fields``.
+    """The value of a key field as databases hold it, in a key with this number of ``fields``.
 
     NUL and the escape character ␀ are escaped. A long text is cut, and its SHA-256 follows.
     """

@@ -1,4 +1,4 @@
-"""The audit computes the places of records itself, and agrees with what a view stores."""
+"""The audit computes the row keys of records itself, and agrees with what a view stores."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.audit.records.times import FOREVER, NEVER
-from surecount.audit.view.places import ALL_KEYS, CORRECTIONS, WINDOWS, places_of, stored_key, stored_time
+from surecount.audit.view.row_keys import ALL_KEYS, CORRECTIONS, WINDOWS, rows_of, stored_key, stored_time
 from surecount.view.records import format_ms, key_text
 
 RECORD = {
@@ -27,18 +27,18 @@ SUMS = {"sum.amount": 5, "sum.tax": Decimal("0.10"), "sum.weight": Decimal("0.5"
 
 def test_a_result_belongs_to_two_tables_and_a_correction_to_three() -> None:
     key = ("customer", "ada", "shard", 7)
-    assert [*places_of(0, 9, json.dumps(RECORD).encode())] == [
+    assert [*rows_of(0, 9, json.dumps(RECORD).encode())] == [
         ((WINDOWS, "a", *key, *WINDOW), {"count": 3, "late": 0, **SUMS}),
         ((ALL_KEYS, "a", *WINDOW), {"count": 3, "late": 0, **SUMS}),
     ]
-    *both, correction = places_of(0, 9, json.dumps({**RECORD, "late_by_ms": 4}).encode())
+    *both, correction = rows_of(0, 9, json.dumps({**RECORD, "late_by_ms": 4}).encode())
     assert [numbers["late"] for _, numbers in both] == [3, 3]
     assert correction == ((CORRECTIONS, "a", 0, 9, *key, *WINDOW), {"count": 3, "late_by_ms": 4, **SUMS})
 
 
 @pytest.mark.parametrize("value", [None, b"", b"[]", b"{}", json.dumps({**RECORD, "start": "yesterday"}).encode()])
-def test_a_malformed_record_has_no_place(value: bytes | None) -> None:
-    assert not [*places_of(0, 0, value)]
+def test_a_malformed_record_has_no_row(value: bytes | None) -> None:
+    assert not [*rows_of(0, 0, value)]
 
 
 @given(st.text("x\0␀é😀") | st.text(), st.integers(1, 30), st.integers(1, 3_000))
