@@ -112,7 +112,7 @@ def start_and_end(arguments: Namespace) -> tuple[dict[str, str], bool, bool]:
     - whether it begins at the committed offsets of its group, as after a recovery from a backup.
     """
     moved = (text.rpartition(":") for text in arguments.moved)
-    return {old: new for old, _, new in moved}, arguments.bounded, arguments.generation > 0
+    return {old: new for old, _, new in moved}, arguments.bounded, arguments.recovery_number > 0
 
 
 def _projected_fields(pipeline: Pipeline) -> list[str]:
@@ -222,7 +222,7 @@ def with_recovery_number(uid: str, arguments: Namespace) -> str:
 
     The source or sink then ignores offsets and transactions in the snapshot, which belong to topics that are gone.
     """
-    return f"{uid}_{arguments.generation}" if arguments.generation else uid
+    return f"{uid}_{arguments.recovery_number}" if arguments.recovery_number else uid
 
 
 def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:

@@ -162,8 +162,9 @@ def _arguments(description: str | None) -> argparse.Namespace:
         "--bounded", action="store_true", help="read to the present end of the topics, close all windows, end"
     )
     parser.add_argument(
-        "--generation", type=int, default=0, help="recovery number: how often the topics were restored from a backup"
-    )
+        "--generation", dest="recovery_number", type=int, default=0, metavar="GENERATION",
+        help="recovery number: how often the topics were restored from a backup",
+    )  # fmt: skip
     parser.add_argument(
         "--moved", action="append", default=[], metavar="TOPIC:PARTITION:OFFSET:TO",
         help="begin a partition at TO instead of the snapshot's OFFSET, which Kafka has deleted",

@@ -122,7 +122,7 @@ def _to_dict(listed: Listed) -> dict[str, Any]:
                 "snapshot": run.snapshot,
                 "parallelism": run.parallelism,
                 "accepted": run.accepted,
-                "generation": run.generation,
+                "generation": run.recovery_number,
                 "stopped_with": run.stopped_with,
                 "config_hash": run.config_hash,
                 "code_hash": run.code_hash,

@@ -48,7 +48,7 @@ class WaitingClient:
 
     def can_submit(self, run: Run) -> bool:
         """Whether it still waits, and has built the job that ``run`` describes."""
-        built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "generation", "topic_ids")
+        built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "recovery_number", "topic_ids")
         is_same = all(getattr(run, name) == getattr(self.expected, name) for name in built_from)
         return is_same and run.snapshot is not None and self.process.poll() is None
 
@@ -192,7 +192,7 @@ def _command(
         "--name", job.name,
         *(["--pathway", job.pathway.name] if job.pathway else []),
         *(["--bounded"] if run.bounded else []),
-        *(["--generation", str(run.generation)] if run.generation else []),
+        *(["--generation", str(run.recovery_number)] if run.recovery_number else []),
         *(part for reset in resets for part in ("--moved", reset)),
     ]  # fmt: skip
 

@@ -245,7 +245,7 @@ def _namesake(
     A source commits its offsets only after a checkpoint is complete. The rule is skipped after a start from an older
     snapshot and after a recovery from a backup, because earlier runs may have committed higher offsets there.
     """
-    if not runs or "not_newest" in runs[-1].accepted or newest.moved or newest.generation:
+    if not runs or "not_newest" in runs[-1].accepted or newest.moved or newest.recovery_number:
         return
     ahead = [
         f"{topic} partition {partition}: {offset}, but {newest.offsets[topic, partition]} in {newest.path}"

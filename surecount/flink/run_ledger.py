@@ -88,7 +88,7 @@ class Run:
     - ``begins``: the earliest offsets of the source topics at the start. The run could not read records before them.
     - ``accepted``: codes of the refusals that were overridden with ``--accept``.
     - ``topic_ids``, ``output_ids``: ids of the topics that the job reads and writes, by name, if known.
-    - ``generation``: the recovery number, which counts recoveries of the topics from a backup before this run.
+    - ``recovery_number``: counts recoveries of the topics from a backup before this run. Stored as ``generation``.
 
     Added from later events:
 
@@ -113,7 +113,7 @@ class Run:
     topic_ids: dict[str, str] = field(default_factory=dict)
     output_ids: dict[str, str] = field(default_factory=dict)
     begins: tuple[tuple[str, int, int], ...] = ()
-    generation: int = 0
+    recovery_number: int = 0
     stopped_with: str | None = None
     stopped_ms: int | None = None
     moved: Moved | None = None
@@ -180,7 +180,9 @@ class Ledger:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""
         # Not only by file name: earlier versions used random job ids.
         taken = any(name.startswith(f"{run.number:06}-run-") for name in self._folder.files())
-        if taken or not self._create(_file(run, "run"), asdict(run)):
+        content = asdict(run)
+        content["generation"] = content.pop("recovery_number")
+        if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
 
     def refused(self, run: Run, why: str) -> None:
@@ -306,7 +308,8 @@ def _run(content: dict[str, Any], events: Mapping[str, dict[str, Any] | None]) -
     refused, stopped, moved = events["refused"], events["stopped"], events["moved"]
     return Run(
         **{
-            **content,
+            **{name: value for name, value in content.items() if name != "generation"},
+            "recovery_number": content.get("generation", 0),
             "offsets": _offsets(content["offsets"]),
             "begins": _offsets(content.get("begins", ())),
             "accepted": tuple(content["accepted"]),

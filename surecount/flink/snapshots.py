@@ -43,7 +43,7 @@ class Snapshot:
     - ``committables``: transactions that a job must commit when it starts from this snapshot, unless they are
       committed.
     - ``moved``: whether ``offsets`` were translated to topics that were restored from a backup.
-    - ``generation``: the recovery number for a run that starts from this snapshot.
+    - ``recovery_number``: the recovery number for a run that starts from this snapshot.
     """
 
     path: str
@@ -56,7 +56,7 @@ class Snapshot:
     offsets: Mapping[TopicPartition, int]
     committables: tuple[Committable, ...] = ()
     moved: bool = False
-    generation: int = 0
+    recovery_number: int = 0
 
 
 @dataclass(frozen=True)
@@ -174,7 +174,7 @@ def _parsed(paths: Mapping[str, Run], answers: list[dict[str, Any]]) -> tuple[li
                 run=run,
                 offsets=offsets,
                 committables=committables,
-                generation=run.generation,
+                recovery_number=run.recovery_number,
             )
         )
     return snapshots, gone
@@ -235,7 +235,7 @@ def with_translated_offsets(snapshot: Snapshot, runs: Sequence[Run]) -> Snapshot
     before the recovery.
     """
     run = snapshot.run
-    if run.moved is None and run.generation == runs[-1].generation:
+    if run.moved is None and run.recovery_number == runs[-1].recovery_number:
         return snapshot
     if run.moved is None or run.moved.savepoint != Folder(snapshot.path).name:
         raise SurecountError(
@@ -245,7 +245,7 @@ def with_translated_offsets(snapshot: Snapshot, runs: Sequence[Run]) -> Snapshot
         )
     offsets = {(topic, partition): offset for topic, partition, offset in run.moved.offsets}
     # Open transactions did not survive: their records were restored with the outputs, or are lost.
-    return replace(snapshot, offsets=offsets, committables=(), moved=True, generation=run.generation + 1)
+    return replace(snapshot, offsets=offsets, committables=(), moved=True, recovery_number=run.recovery_number + 1)
 
 
 def _is_complete(folder: Folder) -> bool:

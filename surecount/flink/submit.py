@@ -136,13 +136,13 @@ def submit(
                 topic_ids=ids_of_topics(job) or (origin.run.topic_ids if origin else {}),
                 output_ids=topics.ids_of(pipeline.kafka, job.outputs),
                 begins=first_offsets(job),
-                generation=origin.generation if origin else last.generation if last else 0,
+                recovery_number=origin.recovery_number if origin else last.recovery_number if last else 0,
             )
             ledger.keep_code(run.code_hash, zip_code(shipped))
             on_step(Step.RECORDING.of(job.name))
             # Before the submission: without a record of its run, a job's snapshots could not be restored.
             ledger.add(run)
-        if run.generation:
+        if run.recovery_number:
             # After a recovery from a backup, sources start at the committed offsets, not at those in their state. In
             # later runs this still holds for partitions without a record read since.
             offsets = (
@@ -192,7 +192,7 @@ def offset_resets(job: Job, run: Run) -> list[str]:
     Without them the source would fail. The checks have shown that only transaction markers are missing, or the user has
     accepted the loss.
     """
-    if not run.offsets or run.generation:
+    if not run.offsets or run.recovery_number:
         return []
     try:
         available = topics.offsets(*job.reads)

@@ -62,7 +62,7 @@ def moments(runs: Sequence[Run]) -> list[Moment]:
     return [
         Moment(run.started_ms, {(topic, partition): offset for topic, partition, offset in run.offsets})
         for run in runs
-        if run.offsets and run.generation == runs[-1].generation
+        if run.offsets and run.recovery_number == runs[-1].recovery_number
     ]
 
 

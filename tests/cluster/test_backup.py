@@ -134,7 +134,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
     ids = second_life.start(second.pipeline.jobs)
     wait_until(lambda: second.flink.checkpoints(ids[second.job])["counts"]["completed"] >= 2, 60, "checkpoints")
     second_life.rescale([second.job], 1)
-    assert [run.generation for run in second_life.ledger(second.job).runs()] == [0, 1, 1]
+    assert [run.recovery_number for run in second_life.ledger(second.job).runs()] == [0, 1, 1]
     with pytest.raises(SurecountError, match="has runs that the backup does not know"):
         recovery(second).prepare()
     sent = generate(second.pipeline, Options(events=2_000, keys=50, rate=500, disorder_ms=500, seed=14))

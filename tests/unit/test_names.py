@@ -117,6 +117,6 @@ def test_a_field_name_is_refused_or_appears_unchanged_in_results(names: list[str
     assert (found.key, found.sums) == (("ada", 'q"{}%s'), (3, 5))
     # The jar gets the names in one string, separated by quotation marks.
     outermost = '"'.join(dict.fromkeys(path.split(".")[0] for path in names))
-    arguments = Namespace(bounded=False, generation=0, moved=[], topic_ids={})
+    arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={})
     read = record_batch_properties(pipeline, pipeline.aggregate_job, ["in"], arguments, uid="1_kafka", projected=True)
     assert read["surecount.record.batch.fields"] == outermost

@@ -219,7 +219,7 @@ def test_parallelism_has_a_limit() -> None:
         # An earlier run of the same job may have committed the offset.
         ({("in", 0): 71}, replace(RUN, accepted=("not_newest",)), NEWEST, False),
         # After a recovery, the offset may come from the restored topics.
-        ({("in", 0): 71}, RUN, replace(NEWEST, generation=1), False),
+        ({("in", 0): 71}, RUN, replace(NEWEST, recovery_number=1), False),
         ({("in", 0): 71}, RUN, replace(NEWEST, moved=True), False),
     ],
 )

@@ -30,7 +30,7 @@ def test_runs_are_read_as_they_were_written(tmp_path: Path) -> None:
     assert read == [runs[0], stopped, runs[2]]
     # A recovery writes the translated offsets before the run, and may be interrupted in between.
     moved = Moved("savepoint-dddddd-1", (("in", 0, 9),))
-    later = replace(a_run(11, "d" * 32), generation=1)
+    later = replace(a_run(11, "d" * 32), recovery_number=1)
     ledger(tmp_path).moved(later, moved)
     assert len(ledger(tmp_path).runs()) == 3
     ledger(tmp_path).add(later)
@@ -185,3 +185,10 @@ def test_failed_commits_are_remembered_until_they_are_accepted(tmp_path: Path) -
     of_job.note_lost(second, 0, {"rejects": 2})
     (lost,) = of_job.lost()
     assert lost == Lost(2, second.job_id, 0, {"rejects": 2}, lost.at_ms)
+
+
+def test_the_recovery_number_is_stored_as_generation(tmp_path: Path) -> None:
+    ledger(tmp_path).add(replace(a_run(), recovery_number=2))
+    (file,) = tmp_path.rglob("*-run-*.json")
+    assert '"generation": 2' in file.read_text()
+    assert "recovery_number" not in file.read_text()

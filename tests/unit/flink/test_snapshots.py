@@ -101,11 +101,11 @@ def test_a_partition_without_records_has_the_offset_where_its_run_began() -> Non
 def test_a_recovered_savepoint_has_the_translated_offsets_of_the_ledger() -> None:
     brought = replace(RUN, moved=Moved("savepoint-000001-x", (("in", 0, 7),)))
     snapshot = checkpoint(brought, 7, path="file:///there/savepoint-000001-x", committables=(("p", 1, 1),))
-    died_at_once = replace(run(2, snapshot.path), generation=1)
+    died_at_once = replace(run(2, snapshot.path), recovery_number=1)
     for runs in ([brought], [brought, died_at_once]):
         moved = with_translated_offsets(snapshot, runs)
-        assert (moved.offsets, moved.committables, moved.moved, moved.generation) == ({("in", 0): 7}, (), True, 1)
-    its_own = replace(checkpoint(died_at_once, 8), generation=1)
+        assert (moved.offsets, moved.committables, moved.moved, moved.recovery_number) == ({("in", 0): 7}, (), True, 1)
+    its_own = replace(checkpoint(died_at_once, 8), recovery_number=1)
     assert with_translated_offsets(its_own, [brought, died_at_once]) == its_own
     for old in (checkpoint(brought, 6), checkpoint(RUN, 6)):
         with pytest.raises(SurecountError, match="before the topics were restored"):

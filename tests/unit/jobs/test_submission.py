@@ -91,7 +91,7 @@ pipeline = parse(
     },
     "p.toml",
 )
-arguments = Namespace(bounded=False, generation=0, moved=[], topic_ids={})
+arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={})
 for job in (ingest, aggregate):
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, {}))
     job.build(environment, pipeline, arguments)

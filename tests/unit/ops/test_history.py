@@ -56,5 +56,5 @@ def test_unread_records_that_were_deleted_before_a_run_began_are_found() -> None
 def test_ids_and_offsets_from_before_a_recovery_are_ignored() -> None:
     moved = replace(SECOND, moved=Moved("savepoint-1", (("in", 0, 5),)))
     assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved]).topic_ids == {}
-    third = run(3, {"in": 7}, {"in": 0}, generation=1)
+    third = run(3, {"in": 7}, {"in": 0}, recovery_number=1)
     assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved, third]).moments == [Moment(3_000, {("in", 0): 7})]
