@@ -14,7 +14,7 @@ from surecount.audit.offsets.consistent_cut import Cut, find_cut
 from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms
 from surecount.audit.offsets.retention import Evidence, Moment
 from surecount.audit.offsets.stages import Stage, aggregate_stage, ingest_stage, relay_stage
-from surecount.audit.offsets.topic_identity import made_anew
+from surecount.audit.offsets.topic_identity import recreated_or_deleted
 from surecount.audit.recount import Recount
 from surecount.audit.spools import audit_spools
 from surecount.audit.upstream import Upstream
@@ -125,6 +125,6 @@ def _recreated_topics(pipeline: Pipeline, known: Mapping[str, Past]) -> list[Dif
             continue
         with suppress(NoBrokerError):
             now = {**ids_of(pipeline.kafka, job.outputs), **ids_of(*job.reads)}
-            for topic, detail in made_anew({**past.output_ids, **past.topic_ids}, now, past.topic_ids):
+            for topic, detail in recreated_or_deleted({**past.output_ids, **past.topic_ids}, now, past.topic_ids):
                 found.setdefault(topic, Difference("topic_made_anew", detail, topic))
     return list(found.values())

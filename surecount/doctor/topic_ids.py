@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from surecount.audit.offsets.topic_identity import made_anew
+from surecount.audit.offsets.topic_identity import recreated_or_deleted
 from surecount.config import Job, Pipeline
 from surecount.doctor.facts import Facts, Unknown, require
 from surecount.doctor.findings import Finding
@@ -29,7 +29,7 @@ def check_job(name: str, run: Run, found: Mapping[str, str] | Unknown) -> list[F
     if isinstance(found, Unknown):
         return [Finding("unknown", f"{name}: whether its topics are the same as at its start is unknown: {found.why}")]
     was = {**run.output_ids, **run.topic_ids}
-    wrong = [Finding("fail", f"{name}: {message}") for _, message in made_anew(was, found, run.topic_ids)]
+    wrong = [Finding("fail", f"{name}: {message}") for _, message in recreated_or_deleted(was, found, run.topic_ids)]
     return wrong or [Finding("ok", f"{name} has the same {len(was)} topics as at its start")]
 
 

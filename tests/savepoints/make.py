@@ -25,7 +25,7 @@ def main(version: str) -> None:
     """Read what comes before the savepoint, stop both jobs, and keep what that leaves."""
     target = HERE / version
     if target.exists():
-        sys.exit(f"{target} exists: a savepoint of a released version is never made anew")
+        sys.exit(f"{target} exists: a savepoint of a released version is never made again")
     folder = Path(tempfile.mkdtemp(prefix="surecount-kept-"))
     stack = Stack(folder, is_owned=True)
     stack.up(slots=4, kafka_port=0, flink_port=0)

@@ -18,7 +18,7 @@ from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms
 from surecount.audit.offsets.read_ranges import Reader, input_is_next
 from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS, judge_unread
 from surecount.audit.offsets.stages import aggregate_stage
-from surecount.audit.offsets.topic_identity import made_anew
+from surecount.audit.offsets.topic_identity import recreated_or_deleted
 from surecount.audit.records.times import format_rfc3339
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
@@ -128,7 +128,7 @@ class Follower:
         known = self._recount.topic_ids
         # A broker may not know a topic for a moment.
         now, read = {**known, **ids}, dict.fromkeys(self._newest.aggregated_topics, "")
-        changed = [detail for _, detail in made_anew(known, now, read)]
+        changed = [detail for _, detail in recreated_or_deleted(known, now, read)]
         if changed:
             raise SurecountError(
                 "; ".join(changed),

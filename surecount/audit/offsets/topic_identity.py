@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 
-def made_anew(was: Mapping[str, str], now: Mapping[str, str], reads: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+def recreated_or_deleted(
+    was: Mapping[str, str], now: Mapping[str, str], reads: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
     """Yield each topic that is gone or has another id, with a message for people.
 
     ``was`` has the topic ids at the start of the run, and ``now`` those of the topics that exist. ``reads`` has those

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.audit.offsets.topic_identity import made_anew
+from surecount.audit.offsets.topic_identity import recreated_or_deleted
 
 WAS = {"in": "1", "results": "2"}
 
@@ -21,6 +21,6 @@ WAS = {"in": "1", "results": "2"}
     ],
 )
 def test_a_topic_with_another_id_is_another_topic(now: dict[str, str], found: dict[str, str]) -> None:
-    messages = dict(made_anew(WAS, now, {"in": "1"}))
+    messages = dict(recreated_or_deleted(WAS, now, {"in": "1"}))
     assert messages.keys() == found.keys()
     assert all(text in messages[topic] for topic, text in found.items())
