@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.audit.follow import wide_ints
-from surecount.audit.follow.json_layout import Block, Layout, Mask, Path, Texts, Wanted
+from surecount.audit.follow.json_layout import Block, FieldFormat, Layout, Mask, Path, Texts
 from surecount.audit.follow.layouts import Fields, Layouts, chosen
 from surecount.audit.follow.wide_ints import Digits, Ints
 from surecount.audit.records import rules
@@ -62,7 +62,7 @@ class InputReader:
         self._first_field = rules.first_field(spec)
         self._at = {one.path: self._first_field + index for index, one in enumerate(spec.fields)}
         self._limits = [(fields[limit.column], limit) for limit in rules.limits(spec)]
-        self._wanted: dict[Path, Wanted] = {one.parts: _wanted(one) for one in fields}
+        self._formats: dict[Path, FieldFormat] = {one.parts: _format(one) for one in fields}
         # Floats are left to the complete rules, and so is what a user's function decodes.
         self._has_layouts = spec.decode is None and all(one.type != "float" for one in fields)
         self._layouts: Layouts[None] = Layouts()
@@ -79,7 +79,7 @@ class InputReader:
                 value = values[number]
                 if value is None or isinstance(self._truth.judge(value, timestamps_ms[number]), str):
                     return None
-                layout = Layout.of(value, self._wanted)
+                layout = Layout.of(value, self._formats)
                 return None if layout is None else (layout, None)
 
             def take(_: None, rows: Ints, fields: Fields) -> Ints:
@@ -152,13 +152,13 @@ def key_column(key: Field, values: Sequence[Any]) -> pa.Array:
     return pa.array(values, pa.int64())
 
 
-def _wanted(one: Field) -> Wanted:
+def _format(one: Field) -> FieldFormat:
     match one.type:
         case "string":
-            return Wanted("text")
+            return FieldFormat("text")
         case "decimal":
-            return Wanted("decimal", one.scale)
-    return Wanted("int")
+            return FieldFormat("decimal", one.scale)
+    return FieldFormat("int")
 
 
 def _key(block: Block, column: Any) -> pa.Array:

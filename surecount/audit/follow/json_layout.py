@@ -32,7 +32,7 @@ _TOKEN = re.compile(
 )
 
 
-class Wanted(NamedTuple):
+class FieldFormat(NamedTuple):
     """How to read a field.
 
     - ``text``: a string, as its position
@@ -224,17 +224,17 @@ class _Slot:
 
     path: Path
     is_string: bool
-    wanted: Wanted | None
+    format: FieldFormat | None
 
 
 class Layout:
-    """The layout of a record, and how to read the fields that are wanted."""
+    """The layout of a record, and how to read the fields that the audit needs."""
 
     def __init__(self, parts: Sequence[bytes | _Slot]) -> None:
         self._parts = parts
 
     @classmethod
-    def of(cls, sample: bytes, wanted: Mapping[Path, Wanted]) -> Layout | None:
+    def of(cls, sample: bytes, formats: Mapping[Path, FieldFormat]) -> Layout | None:
         """Take the layout from a valid record. Returns None if it has escapes, or too much text that cannot vary."""
         if not Block([sample]).is_plain[0]:
             return None
@@ -247,7 +247,7 @@ class Layout:
             if kind == "string" and is_name:
                 path[-1] = token[1:-1].decode()
             elif kind in ("string", "number"):
-                is_string, how = kind == "string", wanted.get(tuple(path))
+                is_string, how = kind == "string", formats.get(tuple(path))
                 if how is None or how.kind != "same":
                     parts += [text + b'"' * is_string, _Slot(tuple(path), is_string, how)]
                     text = b'"' * is_string
@@ -278,25 +278,25 @@ class Layout:
                 at = at + len(part)
                 continue
             begin = at
-            if part.is_string and (part.wanted is None or part.wanted.kind == "text"):
+            if part.is_string and (part.format is None or part.format.kind == "text"):
                 at = block.quote_after(begin)
-                if part.wanted:
+                if part.format:
                     found[part.path] = Texts(begin, at - begin)
                 continue
             number, at, is_number = block.numbers(begin)
             valid &= is_number
-            if part.wanted:
-                found[part.path], fits = _value(number, part.wanted)
+            if part.format:
+                found[part.path], fits = _value(number, part.format)
                 valid &= fits
         valid &= at == block.ends[rows]
         return valid, found
 
 
-def _value(number: Number, wanted: Wanted) -> tuple[Ints, Mask]:
+def _value(number: Number, how: FieldFormat) -> tuple[Ints, Mask]:
     """Integers at a field's scale, and whether the numbers are of its type."""
-    scale, places = wanted.scale, number.places
+    scale, places = how.scale, number.places
     fits = (number.length + scale <= MAX_DIGITS) & (places <= scale)
-    if wanted.padded:
+    if how.padded:
         fits &= places == scale
     value = number.whole * 10 ** min(scale, MAX_DIGITS)
     if scale:

@@ -15,7 +15,7 @@ import pyarrow as pa
 from surecount.audit.books.residuals import units
 from surecount.audit.follow import wide_ints
 from surecount.audit.follow.input_columns import key_column
-from surecount.audit.follow.json_layout import Block, Layout, Path, Texts, Wanted
+from surecount.audit.follow.json_layout import Block, FieldFormat, Layout, Path, Texts
 from surecount.audit.follow.layouts import Fields, Layouts, chosen
 from surecount.audit.follow.wide_ints import Digits, Ints
 from surecount.audit.outputs.results import MalformedError, UnknownAggregateError, WindowOutput
@@ -71,7 +71,7 @@ class WindowReader:
         self._plans = plans
         self._read = read
         self._layouts: Layouts[int] = Layouts()
-        self._wanted = [_wanted(plan) for plan in plans]
+        self._formats = [_formats(plan) for plan in plans]
 
     def read(self, keys: Sequence[bytes | None], values: Sequence[bytes | None]) -> Outputs:
         """Read outputs by the keys and values of their records."""
@@ -86,8 +86,8 @@ class WindowReader:
                     aggregate = self._read(keys[number], values[number]).aggregate
                 except (MalformedError, UnknownAggregateError):
                     return None
-                wanted = self._wanted[aggregate]
-                layout = None if wanted is None else Layout.of(values[number] or b"", wanted)
+                formats = self._formats[aggregate]
+                layout = None if formats is None else Layout.of(values[number] or b"", formats)
                 return None if layout is None else (layout, aggregate)
 
             def take(aggregate: int, rows: Ints, fields: Fields) -> Ints:
@@ -163,18 +163,22 @@ def columns(plan: AggregatePlan, outputs: Sequence[WindowOutput]) -> Written:
     )
 
 
-def _wanted(plan: AggregatePlan) -> Mapping[Path, Wanted] | None:
+def _formats(plan: AggregatePlan) -> Mapping[Path, FieldFormat] | None:
     """How to read the outputs of an aggregate. None if only the strict reader can."""
     if any(one.type == "float" for one in plan.sums):
         return None
-    texts: dict[Path, Wanted] = {("aggregate",): Wanted("same"), ("start",): Wanted("text"), ("end",): Wanted("text")}
-    numbers: dict[Path, Wanted] = {("count",): Wanted("int"), ("late_by_ms",): Wanted("int")}
-    keys: dict[Path, Wanted] = {
-        ("key", one.path): Wanted("text" if one.type == "string" else "int") for one in plan.keys
+    texts: dict[Path, FieldFormat] = {
+        ("aggregate",): FieldFormat("same"),
+        ("start",): FieldFormat("text"),
+        ("end",): FieldFormat("text"),
     }
-    sums: dict[Path, Wanted] = {("sum", one.path): _sum(one) for one in plan.sums}
+    numbers: dict[Path, FieldFormat] = {("count",): FieldFormat("int"), ("late_by_ms",): FieldFormat("int")}
+    keys: dict[Path, FieldFormat] = {
+        ("key", one.path): FieldFormat("text" if one.type == "string" else "int") for one in plan.keys
+    }
+    sums: dict[Path, FieldFormat] = {("sum", one.path): _sum(one) for one in plan.sums}
     return {**texts, **numbers, **keys, **sums}
 
 
-def _sum(one: Field) -> Wanted:
-    return Wanted("decimal", one.scale, padded=True) if one.type == "decimal" else Wanted("int")
+def _sum(one: Field) -> FieldFormat:
+    return FieldFormat("decimal", one.scale, padded=True) if one.type == "decimal" else FieldFormat("int")
