@@ -69,21 +69,21 @@ def run(seconds: float, rate: int, spooled_gib: int, folder: Path | None) -> Non
     steady = Case(f"1 event a request, {rate:,}/s", 1, 64, rate)
     table = MarkdownTable("case", "events/s", "p50 ms", "p99 ms", "cores", "MB")
     with TemporaryDirectory(dir=folder) as name:
-        folder = Path(name)
-        stack = Stack(folder / "stack", is_owned=True)
+        root = Path(name)
+        stack = Stack(root / "stack", is_owned=True)
         stack.up(flink=False, kafka_port=0)
         try:
-            file = folder / "bench.toml"
+            file = root / "bench.toml"
             file.write_text(_PIPELINE.format(stack.bootstrap_servers), encoding="utf-8")
             topics.ensure_source(config.load(file), 4)
             for number, case in enumerate((*CASES, steady)):
                 # Without events that an earlier case has left.
-                with _running(file, folder / f"spool-{number}") as (process, port), err.status(case.name):
+                with _running(file, root / f"spool-{number}") as (process, port), err.status(case.name):
                     table.add_row(case.name, *_measure(case, process, port, seconds))
             if spooled_gib:
                 with err.status(f"writing {spooled_gib} GiB"):
-                    _fill(folder / "large", spooled_gib << 30)
-                with _running(file, folder / "large") as (process, port), err.status("sending them"):
+                    _fill(root / "large", spooled_gib << 30)
+                with _running(file, root / "large") as (process, port), err.status("sending them"):
                     case = Case(f"the same, with {spooled_gib} GiB to send", 1, 64, rate)
                     table.add_row(case.name, *_measure(case, process, port, seconds))
         finally:
