@@ -23,7 +23,7 @@ dist: setup ## a wheel with the jars in it, in dist/
 demo: setup ## a real cluster, a kill in the middle, books that balance
 	@$(BIN)/surecount demo $(ARGS)
 
-bench: setup ## measurements on a cluster of their own: make bench ARGS="latency"
+bench: setup ## measurements on a separate cluster: make bench ARGS="latency"
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 chaos: setup ## breaks things on purpose for 10 minutes, and judges every record: make chaos ARGS="--seed 7"

@@ -24,7 +24,7 @@ _AMOUNTS = 1_000
 _STEPS = (1, 7_919, 104_729, 1_299_709, 15_485_863)
 SENTINEL = "sentinel"
 """The prefix of the keys of sentinels, which follow the last event and let all windows close."""
-# Sentinels per partition. Programs may check the watermark only every so many records, and after a shuffle by key, each
+# Sentinels per partition. Programs may check the watermark only every few records, and after a shuffle by key, each
 # task needs some.
 _SENTINELS = 100
 # How long ago the last window ended. Then the sentinels are not in the future either, which some programs would ignore.

@@ -15,7 +15,7 @@ from surecount.flink.submit import submit
 from surecount.waiting import wait_until
 
 _PHASES = (
-    "surecount packs the code and records the run",
+    "surecount packages the code and records the run",
     "Flink's client starts, builds the job and uploads it",
     "the JobManager schedules it",
     "tasks open Python workers, RocksDB and Kafka clients",

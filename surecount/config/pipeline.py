@@ -135,7 +135,7 @@ class Pipeline(Model):
     def _names_differ(self) -> Self:
         names = [aggregate.name for aggregate in self.aggregate]
         if twice := next((n for n in names if names.count(n) > 1), None):
-            raise ValueError(f"two aggregates are named {twice!r}; each needs a name of its own")
+            raise ValueError(f"two aggregates are named {twice!r}; each needs its own name")
         for aggregate in self.aggregate:
             paths = [f.path for f in (*aggregate.spec().key, *aggregate.spec().sums)]
             if twice := next((p for p in paths if paths.count(p) > 1), None):

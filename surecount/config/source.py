@@ -194,7 +194,7 @@ class Source(Model):
             raise ValueError(f"list the topics to read in source.topics, or in [[source.pathway]] tables: {both}")
         names = [pathway.name for pathway in self.pathway]
         if twice := next((n for n in names if names.count(n) > 1), None):
-            raise ValueError(f"two pathways are named {twice!r}; each needs a name of its own")
+            raise ValueError(f"two pathways are named {twice!r}; each needs its own name")
         ids = [field.path for field in self.id_fields]
         if twice := next((path for path in ids if ids.count(path) > 1), None):
             raise ValueError(f"event_id names the field {twice!r} twice")

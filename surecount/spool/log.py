@@ -212,7 +212,7 @@ class Log:
             _write_all(self._file, data)
         except OSError as error:
             os.ftruncate(self._file, segment.size)
-            # The file may have a limit of its own. And a segment is deleted only if a newer one exists.
+            # The file may have its own limit. And a segment is deleted only if a newer one exists.
             if segment.end > segment.first:
                 self._close_file()
             raise _full(error) from error

@@ -148,7 +148,7 @@ class Answers:
         )
 
     def _best(self, members: Sequence[_Member], work: Work) -> Answer | None:
-        """Answer from the first of these that is current, or else from the one that is least behind."""
+        """Answer from the first database that is current, or else from the least outdated one."""
         behind: list[tuple[_Member, float]] = []
         for member in members:
             found = self._ask(member, work, FRESH_S if len(members) > 1 else float("inf"))

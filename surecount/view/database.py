@@ -139,7 +139,7 @@ class Database:
             if (password := self._password()) is not None:
                 parameters["password"] = password
             connection = psycopg.connect(*arguments, **parameters)
-            # SQLAlchemy and _prepare ask the server questions, too. Transactions have a limit of their own.
+            # SQLAlchemy and _prepare ask the server questions, too. Transactions have their own limit.
             record.info[_LIMIT] = _limit(connection, _CONNECT_S)
             return connection
 

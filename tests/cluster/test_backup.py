@@ -85,7 +85,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
 
     # Of what the first stack writes after the backup, only input records are mirrored.
     feeding.end()
-    ends = {mark.topic_partition: mark.offset for job in backup.jobs.values() for mark in job.writes}
+    ends = {one.topic_partition: one.offset for job in backup.jobs.values() for one in job.writes}
     file = tmp_path / "there" / "shop.toml"
     assert bring_files(folder, backup, file) == [file]
     assert file.read_text() == run.file.read_text()
@@ -122,7 +122,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
     plan, _ = recovery(second).prepare()
     assert not plan.refusals
     assert not plan.notes
-    assert all(plan.moved["aggregate"][mark.topic_partition] != mark.offset for mark in backup.jobs["aggregate"].reads)
+    assert all(plan.moved["aggregate"][one.topic_partition] != one.offset for one in backup.jobs["aggregate"].reads)
     kill_command(second, Step.LEDGER, "recover", folder.uri, second.file.name)
     assert f"a recovery from {folder.uri} is not complete" in run_for(second, "start", expect=1)
     recovery(second).bring(plan)

@@ -47,7 +47,7 @@ store = "sqlite:///{folder}/shop.db"
 def world(
     tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[tuple[World, Pipeline]]:
-    """Two views, and the pipeline for questions: those have a proxy of their own, as they are no steps of a commit."""
+    """Two views, and the pipeline for questions: those have a separate proxy, as they are not steps of a commit."""
     monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
     with ExitStack() as running:
         broker = Stack(tmp_path / "broker", is_owned=True)

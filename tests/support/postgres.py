@@ -92,7 +92,7 @@ class Postgres:
             connection.execute("SELECT pg_reload_conf()")
 
     def set_full(self, value: bool) -> None:
-        """Let no table grow beyond 1 MiB, as if the disk were full. That takes no disk of its own."""
+        """Let no table grow beyond 1 MiB, as if the disk were full. That needs no separate disk."""
         assert self._server is not None
         server = psutil.Process(self._server.pid)
         backends = [one for one in server.children() if "postgres: ada" in " ".join(one.cmdline())]
@@ -105,7 +105,7 @@ class Postgres:
     def kill(self) -> None:
         """Kill all processes of the server at once. While one of them lives, a new server would refuse to start."""
         if self._server is not None:
-            backends = psutil.Process(self._server.pid).children()  # each has a process group of its own
+            backends = psutil.Process(self._server.pid).children()  # each has its own process group
             self._server.kill()
             self._server.wait()
             for backend in backends:

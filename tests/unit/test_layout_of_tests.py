@@ -73,7 +73,7 @@ COVERED_ELSEWHERE = {
     "chaos/load.py": ".ci/run",
     "chaos/watcher.py": ".ci/run",
 }
-"""Modules without a test module of their own, and what tests them instead."""
+"""Modules without their own test module, and what tests them instead."""
 
 PACKAGES = (
     "audit",

@@ -17,7 +17,7 @@ Fields = Mapping[Path, Any]
 _MAX_LAYOUTS = 8
 _SAMPLES = 3
 _FEW = 50
-"""A new layout is looked for if more than one record in so many has no known one."""
+"""Look for a new layout if more than 1 in ``_FEW`` records has no known layout."""
 
 
 def chosen(fields: Fields, which: Any) -> dict[Path, Any]:

@@ -27,7 +27,7 @@ MERGED_ROWS = 1_000_000
 DIVIDED_ROWS = 50_000
 """The number of new rows to collect. A table with more residuals is divided into parts."""
 CHECKPOINTS = 3
-"""A window differs if it is uneven at so many checkpoints in a row.
+"""A window differs if it is uneven at this number of checkpoints in a row.
 
 Offsets may be read between the two commits of a checkpoint, but not again and again.
 """

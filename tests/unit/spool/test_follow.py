@@ -13,7 +13,7 @@ from surecount.spool.follow import LAST_WRITE_S, Follower
 
 
 class Reading:
-    """A follower that may be restarted, with a clock of its own."""
+    """A follower that may be restarted, with its own clock."""
 
     def __init__(self, path: Path) -> None:
         self.path, self.now, self.problems = path, 0.0, list[str]()
