@@ -15,7 +15,7 @@ from surecount.flink.submit import submit
 from surecount.waiting import wait_until
 
 _PHASES = (
-    "surecount packs the code and records the run",
+    "surecount packages the code and records the run",
     "Flink's client starts, builds the job and uploads it",
     "the JobManager schedules it",
     "tasks open Python workers, RocksDB and Kafka clients",
@@ -43,7 +43,7 @@ def _phases(on: Stage, name: str) -> list[float]:
     ended = time.time()
     moments = (
         began,
-        steps[Step.SUBMITTING.of(pipeline.job("aggregate").name)],
+        steps[Step.SUBMITTING.of(pipeline.aggregate_job.name)],
         on.flink.get(f"/jobs/{job}")["timestamps"]["INITIALIZING"] / 1000,
         min(vertex["start-time"] for vertex in on.flink.vertices(job)) / 1000,
         ended,

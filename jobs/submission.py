@@ -15,7 +15,7 @@ from pyflink.common import Configuration
 from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
-from surecount.config import Pipeline, load
+from surecount.config import JobKind, Pipeline, load
 from surecount.errors import SurecountError
 from udfs.pyflink_patches import SWITCH, plan_without_beam
 from udfs.worker import MEMORY
@@ -33,7 +33,7 @@ Build = Callable[[StreamExecutionEnvironment, Pipeline, argparse.Namespace], Non
 
 
 def run(
-    job: str,
+    kind: JobKind,
     description: str | None,
     build: Build,
     bundles: Callable[[Pipeline], Mapping[str, Bundle]] = lambda _: {},
@@ -52,7 +52,7 @@ def run(
     build(environment, pipeline, arguments)
     if arguments.await_savepoint:
         _await_savepoint(environment)
-    execute(environment, arguments.name or pipeline.job(job).name, bundles(pipeline))
+    execute(environment, arguments.name or f"{pipeline.name}.{kind}", bundles(pipeline))
 
 
 def _await_savepoint(environment: StreamExecutionEnvironment) -> None:
@@ -162,8 +162,9 @@ def _arguments(description: str | None) -> argparse.Namespace:
         "--bounded", action="store_true", help="read to the present end of the topics, close all windows, end"
     )
     parser.add_argument(
-        "--generation", type=int, default=0, help="recovery number: how often the topics were restored from a backup"
-    )
+        "--generation", dest="recovery_number", type=int, default=0, metavar="GENERATION",
+        help="recovery number: how often the topics were restored from a backup",
+    )  # fmt: skip
     parser.add_argument(
         "--moved", action="append", default=[], metavar="TOPIC:PARTITION:OFFSET:TO",
         help="begin a partition at TO instead of the snapshot's OFFSET, which Kafka has deleted",

@@ -88,7 +88,7 @@ class Run:
     - ``begins``: the earliest offsets of the source topics at the start. The run could not read records before them.
     - ``accepted``: codes of the refusals that were overridden with ``--accept``.
     - ``topic_ids``, ``output_ids``: ids of the topics that the job reads and writes, by name, if known.
-    - ``generation``: the recovery number, which counts recoveries of the topics from a backup before this run.
+    - ``recovery_number``: counts recoveries of the topics from a backup before this run. Stored as ``generation``.
 
     Added from later events:
 
@@ -113,7 +113,7 @@ class Run:
     topic_ids: dict[str, str] = field(default_factory=dict)
     output_ids: dict[str, str] = field(default_factory=dict)
     begins: tuple[tuple[str, int, int], ...] = ()
-    generation: int = 0
+    recovery_number: int = 0
     stopped_with: str | None = None
     stopped_ms: int | None = None
     moved: Moved | None = None
@@ -136,21 +136,11 @@ class Run:
 
 
 class Ledger:
-    """The run ledger of one job, in Flink's savepoint folder."""
+    """The run ledger of one job, in Flink's savepoint folder. ``name`` is the job's name in Flink."""
 
-    def __init__(self, savepoints: Folder, pipeline: Pipeline, job: str) -> None:
-        self._open(savepoints, pipeline.job(job).name)
-
-    def _open(self, savepoints: Folder, name: str) -> None:
+    def __init__(self, savepoints: Folder, name: str) -> None:
         self._name = name
         self._folder = savepoints.folder(LEDGER).folder(name)
-
-    @classmethod
-    def named(cls, savepoints: Folder, name: str) -> Ledger:
-        """Open the ledger of a job by its name in Flink, such as ``shop.aggregate``."""
-        found = cls.__new__(cls)
-        found._open(savepoints, name)
-        return found
 
     def runs(self) -> list[Run]:
         """All runs, the oldest first. Raises SurecountError for invalid files, and during a recovery from a backup."""
@@ -190,7 +180,9 @@ class Ledger:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""
         # Not only by file name: earlier versions used random job ids.
         taken = any(name.startswith(f"{run.number:06}-run-") for name in self._folder.files())
-        if taken or not self._create(_file(run, "run"), asdict(run)):
+        content = asdict(run)
+        content["generation"] = content.pop("recovery_number")
+        if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
 
     def refused(self, run: Run, why: str) -> None:
@@ -316,7 +308,8 @@ def _run(content: dict[str, Any], events: Mapping[str, dict[str, Any] | None]) -
     refused, stopped, moved = events["refused"], events["stopped"], events["moved"]
     return Run(
         **{
-            **content,
+            **{name: value for name, value in content.items() if name != "generation"},
+            "recovery_number": content.get("generation", 0),
             "offsets": _offsets(content["offsets"]),
             "begins": _offsets(content.get("begins", ())),
             "accepted": tuple(content["accepted"]),

@@ -68,7 +68,7 @@ class RunningRecount:
         self._state = replace(state or State(), tables={})
         self._share = share
         self._max_ahead_ms = pipeline.source.max_ahead
-        self._ingest, self._topics = f"{pipeline.name}.ingest", pipeline.topics
+        self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
         self._version_at, self._plans = ConfigVersions(self.versions), Plans(self.versions)
         self._inputs = [InputReader(version.pipeline) for version in self.versions]
         self._identities = list(map(identity, self._plans.all))
@@ -104,7 +104,7 @@ class RunningRecount:
         return self._state.positions
 
     def findings(self) -> Findings:
-        """What was found since the last call. The state counts it already, so it must be told before that is saved."""
+        """What was found since the last call. The state counts it already, so report it before the state is saved."""
         found, self._found = self._found, Differences()
         notes = [
             f"{number:,} records were rejected as {reason}, and the audit accepts that"

@@ -69,7 +69,7 @@ def test_no_address_of_the_pipeline_file_is_used(
     found = moved(monkeypatch, tmp_path, original)
     for text in ("example", "client.id"):
         assert text not in found.model_dump_json()
-    assert found.jobs == original.jobs
+    assert [job.short_name for job in found.jobs] == [job.short_name for job in original.jobs]
     assert {found.kafka_of(p).bootstrap_servers for p in found.pathways} <= {"own:1", "other:1"}
 
 
@@ -87,5 +87,5 @@ def test_clients_and_spool_have_to_agree() -> None:
     assert with_clients(books, 1_000).balanced
     report = with_clients(books, 1_001)
     assert not report.balanced
-    told = "clients were told that 1,001 events are accepted, and the spool has accepted 1,000"
-    assert report.summary().endswith(f"; 1 differs: {told}")
+    message = "clients were told that 1,001 events are accepted, and the spool has accepted 1,000"
+    assert report.summary().endswith(f"; 1 differs: {message}")

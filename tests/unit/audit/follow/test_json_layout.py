@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from surecount.audit.follow.json_layout import Block, Layout, Texts, Wanted
+from surecount.audit.follow.json_layout import Block, FieldFormat, Layout, Texts
 
 
 def record(name: str = "ada", tax: str = "1.25") -> bytes:
@@ -14,7 +14,7 @@ def record(name: str = "ada", tax: str = "1.25") -> bytes:
 
 def read(*values: bytes) -> list[tuple[bytes, int] | None]:
     """Name and tax of each record that has the layout of ``record()``."""
-    layout = Layout.of(record(), {("who", "name"): Wanted("text"), ("tax",): Wanted("decimal", 2)})
+    layout = Layout.of(record(), {("who", "name"): FieldFormat("text"), ("tax",): FieldFormat("decimal", 2)})
     assert layout is not None
     block = Block(values)
     valid, fields = layout.read(block, np.arange(len(values)))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from surecount.audit.follow.json_layout import Block, Layout, Wanted
+from surecount.audit.follow.json_layout import Block, FieldFormat, Layout
 from surecount.audit.follow.layouts import Fields, Layouts
 from surecount.audit.follow.wide_ints import Ints
 
@@ -13,7 +13,7 @@ def read(layouts: Layouts[None], values: list[bytes]) -> tuple[list[int], list[i
 
     def learn(row: int) -> tuple[Layout, None] | None:
         samples.append(row)
-        layout = Layout.of(values[row], {("n",): Wanted("int")})
+        layout = Layout.of(values[row], {("n",): FieldFormat("int")})
         return layout and (layout, None)
 
     def take(_meaning: None, rows: Ints, fields: Fields) -> Ints:
