@@ -152,10 +152,10 @@ class _Protocol(HttpToolsProtocol):
         """Close the connection if the head becomes too large."""
         if self._is_in_head:
             self._head_bytes += len(data)
-            if self._head_bytes > HEAD_BYTES:
-                self.transport.abort()
-                return
         super().data_received(data)
+        # Only now: the data may have held the end of the head, and a large body after it.
+        if self._is_in_head and self._head_bytes > HEAD_BYTES:
+            self.transport.abort()
 
     def on_message_begin(self) -> None:
         """Begin a request."""

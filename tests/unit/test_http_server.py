@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import socket
 import stat
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from surecount.errors import SurecountError
-from surecount.http_server import listen_unix, tls_context
+from surecount.http_server import HEAD_BYTES, Server, listen, listen_unix, tls_context
 
 
 def test_only_its_owner_can_use_a_unix_socket_and_only_an_abandoned_one_is_replaced(
@@ -36,3 +38,24 @@ def test_files_that_are_no_certificate_are_named(name: str, tmp_path: Path) -> N
     (tmp_path / "text.pem").write_text("text")
     with pytest.raises(SurecountError, match=f"{name} cannot be used for HTTPS"):
         tls_context(str(tmp_path / name), str(tmp_path / name))
+
+
+async def no_content(_scope: Any, receive: Any, send: Any) -> None:
+    """Read a request, and answer with 204."""
+    while (await receive()).get("more_body"):
+        pass
+    await send({"type": "http.response.start", "status": 204})
+    await send({"type": "http.response.body"})
+
+
+def test_a_body_that_arrives_with_the_end_of_its_head_does_not_count_as_head() -> None:
+    listener, body = listen("127.0.0.1", 0), b"x" * HEAD_BYTES
+    # Both have room for all of the second part, so that the server reads it at once.
+    listener.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+    with Server(no_content, [listener], 8), socket.create_connection(listener.socket.getsockname(), 30) as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+        # The answer to the first request shows that the server has read the beginning of the second.
+        client.sendall(b"GET / HTTP/1.1\r\n\r\nPOST / HTTP/1.1\r\n")
+        assert client.recv(1_000).startswith(b"HTTP/1.1 204")
+        client.sendall(b"content-length: %d\r\n\r\n%s" % (len(body), body))
+        assert client.recv(1_000).startswith(b"HTTP/1.1 204")
