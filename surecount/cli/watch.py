@@ -76,7 +76,7 @@ class ClosedWindows:
         try:
             result = json.loads(value or b"")
             window, count = (str(result["aggregate"]), str(result["start"])), int(result["count"])
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
             self.unreadable += 1
             return
         entry = self.windows.setdefault(window, [0, 0])

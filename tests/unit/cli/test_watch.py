@@ -39,7 +39,20 @@ def test_a_window_is_shown_once_it_gets_no_more_results(polls: list[list[tuple[s
         before = windows
 
 
-@pytest.mark.parametrize("value", [None, b"", b"{", b"[]", b"1", b'{"aggregate":"a"}', b"[" * 100_000, b"\xff"])
+@pytest.mark.parametrize(
+    "value",
+    [
+        None,
+        b"",
+        b"{",
+        b"[]",
+        b"1",
+        b'{"aggregate":"a"}',
+        b"[" * 100_000,
+        b"\xff",
+        b'{"aggregate":"a","start":"s","count":1e999}',
+    ],
+)
 def test_a_watch_counts_invalid_results_and_goes_on(value: bytes | None) -> None:
     closed = ClosedWindows()
     closed.add(value)
