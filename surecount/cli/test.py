@@ -124,7 +124,7 @@ def _lines(file: Path) -> list[str]:
 def _parse(line: str) -> Record | Watermark:
     try:
         parsed: Any = json.loads(line)
-    except ValueError:
+    except (ValueError, RecursionError):
         return Record(line)  # tests may send invalid JSON
     if isinstance(parsed, dict) and parsed.keys() == {"$watermark"}:
         return Watermark(_ms(parsed["$watermark"]))

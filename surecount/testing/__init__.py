@@ -72,7 +72,7 @@ class Record:
                 found = found[name]
             unit = spec.event_time.unit
             ms = times.from_rfc3339(found) if unit == "rfc3339" else times.to_ms(int(found), unit)
-        except (ValueError, TypeError, LookupError, RecursionError, RejectedError):
+        except (ValueError, TypeError, LookupError, OverflowError, RecursionError, RejectedError):
             return now_ms
         return ms if times.is_time(ms) else now_ms
 

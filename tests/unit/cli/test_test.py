@@ -85,3 +85,11 @@ def test_the_examples_cases_pass() -> None:
     """Run a new process, because other tests load a module of the same name."""
     command = [sys.executable, "-m", "surecount.cli.main", "test", str(ORDERS / "orders.toml")]
     assert "1 case passed" in subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+
+
+def test_a_record_that_is_nested_too_deeply_for_python_is_a_reject(shop: Path) -> None:
+    case = Path("cases", "deep")
+    case.mkdir(parents=True)
+    (case / "records.jsonl").write_text("[" * 10_000 + "\n")
+    command(shop, "--update", expect=0)
+    assert "nesting_too_deep" in (case / "expected.jsonl").read_text()

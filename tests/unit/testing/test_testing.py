@@ -106,6 +106,7 @@ def test_invalid_records_of_any_kind_are_rejected() -> None:
         "[",
         {"at": {"ms": "x"}},
         {"at": {"ms": 10**40}},
+        '{"at": {"ms": 1e999}}',
         {"at": 1},
         {"at": {"ms": True}},
         7,
