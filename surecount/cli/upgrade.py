@@ -42,7 +42,10 @@ def upgrade(
     The plan is shown first: what changes, and for how long each job is down.
     """
     loaded = config.load(pipeline)
-    within_s = (parse_duration(within) if within else _WITHIN_MS + 2 * loaded.checkpoint.interval) / 1000
+    try:
+        within_s = (parse_duration(within) if within else _WITHIN_MS + 2 * loaded.checkpoint.interval) / 1000
+    except ValueError as error:
+        raise SurecountError(f"--within: {error}") from error
     cluster, environment = find_cluster(directory, flink)
     if as_json_ and not (yes or dry_run):
         raise SurecountError("--json cannot ask for confirmation", "add --yes, or --dry-run for the plan only")
