@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 from typing import Annotated
 
 import typer
@@ -37,6 +38,8 @@ def size(
         retention_ms = config.parse_duration(retention)
     except ValueError as error:
         raise SurecountError(f"--retention: {error}") from error
+    if not math.isfinite(rate):
+        raise SurecountError(f"--rate {rate}: not a rate", "write 1000 for a thousand records a second")
     found = estimate(config.load(pipeline), Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots))
     if as_json:
         print_json(dataclasses.asdict(found))

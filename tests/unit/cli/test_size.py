@@ -30,3 +30,7 @@ def test_the_table_has_each_setting_of_the_json(shop: Path) -> None:
 
 def test_a_wrong_retention_is_named(shop: Path) -> None:
     assert refusal("size", shop, *LOAD, "--retention", "week").startswith("--retention: 'week' is not a duration")
+
+
+def test_an_infinite_rate_is_refused(shop: Path) -> None:
+    assert refusal("size", shop, *LOAD, "--rate", "inf").startswith("--rate inf: not a rate")
