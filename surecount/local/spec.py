@@ -173,7 +173,7 @@ def load_observed(path: Path) -> Observed | None:
 def _read(path: Path) -> dict[str, Any] | None:
     try:
         text = path.read_text(encoding="utf-8")
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return None
     try:
         value = json.loads(text)

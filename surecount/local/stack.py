@@ -29,21 +29,8 @@ from surecount.local.prerequisites import check_disk, check_prerequisites, find_
 from surecount.local.processes import StackProcess
 from surecount.local.secure import ADMIN, USER, as_user, client_file
 from surecount.local.secure import check as check_secure
-from surecount.local.spec import (
-    SUPERVISOR,
-    StackSpec,
-    load_observed,
-    load_stack,
-    role_of,
-)
-from surecount.local.status import (
-    StackStatus,
-    bootstrap_servers,
-    flink_url,
-    monitoring_urls,
-    read_status,
-    ready_names,
-)
+from surecount.local.spec import SUPERVISOR, StackSpec, load_observed, load_stack, role_of
+from surecount.local.status import StackStatus, bootstrap_servers, flink_url, monitoring_urls, read_status, ready_names
 from surecount.waiting import wait_until
 
 DEFAULT_DIRECTORY = Path(".surecount")
@@ -253,6 +240,8 @@ class Stack:
     def _is_own(self) -> bool:
         """Whether surecount may fill and remove the folder."""
         root = self.directory
+        if root.is_file():
+            return False
         if not root.exists() or root.name == DEFAULT_DIRECTORY.name or self._layout.stack_file.exists():
             return True
         return all(entry == self._layout.lock_file for entry in root.iterdir())

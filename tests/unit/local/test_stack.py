@@ -43,3 +43,11 @@ def test_ha_without_flink_is_refused(tmp_path: Path) -> None:
     with pytest.raises(SurecountError, match="--ha needs Flink"):
         Stack(tmp_path / "stack").up(ha=True, flink=False)
     assert not (tmp_path / "stack").exists()
+
+
+def test_a_file_in_place_of_the_folder_is_no_stack_and_is_not_removed(tmp_path: Path) -> None:
+    (tmp_path / "shop.toml").touch()
+    stack = Stack(tmp_path / "shop.toml")
+    assert stack.status().problems == (f"there is no stack in {stack.directory}",)
+    with pytest.raises(SurecountError, match="was not removed"):
+        stack.down(purge=True)
