@@ -137,7 +137,8 @@ def rest_address(url: str) -> str:
     """
     parts = urlsplit(url)
     secure = parts.scheme == "https"
-    return f"{'https://' if secure else ''}{parts.hostname}:{parts.port or (443 if secure else 80)}"
+    host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
+    return f"{'https://' if secure else ''}{host}:{parts.port or (443 if secure else 80)}"
 
 
 def settings_for(pipeline: Pipeline) -> str:
