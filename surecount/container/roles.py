@@ -162,7 +162,7 @@ def _surecount(layout: Layout, environ: Mapping[str, str], arguments: Sequence[s
 def _other(layout: Layout, environ: Mapping[str, str], words: Sequence[str]) -> Command:
     """Run any other command. On Kubernetes that is a script of Flink's, with a mounted configuration."""
     layout.scratch("other").mkdir(parents=True, exist_ok=True)
-    flink.link_jars(layout.lib)
+    flink.link_own_jars(layout)
     conf = environ.get("FLINK_CONF_DIR", _KUBERNETES_CONF)
     return Command(tuple(words), {**_server_environment(layout, environ, "other"), "FLINK_CONF_DIR": conf})
 

@@ -140,7 +140,7 @@ def conf_value(text: str, key: str) -> str:
 
 
 def write_conf(layout: Layout, settings: Mapping[str, str], *, reporter: bool = True) -> None:
-    """Write the stack's conf/ from flink-conf/ and ``settings``. Link the jars, unless all stacks share them.
+    """Write the stack's conf/ from flink-conf/ and ``settings``, and link the jars.
 
     Without ``reporter``, Flink's processes serve no metrics to Prometheus.
     """
@@ -150,6 +150,11 @@ def write_conf(layout: Layout, settings: Mapping[str, str], *, reporter: bool = 
         if source.name == "config.yaml":
             text = merge_conf(text if reporter else without_reporter(text), settings)
         (layout.conf / source.name).write_text(text, encoding="utf-8")
+    link_own_jars(layout)
+
+
+def link_own_jars(layout: Layout) -> None:
+    """Link the jars into a stack's folder, unless all stacks share them: other processes may be starting from those."""
     if layout.lib != FLINK_LIB:
         link_jars(layout.lib)
 

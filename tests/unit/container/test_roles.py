@@ -9,6 +9,7 @@ import pytest
 
 from surecount.container.roles import parse_nodes, parse_properties, prepare
 from surecount.errors import SurecountError
+from surecount.local.layout import FLINK_LIB
 
 
 @pytest.mark.parametrize("words", [[], ["broker"], ["broker", "1"], ["zookeeper", "2181"]])
@@ -49,3 +50,11 @@ def test_flink_properties_are_lines_of_key_and_value() -> None:
 def test_a_wrong_broker_is_named(text: str) -> None:
     with pytest.raises(SurecountError, match=text):
         parse_nodes(text)
+
+
+@pytest.mark.skipif(not FLINK_LIB.exists(), reason="needs `make setup`")
+def test_a_role_leaves_the_shared_links_to_jars_alone(tmp_path: Path) -> None:
+    """Other JVMs may be starting from them."""
+    before = FLINK_LIB.stat().st_mtime_ns
+    prepare(["true"], {"PATH": os.environ["PATH"], "SURECOUNT_ROLE_DIR": str(tmp_path)})
+    assert FLINK_LIB.stat().st_mtime_ns == before
