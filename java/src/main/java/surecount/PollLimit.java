@@ -26,8 +26,15 @@ public final class PollLimit implements Deserializer<byte[]>, ConsumerIntercepto
     /** A poll ends after the record with which it exceeds this size. */
     static final long MAX_BYTES = 8 << 20;
 
-    /** The bytes that this thread has read in the present poll. */
-    private static final ThreadLocal<long[]> BYTES = ThreadLocal.withInitial(() -> new long[1]);
+    private static final ThreadLocal<Poll> POLL = ThreadLocal.withInitial(Poll::new);
+
+    /** What a thread has read in the present poll. */
+    private static final class Poll {
+        long bytes;
+
+        /** Those of the last record. Its key and its value come with the same object. */
+        Headers headers;
+    }
 
     private static final class PollFullException extends SerializationException {
         private static final long serialVersionUID = 1L;
@@ -37,13 +44,6 @@ public final class PollLimit implements Deserializer<byte[]>, ConsumerIntercepto
         }
     }
 
-    private boolean isKey;
-
-    @Override
-    public void configure(Map<String, ?> configs, boolean isKey) {
-        this.isKey = isKey;
-    }
-
     @Override
     public byte[] deserialize(String topic, byte[] data) {
         return data;
@@ -51,22 +51,24 @@ public final class PollLimit implements Deserializer<byte[]>, ConsumerIntercepto
 
     @Override
     public byte[] deserialize(String topic, Headers headers, ByteBuffer data) {
-        long[] bytes = BYTES.get();
-        if (bytes[0] > MAX_BYTES) {
-            throw new PollFullException();
-        }
-        bytes[0] += data.remaining();
-        if (!isKey) {
+        Poll poll = POLL.get();
+        // Only between records: if a large key could refuse its own value, no poll would get past that record.
+        if (headers != poll.headers) {
+            if (poll.bytes > MAX_BYTES) {
+                throw new PollFullException();
+            }
+            poll.headers = headers;
             for (Header header : headers) {
-                bytes[0] += header.key().length() + (header.value() == null ? 0 : header.value().length);
+                poll.bytes += header.key().length() + (header.value() == null ? 0 : header.value().length);
             }
         }
+        poll.bytes += data.remaining();
         return Deserializer.super.deserialize(topic, headers, data);
     }
 
     @Override
     public ConsumerRecords<byte[], byte[]> onConsume(ConsumerRecords<byte[], byte[]> records) {
-        BYTES.get()[0] = 0;
+        POLL.remove();
         return records;
     }
 
