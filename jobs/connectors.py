@@ -75,6 +75,7 @@ def record_batch_properties(
         "surecount.record.batch.layout": str(record_batches.LAYOUT),
         "surecount.record.batch.records": str(record_batches.RECORDS),
         "surecount.record.batch.most": str(pipeline.source.max_value),
+        "surecount.record.batch.max.key.and.headers": str(record_batches.MAX_KEY_AND_HEADERS),
     }
     if foreign := [topic for topic in topics if topic not in (*pipeline.copies, pipeline.topics.replay)]:
         properties["surecount.record.batch.foreign"] = ";".join(foreign)

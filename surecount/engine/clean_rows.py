@@ -24,10 +24,11 @@ from surecount.engine.headers import (
     SIZE_HEADER,
     TIMESTAMP_HEADER,
     WATERMARK_HEADER,
+    WITHHELD_HEADER,
 )
 from surecount.engine.id_log import Ids
 from surecount.engine.ids import buckets_of, of_fields, of_origins
-from surecount.engine.record_batches import SourceRecords, offsets_from_lengths
+from surecount.engine.record_batches import MAX_KEY_AND_HEADERS, SourceRecords, offsets_from_lengths
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Field, SourceTopic
 
 REPLAY = "replay"
@@ -39,8 +40,6 @@ _REPLAY_HEADERS = (*ORIGIN_HEADERS, TIMESTAMP_HEADER, f"{PREFIX}version", WATERM
 _INT64 = 1 << 63
 _PARTITION, _OFFSET, _MS = (re.compile(pattern) for pattern in (rb"[0-9]{1,9}", rb"[0-9]{1,18}", rb"-?[0-9]{1,19}"))
 
-_MAX_BYTES = 63 << 20
-"""The largest record that is accepted. A sink writes up to 64 MiB, including the headers that surecount adds."""
 _HEADER_BYTES = 10
 """Kafka writes two lengths of up to 5 bytes each with a header."""
 
@@ -293,12 +292,14 @@ def by_bucket(
 ) -> Iterator[tuple[int, Records]]:
     """Group the accepted records of a batch by the bucket of their id, in order of arrival.
 
-    Raises ValueError if a record is too large for a sink, or was too large for the relay that copied it.
+    Raises ValueError if a record's key and headers are too large, or if it was too large for the relay that copied it.
     """
     if pc.any(pc.equal(arrived.headers.keys, SIZE_HEADER)).as_py():
         raise ValueError("a relay copied it without its value: the record is larger than a sink can write")
     if len(columns.rows) == 0:
         return
+    if pc.any(pc.equal(arrived.headers.keys, WITHHELD_HEADER)).as_py():
+        raise ValueError(f"its key and headers have over {MAX_KEY_AND_HEADERS >> 20} MiB, which ingest cannot copy")
     in_order = np.argsort(columns.rows, kind="stable")
     rows = columns.rows[in_order]
     topic_number, partition, offset = arrived.topic_number[rows], arrived.partition[rows], arrived.offset[rows]
@@ -327,9 +328,6 @@ def by_bucket(
         ],
         schema=_SCHEMA,
     )
-    largest = int(Records(whole, arrived.read_topics).sizes().max())
-    if largest > _MAX_BYTES:
-        raise ValueError(f"the record has {largest} bytes with key and headers; the limit is {_MAX_BYTES}")
     bounds = [0, *(np.flatnonzero(np.diff(bucket[order])) + 1).tolist(), len(order)]
     for first, last in pairwise(bounds):
         yield int(bucket[order[first]]), Records(whole.slice(first, last - first), arrived.read_topics)

@@ -21,6 +21,9 @@ RELAYED_HEADER = "surecount.relayed"
 copy in s since 1970 (or 0), and the topic. It is one header, because Flink copies headers entry by entry."""
 SIZE_HEADER = "surecount.size"
 """On a record that was too large to be written with its value: the value's length in bytes."""
+WITHHELD_HEADER = "surecount.withheld"
+"""In a worker, in place of a key and headers that are too large to leave the JVM (``Withheld.java``). Rejects get them
+back there."""
 WATERMARK_HEADER = "surecount.watermark"
 """On clean records: the ingest job's watermark, in ms since 1970."""
 

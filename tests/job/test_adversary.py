@@ -178,7 +178,7 @@ def test_hostile_json_does_not_restart_the_aggregate_job(make: Callable[..., Run
     adversary = Adversary(run)
     adversary.send(3)
     job = run.submit(bounded=True)
-    assert run.flink.checkpoints(job)["counts"]["restored"] == 0
+    assert run.failures(job) == []
     report = audit(run.pipeline, bounded=True)
     assert report.balanced, (report.summary(), report.differences)
     assert counted(report) == adversary.sent
@@ -205,7 +205,7 @@ def test_a_failing_decode_function_does_not_restart_ingest(
     assert report.balanced, (report.summary(), report.differences)
     assert report.rejected_by_reason["decode_failed"] > len(FAILURES)
     assert "internal_error" not in report.rejected_by_reason
-    assert [run.flink.checkpoints(job)["counts"]["restored"] for job in jobs.values()] == [0, 0]
+    assert run.failures(*jobs.values()) == []
     for message in run.read(run.pipeline.topics.rejects):
         detail = dict(message.headers())["surecount.detail"].decode()
         assert len(detail) <= 1000 and detail.isprintable()

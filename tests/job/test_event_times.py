@@ -93,7 +93,7 @@ def test_windows_close_if_all_kafka_timestamps_are_invalid(make: Callable[..., R
 
     send("first")
     assert wait_until(closed, 60, "the first window's result", poll_s=0.5) == [3]
-    assert [run.flink.checkpoints(job)["counts"]["restored"] for job in jobs.values()] == [0, 0]
+    assert run.failures(*jobs.values()) == []
     assert {message.timestamp()[1] for message in run.read(run.pipeline.topics.clean)} == {0}
     assert not run.read(run.pipeline.topics.rejects)
     report = audit(run.pipeline)

@@ -64,8 +64,7 @@ def test_ingest_rejects_every_bad_record_unchanged_and_removes_duplicates(make: 
 
     jobs = run.submit_all(bounded=True)
 
-    for job in jobs.values():
-        assert run.flink.checkpoints(job)["counts"]["restored"] == 0, "a record has restarted a job"
+    assert run.failures(*jobs.values()) == []
     rejects = run.read(run.pipeline.topics.rejects)
     assert len(rejects) == len(BAD) + 1
     for message in rejects:
@@ -216,7 +215,7 @@ def test_forged_headers_change_neither_origin_nor_watermark(make: Callable[..., 
             "pathway", "topic", "partition", "offset", "version",
             *({"reason", "timestamp", "detail", "job"} if number in rejects else ()),
         }  # fmt: skip
-    assert all(run.flink.checkpoints(job)["counts"]["restored"] == 0 for job in jobs.values())
+    assert run.failures(*jobs.values()) == []
 
     # A replay lets the old records in, once. They neither hold back nor advance the watermark.
     before = last_watermark()

@@ -29,7 +29,7 @@ def test_books_balance_without_patches_of_pyflink(make: Callable[..., Running]) 
     run = make(PIPELINE)
     generate(run.pipeline, Options(events=5_000, keys=50, rate=None, bad=0.01, duplicates=0.1, seed=3))
     jobs = run.submit_all(bounded=True)
-    assert all(run.flink.checkpoints(job)["counts"]["restored"] == 0 for job in jobs.values())
+    assert run.failures(*jobs.values()) == []
     report = audit(run.pipeline, bounded=True)
     assert report.balanced, report.summary()
     [books] = report.books

@@ -6,7 +6,7 @@ import json
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 import pytest
 from confluent_kafka import Producer
@@ -80,8 +80,7 @@ def test_large_compressed_records_are_counted_or_rejected(
 
     jobs = run.submit_all(bounded=True)
 
-    for job in jobs.values():
-        assert run.flink.checkpoints(job)["counts"]["restored"] == 0, "a record has restarted a job"
+    assert run.failures(*jobs.values()) == []
     counted = Counter()
     for message in run.read(run.pipeline.topics.results):
         result = json.loads(message.value())
@@ -100,7 +99,28 @@ def test_large_compressed_records_are_counted_or_rejected(
         assert report.balanced, report.summary()
 
 
-def send(run: Running, records: Iterator[Record]) -> None:
+@pytest.mark.parametrize("source", [DIRECT, INGESTED], ids=["direct", "ingested"])
+def test_a_large_key_and_large_headers_are_in_rejects_unchanged(source: str, make: Callable[..., Running]) -> None:
+    """On their way to Python and back, they would be copied until the TaskManager's heap is full."""
+    run = make(source + AGGREGATE, partitions=1)
+    key, headers = b"k" * 30_000_000, [("trace", b"h" * 30_000_000), ("trace", None), ("surecount.withheld", b"forged")]
+    valid = json.dumps({"at": {"ts": int(time.time())}, "k": "large"}).encode()
+    send(run, [(b"no JSON", headers), (valid, headers)], key)
+
+    jobs = run.submit_all(bounded=True)
+
+    assert run.failures(*jobs.values()) == []
+    rejects = run.read(run.pipeline.topics.rejects)
+    reasons = {one.value(): dict(one.headers())["surecount.reason"] for one in rejects}
+    assert reasons == {b"no JSON": b"not_json"} | ({valid: b"internal_error"} if source == INGESTED else {})
+    renamed = [*headers[:2], ("producer.surecount.withheld", b"forged")]
+    assert all(one.key() == key and one.headers()[:3] == renamed for one in rejects)
+    assert all("surecount.withheld" not in dict(one.headers()) for one in rejects)
+    report = audit(run.pipeline, bounded=True)
+    assert report.balanced, report.summary()
+
+
+def send(run: Running, records: Iterable[Record], key: bytes | None = None) -> None:
     settings = {
         "compression.type": "zstd",
         "message.max.bytes": 100_000_000,
@@ -112,7 +132,7 @@ def send(run: Running, records: Iterator[Record]) -> None:
     for value, headers in records:
         while True:
             try:
-                producer.produce(f"{run.pipeline.name}.in", value, headers=headers)
+                producer.produce(f"{run.pipeline.name}.in", value, key, headers=headers)
                 break
             except BufferError:
                 producer.poll(1)

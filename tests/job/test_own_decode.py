@@ -62,5 +62,5 @@ def test_a_slow_function_does_not_delay_checkpoints(make: Callable[..., Running]
 
     for job in jobs.values():
         taken = run.flink.checkpoints(job)
-        assert taken["counts"]["restored"] == 0
+        assert run.failures(job) == []
         assert taken["summary"]["end_to_end_duration"]["max"] < 5_000

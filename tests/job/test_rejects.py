@@ -61,7 +61,7 @@ def test_every_bad_record_is_rejected_unchanged_and_the_books_balance(make: Call
 
     job = run.submit(bounded=True)
 
-    assert run.flink.checkpoints(job)["counts"]["restored"] == 0, "a record has restarted the job"
+    assert run.failures(job) == []
     rejects = run.read(run.pipeline.topics.rejects)
     assert len(rejects) == len(bad) + 1
     for message in rejects:

@@ -72,7 +72,7 @@ def test_copies_on_other_pathways_are_removed(make: Callable[..., Running], stac
 
     jobs = run.submit_all(bounded=True)
 
-    assert all(run.flink.checkpoints(job)["counts"]["restored"] == 0 for job in jobs.values())
+    assert run.failures(*jobs.values()) == []
     clean = run.read(outputs.clean)
     numbers = Counter(json.loads(m.value())["n"] for m in clean)
     assert numbers == Counter(str(n) for n in range(300) if n != 7)

@@ -93,7 +93,7 @@ def test_windows_close_with_empty_idle_and_new_partitions(make: Callable[..., Ru
         wait_until(lambda: run.read(run.pipeline.topics.rejects), 60, "a reject")
         send("one", "beside rejects")
         wait_until(closes("beside rejects", 1), 60, "a window beside a partition with only rejects", poll_s=0.5)
-    assert run.flink.checkpoints(job)["counts"]["restored"] == 0
+    assert run.failures(job) == []
 
 
 def test_a_missing_source_topic_is_reported(make: Callable[..., Running]) -> None:

@@ -99,4 +99,4 @@ def test_the_last_windows_close_without_new_records(make: Callable[..., Running]
     producer.flush()
     wait_until(lambda: counted(run) == 20, 60, "the last window's result", poll_s=0.2, seen=lambda: counted(run))
     assert run.read(run.pipeline.topics.corrections) == []
-    assert all(run.flink.checkpoints(job)["counts"]["restored"] == 0 for job in jobs.values())
+    assert run.failures(*jobs.values()) == []

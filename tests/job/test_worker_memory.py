@@ -49,7 +49,7 @@ def test_a_record_beyond_the_memory_limit_is_rejected_and_a_full_worker_is_repor
     send(run, 1, 50)
     wait_for_checkpoint(run, 101)
 
-    assert run.flink.checkpoints(job)["counts"]["restored"] == 0
+    assert run.failures(job) == []
     [reject] = run.read(run.pipeline.topics.rejects)
     assert b"MemoryError" in dict(reject.headers())["surecount.detail"]
     report = audit(run.pipeline)

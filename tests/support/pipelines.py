@@ -103,11 +103,23 @@ class Running:
                 job=job, bounded=bounded, parallelism=parallelism, snapshot=snapshot,
             )  # fmt: skip
             if bounded:  # the next job reads what this one has written
-                wait_for_end(self.flink, ids[job.short_name], lambda _: None)
+                self._wait_for_end(ids[job.short_name])
         if not bounded:
             for job_id in ids.values():
                 wait_until_running(self.flink, job_id)
         return ids
+
+    def _wait_for_end(self, job_id: str) -> None:
+        """Fail at the job's first failure. Flink would restart it for a quarter of an hour."""
+
+        def check(_records: int) -> None:
+            assert self.failures(job_id) == []
+
+        wait_for_end(self.flink, job_id, check)
+
+    def failures(self, *job_ids: str) -> list[str]:
+        """Return the last cause of each job that has failed, also if that was before its first checkpoint."""
+        return [cause for job_id in job_ids if (cause := self.flink.cause(job_id))]
 
     def read(self, topic: str) -> list[Message]:
         """Return all committed records of a topic."""

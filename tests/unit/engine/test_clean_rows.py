@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from surecount.engine.clean_rows import Arrived, Origin, Records, arrive, by_bucket, sources, split_headers
 from surecount.engine.decode import Columns
-from surecount.engine.headers import RELAYED_HEADER
+from surecount.engine.headers import RELAYED_HEADER, WITHHELD_HEADER
 from tests.support.clean_rows import (
     FORGED,
     SOURCE_TOPICS,
@@ -219,12 +219,9 @@ def test_records_of_each_topic_keep_their_order() -> None:
     ]
 
 
-def test_a_record_that_is_too_large_for_a_sink_is_refused() -> None:
-    headers = (("a", b"x" * (21 << 20)), ("b", b"x" * (21 << 20)))
-    fits, not_ = (Sent(b"x" * size, headers=headers) for size in (20 << 20, 22 << 20))
-    assert accepted(arrived("one", fits))
-    with pytest.raises(ValueError, match=r"671\d+ bytes with key and headers; the limit is 66060288"):
-        accepted(arrived("one", Sent(b"{}"), not_))
+def test_a_record_whose_key_and_headers_stayed_in_the_jvm_is_refused() -> None:
+    with pytest.raises(ValueError, match="its key and headers have over 4 MiB"):
+        accepted(arrived("one", Sent(b"{}"), Sent(b"{}", headers=((WITHHELD_HEADER, b"receipt"),))))
 
 
 def test_a_copy_without_its_value_is_refused_even_if_no_other_record_is_accepted() -> None:

@@ -9,7 +9,7 @@ package surecount;
 final class Aside {
 
     private static final String PREFIX = "producer.";
-    private static final String RESERVED = "surecount.";
+    static final String RESERVED = "surecount.";
 
     private Aside() {}
 

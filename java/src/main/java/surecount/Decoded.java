@@ -145,7 +145,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
                 Outgoing.rejects(
                         bytes,
                         (recordBatch, start, size) -> wholes.value(batch, recordBatch, start, size),
-                        record -> output.collect(Outgoing.REJECTS, new StreamRecord<>(record)));
+                        this::reject);
                 break;
             case END:
                 end(RecordBatchLayout.view(bytes));
@@ -153,6 +153,10 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             default:
                 throw new IllegalStateException("unknown kind of row: " + number);
         }
+    }
+
+    private void reject(byte[][] record) {
+        output.collect(Outgoing.REJECTS, new StreamRecord<>(Withheld.restore(record, wholes::endingWith)));
     }
 
     private void end(ByteBuffer from) {

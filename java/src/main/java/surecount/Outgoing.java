@@ -60,7 +60,7 @@ public final class Outgoing {
             int size = from.getInt();
             byte[][] record = new byte[1 + from.getInt()][];
             for (int part = KEY; part < record.length; part++) {
-                record[part] = part(from, from.getInt());
+                record[part] = part(from);
             }
             if (recordBatch >= 0) {
                 record[VALUE] = wholes.value(recordBatch, start, size);
@@ -84,7 +84,9 @@ public final class Outgoing {
         }
     }
 
-    private static byte[] part(ByteBuffer from, int length) {
+    /** Reads a length and as many bytes. A length of -1 stands for null. */
+    static byte[] part(ByteBuffer from) {
+        int length = from.getInt();
         if (length < 0) {
             return null;
         }

@@ -40,9 +40,19 @@ final class RecordBatchEncoder {
      * their headers.
      */
     ConsumerRecord<byte[], byte[]> encode(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
+        return encode(records, renamesHeaders, null);
+    }
+
+    /** Returns a record batch of one record, whose key and headers Python does not get. */
+    ConsumerRecord<byte[], byte[]> encode(Withheld withheld) {
+        return encode(List.of(withheld.remainder()), false, withheld);
+    }
+
+    private ConsumerRecord<byte[], byte[]> encode(
+            List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders, Withheld withheld) {
         ConsumerRecord<byte[], byte[]> last = records.get(records.size() - 1);
         TopicPartition partition = new TopicPartition(last.topic(), last.partition());
-        return record(partition, last.offset(), bytes(records, renamesHeaders));
+        return record(partition, last.offset(), bytes(records, renamesHeaders, withheld));
     }
 
     /** Returns a record batch as a Kafka record with this offset. */
@@ -61,7 +71,7 @@ final class RecordBatchEncoder {
                 Optional.empty());
     }
 
-    private byte[] bytes(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
+    private byte[] bytes(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders, Withheld withheld) {
         int count = records.size();
         clear(count);
         long keyBytes = 0;
@@ -80,18 +90,19 @@ final class RecordBatchEncoder {
         }
         boolean isProjected = isTooLarge || projectedBytes < wholeBytes / 2;
         long valueBytes = isProjected ? projectedBytes : wholeBytes;
+        long keptBytes = (isProjected ? wholeBytes : 0) + (withheld == null ? 0 : withheld.length());
         long total = RecordBatchLayout.HEAD_BYTES
                 + (long) RecordBatchLayout.ENTRY_BYTES * count
                 + valueBytes
                 + keyBytes
                 + headerLengths.length()
                 + headerBytes.length()
-                + (isProjected ? wholeBytes : 0);
+                + keptBytes;
         ByteBuffer to = RecordBatchLayout.buffer(Math.toIntExact(total));
         to.putInt(RecordBatchLayout.MAGIC).putInt(RecordBatchLayout.VERSION);
         to.putInt(0).putInt(records.get(0).partition()).putInt(count);
         to.putInt(RecordBatchLayout.ENTRY_BYTES * count).putInt((int) valueBytes).putInt((int) keyBytes);
-        to.putInt(headerLengths.length()).putInt(headerBytes.length()).putInt(isProjected ? (int) wholeBytes : 0);
+        to.putInt(headerLengths.length()).putInt(headerBytes.length()).putInt((int) keptBytes);
         putIndex(to, records, isProjected);
         putValues(to, records, isProjected);
         for (ConsumerRecord<byte[], byte[]> record : records) {
@@ -101,6 +112,9 @@ final class RecordBatchEncoder {
         headerBytes.copyTo(to);
         if (isProjected) {
             putValues(to, records, false);
+        }
+        if (withheld != null) {
+            withheld.copyTo(to);
         }
         return to.array();
     }

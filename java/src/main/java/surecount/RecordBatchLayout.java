@@ -26,7 +26,8 @@ import java.nio.ByteOrder;
  *   <li>The keys.
  *   <li>The lengths of each header's name and value, 4 bytes each.
  *   <li>The headers, name and value alternating.
- *   <li>The original values if part 2 is projected, else nothing.
+ *   <li>What stays in the JVM: the original values if part 2 is projected, then a very large key and headers ({@link
+ *       Withheld}).
  * </ol>
  */
 final class RecordBatchLayout {

@@ -46,10 +46,17 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     /** The maximum size of a value for Python, in bytes. Of a larger value, Python gets only the size. */
     static final String MOST_CONFIG = "surecount.record.batch.most";
 
+    /**
+     * The maximum size of a record's key and headers for Python, in bytes; above {@link #MAX_BYTES}. Larger ones are
+     * {@link Withheld}. Code of earlier versions does not set it, and gets all.
+     */
+    static final String KEY_AND_HEADERS_CONFIG = "surecount.record.batch.max.key.and.headers";
+
     /** The maximum size of a record batch of several records, in bytes. It keeps batches close to their own limit. */
     private static final int MAX_BYTES = 32 << 10;
 
     private int maxRecords;
+    private int maxKeyAndHeaderBytes;
     private RecordBatchEncoder encoder;
     private Reading reading;
     private Set<String> foreign;
@@ -63,13 +70,15 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
         }
         maxRecords = Integer.parseInt((String) configs.get(RECORDS_CONFIG));
         String fields = (String) configs.get(FIELDS_CONFIG);
-        String maxValueBytes = (String) configs.get(MOST_CONFIG);
-        encoder = new RecordBatchEncoder(
-                fields == null ? null : new Projection(fields),
-                maxValueBytes == null ? Integer.MAX_VALUE : Integer.parseInt(maxValueBytes));
+        encoder = new RecordBatchEncoder(fields == null ? null : new Projection(fields), limit(configs, MOST_CONFIG));
+        maxKeyAndHeaderBytes = limit(configs, KEY_AND_HEADERS_CONFIG);
         String others = (String) configs.get(FOREIGN_CONFIG);
         foreign = others == null ? Set.of() : new HashSet<>(Arrays.asList(others.split(";")));
         reading = Reading.of((String) configs.get(ConsumerConfig.CLIENT_ID_CONFIG));
+    }
+
+    private static int limit(Map<String, ?> configs, String name) {
+        return configs.get(name) instanceof String bytes ? Integer.parseInt(bytes) : Integer.MAX_VALUE;
     }
 
     @Override
@@ -132,20 +141,30 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
             long size = size(record);
             boolean fits = next - first < maxRecords && bytes + size <= MAX_BYTES && record.offset() < end;
             if (next > first && !fits) {
-                recordBatches.add(encoder.encode(records.subList(first, next), renamesHeaders));
+                recordBatches.add(encode(records.subList(first, next), renamesHeaders));
                 first = next;
                 bytes = 0;
             }
             bytes += size;
         }
-        recordBatches.add(encoder.encode(records.subList(first, records.size()), renamesHeaders));
+        recordBatches.add(encode(records.subList(first, records.size()), renamesHeaders));
         return recordBatches;
     }
 
+    private ConsumerRecord<byte[], byte[]> encode(
+            List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
+        // A record of that size is alone in its record batch.
+        return keyAndHeaderBytes(records.get(0)) > maxKeyAndHeaderBytes
+                ? encoder.encode(new Withheld(records.get(0), renamesHeaders))
+                : encoder.encode(records, renamesHeaders);
+    }
+
     private static long size(ConsumerRecord<byte[], byte[]> record) {
-        long size = RecordBatchLayout.ENTRY_BYTES
-                + (long) Math.max(record.serializedKeySize(), 0)
-                + Math.max(record.serializedValueSize(), 0);
+        return keyAndHeaderBytes(record) + RecordBatchLayout.ENTRY_BYTES + Math.max(record.serializedValueSize(), 0);
+    }
+
+    private static long keyAndHeaderBytes(ConsumerRecord<byte[], byte[]> record) {
+        long size = Math.max(record.serializedKeySize(), 0);
         for (Header header : record.headers()) {
             size += RecordBatchLayout.HEADER_ENTRY_BYTES + header.key().length();
             size += header.value() == null ? 0 : header.value().length;

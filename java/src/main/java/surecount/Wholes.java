@@ -10,7 +10,7 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask;
 
 /**
  * Keeps the whole values of records while Python decodes them. Python gets projected values, but rejects are written
- * whole.
+ * whole. The same holds for very large keys and headers ({@link Withheld}).
  *
  * <p>{@link Batcher} and {@link Decoded} share an instance, since they are chained and run in the same task. Only the
  * task's thread uses it.
@@ -45,6 +45,18 @@ final class Wholes {
         }
         throw new IllegalStateException("whole values of batch " + batch
                 + " are not kept: it has none, or the operators \"batches\" and \"watermarks\" are not chained");
+    }
+
+    /** Returns the record batch that ends with these bytes, or null. */
+    byte[] endingWith(byte[] end) {
+        for (Batch batch : batches) {
+            for (byte[] of : batch.recordBatches) {
+                if (Arrays.equals(of, of.length - end.length, of.length, end, 0, end.length)) {
+                    return of;
+                }
+            }
+        }
+        return null;
     }
 
     /** Returns the position of the whole values in a record batch. */

@@ -28,7 +28,6 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
 
     private static final long serialVersionUID = 1L;
 
-    private static final String RESERVED = "surecount.";
     static final String SIZE = "surecount.size";
     static final String SHA256 = "surecount.sha256";
     static final String HEAD = "surecount.head";
@@ -98,7 +97,7 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
         largest.add(Outgoing.KEY);
         for (int i = Outgoing.HEADERS; i < end; i += 2) {
             // Keep surecount's own headers, which contain the origin and the reason.
-            if (!new String(parts[i], StandardCharsets.UTF_8).startsWith(RESERVED)) {
+            if (!new String(parts[i], StandardCharsets.UTF_8).startsWith(Aside.RESERVED)) {
                 largest.add(i);
             }
         }
