@@ -63,9 +63,8 @@ class Application:
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         """Answer a request."""
         path, method = scope["path"], scope["method"]
-        whole = False
+        headers: dict[bytes, bytes] = dict(scope["headers"])
         try:
-            headers: dict[bytes, bytes] = dict(scope["headers"])
             if path != _HEALTH:
                 self._tokens.check(headers.get(b"authorization", b""))
             if path in self._pages and method == "GET":
@@ -82,7 +81,6 @@ class Application:
                 _check_browser(headers)
                 with Share(self._memory) as share:
                     body = await self._read(headers, receive, share)
-                    whole = True
                     count, answer = await self._accept(body, headers, scope["query_string"], share)
                 if isinstance(answer, SurecountError):
                     raise answer
@@ -93,7 +91,9 @@ class Application:
             self.refused += 1
         except SurecountError as error:
             self.refused += path == "/events"
-            await _refuse(send, error, closes=not whole)
+            # The server discards the rest of the body. If it closed the connection, a client that is still sending
+            # would get a reset instead of the answer. But a client that waits for "100 Continue" may send no body.
+            await _refuse(send, error, closes=b"expect" in headers)
 
     async def _read(self, headers: Mapping[bytes, bytes], receive: Receive, share: Share) -> bytes:
         """Read a body, up to the limit."""
@@ -193,7 +193,7 @@ async def _answer(
 
 
 async def _refuse(send: Send, error: SurecountError, *, closes: bool) -> None:
-    """Answer with an error. The connection ``closes`` if the rest of the body is not read."""
+    """Answer with an error. If it ``closes`` the connection, no further request is read."""
     status, after_s = (error.status, error.after_s) if isinstance(error, RequestError) else (503, _RETRY_S)
     headers = [(b"retry-after", str(after_s).encode())] if after_s else []
     headers += [(b"connection", b"close")] if closes else []

@@ -246,3 +246,15 @@ def test_events_arrive_over_tls(serve: Serve, pem: Path) -> None:
         assert secure.getresponse().status == 200 and served.values() == [b"secure"]
         plain.close()
         secure.close()
+
+
+def test_a_client_that_sends_its_whole_body_first_gets_the_refusal(serve: Serve) -> None:
+    """If the server closed the connection, the client would see a reset, and try again for ever."""
+    with serve('max_request = "1 KiB"') as served:
+        assert served.send(b"x" * 20_000_000).status == 413
+
+
+def test_a_client_that_waits_with_its_body_is_disconnected_after_the_refusal(serve: Serve) -> None:
+    with serve('max_request = "1 KiB"') as served:
+        response = served.send(b"", expect="100-continue", content_length="2000")
+        assert (response.status, response.headers["connection"]) == (413, "close")
