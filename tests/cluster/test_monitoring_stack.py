@@ -117,7 +117,8 @@ def test_all_metrics_of_dashboards_exist_and_all_rules_can_be_evaluated(
 
 
 def test_a_new_rule_raises_an_alert_in_alertmanager(stack: Stack) -> None:
-    rule = {"alert": "TaskManagerUp", "expr": 'up{process="taskmanager-1"} == 1'}
+    # After a reload, Prometheus knows no Alertmanager for 5 s. It would send an earlier alert again after 1 min.
+    rule = {"alert": "TaskManagerUp", "expr": 'up{process="taskmanager-1"} == 1', "for": "5s"}
     text = json.dumps({"groups": [{"name": "test", "rules": [rule]}]})
     (stack.rules_dir / "test.yml").write_text(text)
     os.kill(stack.processes()["prometheus"], signal.SIGHUP)
@@ -125,7 +126,6 @@ def test_a_new_rule_raises_an_alert_in_alertmanager(stack: Stack) -> None:
     def alerts() -> set[str]:
         return {alert["labels"]["alertname"] for alert in ask(stack, "alertmanager", "v2/alerts")}
 
-    # Prometheus sends an undelivered alert again after 1 min.
     wait_until(lambda: "TaskManagerUp" in alerts(), 120, "the alert in Alertmanager", seen=alerts)
 
 

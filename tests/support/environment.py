@@ -1,4 +1,4 @@
-"""Environment variables of all processes that tests start. `make demo` and `make chaos` run without them."""
+"""Settings that save CPU time in the processes that tests start. `make demo` and `make chaos` run without them."""
 
 from __future__ import annotations
 
@@ -18,3 +18,6 @@ LESS_CPU = {
     # Further threads spin when numpy is imported, and get no work from us.
     "OPENBLAS_NUM_THREADS": "1",
 }
+
+QUIET_BROKER = {"metadata.max.idle.interval.ms": "0", "num.io.threads": "2", "num.network.threads": "1"}
+"""Settings with which an idle broker writes nothing to its metadata log, and has fewer threads that wake."""

@@ -6,11 +6,12 @@ import json
 import os
 import shutil
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any
 
 import pytest
@@ -31,6 +32,7 @@ from surecount.kafka.reader import open_consumer
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import WaitTimeoutError, wait_until
+from tests.support.environment import QUIET_BROKER
 
 KEPT_LOGS = Path("test-logs")
 PIPELINE = """
@@ -58,10 +60,11 @@ FAILED = pytest.StashKey[bool]()
 def running_stack(
     stack: Stack,
     request: pytest.FixtureRequest,
+    kafka_settings: Mapping[str, str] = MappingProxyType({}),
     **options: Any,
 ) -> Iterator[None]:
     """Start a stack on free ports, and remove it at the end. Keep its logs if a test failed."""
-    stack.up(kafka_port=0, flink_port=0, **options)
+    stack.up(kafka_port=0, flink_port=0, kafka_settings={**QUIET_BROKER, **kafka_settings}, **options)
     try:
         yield
     finally:

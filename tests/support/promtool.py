@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
-
-import yaml
 
 from surecount.doctor.checks import CHECKS
 from surecount.monitor.rules import groups
@@ -103,7 +102,7 @@ def run_promtool(folder: Path, metrics: Mapping[str, str], expected: Mapping[tup
         ],
     }
     content = {"rule_files": ["rules.yml"], "evaluation_interval": "1m", "tests": [test]}
-    (folder / "rules.yml").write_text(yaml.safe_dump(groups([RELAYED])), encoding="utf-8")
-    (folder / "tests.yml").write_text(yaml.safe_dump(content), encoding="utf-8")
+    (folder / "rules.yml").write_text(json.dumps(groups([RELAYED])), encoding="utf-8")
+    (folder / "tests.yml").write_text(json.dumps(content), encoding="utf-8")
     done = subprocess.run(["promtool", "test", "rules", "tests.yml"], cwd=folder, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
