@@ -171,6 +171,8 @@ class _Protocol(HttpToolsProtocol):
     def on_message_complete(self) -> None:
         """Note that the request is whole."""
         self._is_whole()
+        if self.cycle.response_complete:
+            self._expect(self.loop)  # a body that came after the answer has cancelled uvicorn's idle timeout
         super().on_message_complete()
 
     def _expect(self, loop: asyncio.AbstractEventLoop) -> None:

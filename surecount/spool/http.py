@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -28,6 +29,9 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Page = tuple[str, Callable[[], str]]
 """A content type, and a function that returns the text."""
+
+_LINGER_S = 30
+"""How long a client may go on sending a request that is refused."""
 
 MEMORY_BYTES = 64 << 20
 """The memory of all requests that are read or written at a time."""
@@ -63,8 +67,9 @@ class Application:
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         """Answer a request."""
         path, method = scope["path"], scope["method"]
-        headers: dict[bytes, bytes] = dict(scope["headers"])
+        whole = False
         try:
+            headers: dict[bytes, bytes] = dict(scope["headers"])
             if path != _HEALTH:
                 self._tokens.check(headers.get(b"authorization", b""))
             if path in self._pages and method == "GET":
@@ -81,6 +86,7 @@ class Application:
                 _check_browser(headers)
                 with Share(self._memory) as share:
                     body = await self._read(headers, receive, share)
+                    whole = True
                     count, answer = await self._accept(body, headers, scope["query_string"], share)
                 if isinstance(answer, SurecountError):
                     raise answer
@@ -91,9 +97,7 @@ class Application:
             self.refused += 1
         except SurecountError as error:
             self.refused += path == "/events"
-            # The server discards the rest of the body. If it closed the connection, a client that is still sending
-            # would get a reset instead of the answer. But a client that waits for "100 Continue" may send no body.
-            await _refuse(send, error, closes=b"expect" in headers)
+            await _refuse(send, error, None if whole else receive)
 
     async def _read(self, headers: Mapping[bytes, bytes], receive: Receive, share: Share) -> bytes:
         """Read a body, up to the limit."""
@@ -185,19 +189,31 @@ def _check_browser(headers: Mapping[bytes, bytes]) -> None:
 
 
 async def _answer(
-    send: Send, status: int, body: bytes, content_type: str, headers: list[tuple[bytes, bytes]] | None = None
+    send: Send,
+    status: int,
+    body: bytes,
+    content_type: str,
+    headers: list[tuple[bytes, bytes]] | None = None,
+    *,
+    ends: bool = True,
 ) -> None:
     about = [(b"content-type", content_type.encode()), (b"content-length", str(len(body)).encode()), *(headers or ())]
     await send({"type": "http.response.start", "status": status, "headers": about})
-    await send({"type": "http.response.body", "body": body})
+    await send({"type": "http.response.body", "body": body, "more_body": not ends})
 
 
-async def _refuse(send: Send, error: SurecountError, *, closes: bool) -> None:
-    """Answer with an error. If it ``closes`` the connection, no further request is read."""
+async def _refuse(send: Send, error: SurecountError, unread: Receive | None) -> None:
+    """Answer with an error. If a part of the request's body is ``unread``, discard it and close the connection."""
     status, after_s = (error.status, error.after_s) if isinstance(error, RequestError) else (503, _RETRY_S)
     headers = [(b"retry-after", str(after_s).encode())] if after_s else []
-    headers += [(b"connection", b"close")] if closes else []
+    headers += [(b"connection", b"close")] if unread else []
     headers += [(b"www-authenticate", b"Bearer")] if status == 401 else []
-    await _answer(
-        send, status, orjson.dumps({"error": error.message, "hint": error.hint}) + b"\n", "application/json", headers
-    )
+    body = orjson.dumps({"error": error.message, "hint": error.hint}) + b"\n"
+    await _answer(send, status, body, "application/json", headers, ends=unread is None)
+    if unread:
+        # If the connection closed now, a client that is still sending would get a reset instead of the answer.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_LINGER_S):
+                while (await unread()).get("more_body"):
+                    pass
+        await send({"type": "http.response.body"})

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from surecount import http_server
 from surecount.errors import SurecountError
 from surecount.http_server import HEAD_BYTES, Server, listen, listen_unix, tls_context
 
@@ -59,3 +60,19 @@ def test_a_body_that_arrives_with_the_end_of_its_head_does_not_count_as_head() -
         assert client.recv(1_000).startswith(b"HTTP/1.1 204")
         client.sendall(b"content-length: %d\r\n\r\n%s" % (len(body), body))
         assert client.recv(1_000).startswith(b"HTTP/1.1 204")
+
+
+def test_a_connection_ends_if_it_is_idle_after_a_body_that_came_after_the_answer(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def at_once(_scope: Any, _receive: Any, send: Any) -> None:
+        await send({"type": "http.response.start", "status": 204})
+        await send({"type": "http.response.body"})
+
+    listener = listen("127.0.0.1", 0)
+    with Server(at_once, [listener], 8), socket.create_connection(listener.socket.getsockname(), 10) as client:
+        client.sendall(b"POST / HTTP/1.1\r\ncontent-length: 1\r\n\r\n")
+        assert client.recv(1_000).startswith(b"HTTP/1.1 204")
+        monkeypatch.setattr(http_server, "REQUEST_S", 0.05)
+        client.sendall(b"x")
+        assert client.recv(1_000) == b""

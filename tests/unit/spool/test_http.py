@@ -248,10 +248,11 @@ def test_events_arrive_over_tls(serve: Serve, pem: Path) -> None:
         secure.close()
 
 
-def test_a_client_that_sends_its_whole_body_first_gets_the_refusal(serve: Serve) -> None:
+@pytest.mark.parametrize("connection", ["keep-alive", "close"])
+def test_a_client_that_sends_its_whole_body_first_gets_the_refusal(serve: Serve, connection: str) -> None:
     """If the server closed the connection, the client would see a reset, and try again for ever."""
     with serve('max_request = "1 KiB"') as served:
-        assert served.send(b"x" * 20_000_000).status == 413
+        assert served.send(b"x" * 20_000_000, connection=connection).status == 413
 
 
 def test_a_client_that_waits_with_its_body_is_disconnected_after_the_refusal(serve: Serve) -> None:
