@@ -19,6 +19,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount.config import Kafka, Pipeline
 from surecount.engine import reasons, times
 from surecount.engine.headers import ORIGIN_HEADERS, PREFIX, REPLAYED_HEADER, RETURNED_HEADER, TIMESTAMP_HEADER
+from surecount.engine.record_batches import MAX_KEY_AND_HEADERS
 from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.kafka.reader import Ranges
@@ -90,6 +91,8 @@ class Targets:
         if partition is None or reject.number("offset") is None:
             raise LeftOutError("its headers have no origin")
         if topic == self._replay:
+            if _key_and_header_bytes(reject.key, reject.own_headers) > MAX_KEY_AND_HEADERS:
+                raise LeftOutError("its key and headers are too large for ingest")
             return self._for_ingest(reject, partition % partitions[topic])
         if self._has_ingest:
             kept, position_header = (*ORIGIN_HEADERS, *_CLEAN_HEADERS), RETURNED_HEADER
@@ -212,6 +215,11 @@ def replay(
     return summary
 
 
+def _key_and_header_bytes(key: bytes | None, headers: Iterable[tuple[str, bytes | str | None]]) -> int:
+    """Return their size as the JVM counts it, with two lengths of 4 bytes for each header."""
+    return len(key or b"") + sum(8 + len(name) + len(value or b"") for name, value in headers)
+
+
 class _Chunk:
     """The rejects of one transaction."""
 
@@ -227,7 +235,7 @@ class _Chunk:
     def add(self, reject: Reject, record: Record) -> None:
         self._rejects.append(reject)
         self._records.append(record)
-        self._bytes += len(record.value or b"")
+        self._bytes += len(record.value or b"") + _key_and_header_bytes(record.key, record.headers)
 
     def send(self, transactions: _Transactions | None, positions: _Positions, summary: Summary) -> None:
         """Send the records, unless this is a dry run (``transactions`` is None), and count them."""

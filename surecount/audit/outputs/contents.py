@@ -71,12 +71,12 @@ def comparable(value: bytes | None, written: Headers = _NONE) -> bytes | None:
 
 
 def comparable_key(key: bytes | None) -> bytes | None:
-    """The key to compare. None for a key of more than 32 MiB, as jobs may omit it from a reject."""
+    """The key to compare. None for a key of more than 31 MiB, as jobs may omit it from a reject."""
     return None if key is None or len(key) > _MAX_KEY_BYTES else key
 
 
 _LARGE_BYTES = 1 << 20
-_MAX_KEY_BYTES = 32 << 20
+_MAX_KEY_BYTES = 31 << 20
 
 OMITTED = 0
 """The digest of an output that lacks parts of its record, by its header ``surecount.omitted``. It matches any content.

@@ -21,7 +21,8 @@ RecordId = tuple[str, int, int]
 
 NAMED = 5
 _WHY = {
-    INTERNAL_ERROR: "because of a bug in surecount; `surecount rejects list --reason internal_error` shows the error, "
+    INTERNAL_ERROR: "because they are too large to copy, or through a bug in surecount; "
+    "`surecount rejects list --reason internal_error` shows which, "
     "`surecount rejects replay --reason internal_error` sends them again after an upgrade",
     DECODE_FAILED: "but the audit judges them otherwise; source.decode must always return the same for a record",
     OUT_OF_MEMORY: "because each needs more memory than performance.worker_memory allows; raise it, then run "

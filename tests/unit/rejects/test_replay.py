@@ -152,3 +152,9 @@ def test_the_text_of_a_summary() -> None:
         "replayed": [{"reason": "empty", "topic": "raw", "count": 1_200}],
         "left_out": [],
     }
+
+
+def test_a_record_that_ingest_cannot_copy_is_left_out() -> None:
+    """Ingest would reject it again at each replay."""
+    with pytest.raises(LeftOutError, match="too large for ingest"):
+        Targets(WITH_ID).record(reject(own=(("trace", b"h" * (4 << 20)),)), PARTITIONS)

@@ -94,7 +94,10 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
     /** Leaves out the largest of the key and the headers before {@code end}. Later headers describe the value. */
     private byte[][] withoutLargestParts(byte[][] parts, int end) {
         List<Integer> largest = new ArrayList<>();
-        largest.add(Outgoing.KEY);
+        // The audit compares smaller keys, and they fit without the headers.
+        if (length(parts[Outgoing.KEY]) > maxBytes / 2) {
+            largest.add(Outgoing.KEY);
+        }
         for (int i = Outgoing.HEADERS; i < end; i += 2) {
             // Keep surecount's own headers, which contain the origin and the reason.
             if (!new String(parts[i], StandardCharsets.UTF_8).startsWith(Aside.RESERVED)) {

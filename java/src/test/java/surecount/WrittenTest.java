@@ -92,6 +92,12 @@ class WrittenTest {
     }
 
     @Test
+    void aKeyOfUpToHalfTheLimitIsKeptEvenIfItIsTheLargestPart() {
+        var record = written(8000, null, zeros(4000), null, utf8("a"), zeros(3000), utf8("b"), zeros(2000));
+        assertEquals(4000, record.key().length);
+    }
+
+    @Test
     void omittedHeadersAreNamedOnlyAsFarAsTheNamesFit() {
         List<byte[]> parts = new ArrayList<>(Arrays.asList(null, null, null));
         for (int i = 0; i < 2000; i++) {
