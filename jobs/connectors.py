@@ -70,7 +70,7 @@ def record_batch_properties(
         "client.id.prefix": client_id(job, uid),
         "metric.reporters": "surecount.Fetches",
         "interceptor.classes": "surecount.RecordBatchingInterceptor,surecount.PollLimit",
-        # In polls. Reading.java limits the bytes of their record batches.
+        # In polls. ReadAhead.java limits the bytes of their record batches.
         "source.reader.element.queue.capacity": "1000",
         "surecount.record.batch.layout": str(record_batches.LAYOUT),
         "surecount.record.batch.records": str(record_batches.RECORDS),

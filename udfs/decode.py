@@ -9,7 +9,7 @@ from pyflink.common import Row
 from pyflink.datastream import ProcessFunction, RuntimeContext
 
 from surecount.engine import clean_rows, combine, event_times, flows, rejected
-from surecount.engine.batches import Taker
+from surecount.engine.batches import BatchDecoder
 from surecount.engine.batchwise import batchwise as batchwise  # users' modules import it from here
 from surecount.engine.clean_rows import REPLAY, Arrived, ReadTopics, arrive, arrive_again, read_topics
 from surecount.engine.decode import Columns
@@ -29,7 +29,7 @@ class Decode(ProcessFunction):
     touches_all_buckets = False
     """Whether the first batch after a start sends something to every bucket, if only an empty piece."""
     header_names: tuple[str, ...] = ("topic", "partition", "offset", "reason", "timestamp", "detail")
-    """Headers that describe a rejected record, of :data:`surecount.engine.rejected.SAID`."""
+    """Headers that describe a rejected record, of :data:`surecount.engine.rejected.HEADERS`."""
 
     def __init__(self, job: str, spec: Spec, source_topics: tuple[SourceTopic, ...], times: EventTimes) -> None:
         """``job`` is written to rejects. ``source_topics`` are the topics that the job reads."""
@@ -41,7 +41,7 @@ class Decode(ProcessFunction):
     def open(self, context: RuntimeContext) -> None:
         prepare_worker(context)
         self._flows = Flows(context.get_metrics_group())
-        self._taker = Taker(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
+        self._decoder = BatchDecoder(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
         self._untouched_buckets = range(self._spec.buckets if self.touches_all_buckets else 0)
         freeze_loaded_objects()
         limit_memory(context)
@@ -49,7 +49,7 @@ class Decode(ProcessFunction):
     @names_limit
     def process_element(self, value: bytes, _context: Any) -> Iterator[Row]:
         batch = read_batch(value)
-        decoded = self._taker.take(batch)
+        decoded = self._decoder.decode(batch)
         self._flows.count(flows.RECORDS, decoded.records)
         for reason, number in decoded.reasons.items():
             self._flows.count(flows.REJECTED + reason, number)

@@ -51,7 +51,7 @@ class Deduplicate(BucketState):
             self._flows.count(flows.REJECTED + reasons.BEYOND_HORIZON, int(admitted.too_old.sum()))
             for part in arrived.filter(admitted.too_old).cut():
                 rejects = rejected.too_old(part, watermark)
-                yield Row(TOO_OLD, rejected.block([rejects], self._job, rejected.SAID))
+                yield Row(TOO_OLD, rejected.block([rejects], self._job, rejected.HEADERS))
         if admitted.duplicate.any():
             duplicates = arrived.filter(admitted.duplicate)
             self._flows.count(flows.DUPLICATES, duplicates.batch.num_rows)

@@ -25,7 +25,7 @@ from surecount.engine.record_batches import Batch, Int64s, Single, SourceRecords
 from surecount.engine.rejected import OriginalValues, RejectedRecords
 from surecount.engine.spec import Spec
 
-Arrive = Callable[[SourceRecords, Int64s, Int64s], Arrived]
+AddOrigins = Callable[[SourceRecords, Int64s, Int64s], Arrived]
 """Adds origins. It gets the records, the number of each one's topic, and its partition."""
 ToPieces = Callable[[Columns, Arrived], Iterable[tuple[int, bytes]]]
 """Encodes accepted records for the next operator, once per bucket. Pieces of one bucket can be concatenated."""
@@ -50,36 +50,36 @@ class DecodedBatch:
     reasons: Counter[str] = field(default_factory=Counter)
 
 
-class Taker:
+class BatchDecoder:
     """Decodes batches. ``read_topics`` are the pathways and topics to which record batches refer by number."""
 
     def __init__(
-        self, spec: Spec, read_topics: ReadTopics, arrive: Arrive, to_pieces: ToPieces, event_times: EventTimes
+        self, spec: Spec, read_topics: ReadTopics, add_origins: AddOrigins, to_pieces: ToPieces, event_times: EventTimes
     ) -> None:
         self._read_topics = read_topics
-        self._arrive = arrive
-        self._decode = Decoder(spec)
+        self._add_origins = add_origins
+        self._decode_values = Decoder(spec)
         self._to_pieces = to_pieces
         self._event_times = event_times
 
-    def take(self, batch: Batch) -> DecodedBatch:
+    def decode(self, batch: Batch) -> DecodedBatch:
         """Decode a batch. Each record ends up in a piece or is rejected, whatever it contains.
 
         Raises MemoryError if the worker has no memory left for any record.
         """
         with suppress(Exception):  # even with a bug here, one record must not stop the job
-            return self._take(batch)
+            return self._decode_at_once(batch)
         # The exception is gone by now, with all that its frames had allocated.
-        return self._take_halves(batch)
+        return self._decode_halves(batch)
 
-    def _take(self, batch: Batch, originals: OriginalValues | None = None) -> DecodedBatch:
+    def _decode_at_once(self, batch: Batch, originals: OriginalValues | None = None) -> DecodedBatch:
         """Decode a batch in one go.
 
         ``originals`` locates the values as they came from Kafka, if ``batch`` was rebuilt from single records.
         """
         records = read_records(*batch.columns)
-        arrived = self._arrive(records, batch.source[records.record_batch], batch.partition[records.record_batch])
-        columns, refused = self._decode(Values(arrived.values, arrived.kafka_ms, records.size))
+        arrived = self._add_origins(records, batch.source[records.record_batch], batch.partition[records.record_batch])
+        columns, refused = self._decode_values(Values(arrived.values, arrived.kafka_ms, records.size))
         times = self._event_times(records, arrived, columns, len(batch.source))
         decoded = DecodedBatch(dict(self._to_pieces(columns, arrived)), [], times, len(records.size))
         decoded.reasons.update(one.reason for one in refused)
@@ -88,7 +88,7 @@ class Taker:
             decoded.rejected = rejected.of_batch(refused, arrived, values_at, records.size)
         return decoded
 
-    def _take_halves(self, batch: Batch) -> DecodedBatch:
+    def _decode_halves(self, batch: Batch) -> DecodedBatch:
         singles = split(batch.columns)
         if not singles:
             return DecodedBatch({}, [], RecordBatchTimes.none(len(batch.source)))
@@ -99,7 +99,7 @@ class Taker:
         while parts:
             first, last = parts.pop()
             try:
-                part = self._take_singles(singles[first:last], batch)
+                part = self._decode_singles(singles[first:last], batch)
             except Exception as error:
                 if last - first > 1:
                     middle = (first + last) // 2
@@ -127,21 +127,21 @@ class Taker:
             )
         return decoded
 
-    def _take_singles(self, singles: Sequence[Single], batch: Batch) -> DecodedBatch:
+    def _decode_singles(self, singles: Sequence[Single], batch: Batch) -> DecodedBatch:
         record_batches = [single.record_batch for single in singles]
         columns = [
             pa.array(column, pa.binary()) for column in zip(*(single.columns for single in singles), strict=True)
         ]
         originals = OriginalValues(np.array(record_batches), np.array([single.start for single in singles], np.int64))
         part = Batch(batch.number, batch.source[record_batches], batch.partition[record_batches], tuple(columns))
-        return self._take(part, originals)
+        return self._decode_at_once(part, originals)
 
     def _reject(self, single: Single, batch: Batch, error: Exception) -> RejectedRecords:
         record_batches = [single.record_batch]
         originals = OriginalValues(np.array(record_batches), np.array([single.start]))
         try:
             records = read_records(*(pa.array([column], pa.binary()) for column in single.columns))
-            arrived = self._arrive(records, batch.source[record_batches], batch.partition[record_batches])
+            arrived = self._add_origins(records, batch.source[record_batches], batch.partition[record_batches])
             one = Rejected(0, rejected.reason_of(error), failures.printable(failures.text_of(error)))
             return rejected.of_batch([one], arrived, originals, records.size)[0]
         except Exception:  # noqa: BLE001  # adding the origin raises, too: use the topic that was read

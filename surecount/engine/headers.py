@@ -2,8 +2,8 @@
 
 A job that reads a topic of other producers renames their headers that begin in the same way. ``surecount.x`` becomes
 ``producer.surecount.x``, and that becomes ``producer.producer.surecount.x``
-(``java/src/main/java/surecount/Aside.java``). So in the jobs' output, every header that begins with ``surecount.`` is
-surecount's own.
+(``java/src/main/java/surecount/ReservedHeaders.java``). So in the jobs' output, every header that begins with
+``surecount.`` is surecount's own.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from surecount.engine.decode import Rejected
 from surecount.engine.headers import PREFIX
 from surecount.engine.record_batches import LAYOUT, Int64s, Single, offsets_from_lengths
 
-SAID = ("pathway", "topic", "partition", "offset", "reason", "timestamp", "detail")
+HEADERS = ("pathway", "topic", "partition", "offset", "reason", "timestamp", "detail")
 """Names, without prefix, of the headers that describe a rejected record. Job and version are always added."""
 
 _BLOCK = struct.Struct("<4sii")  # magic, layout, number of records
@@ -44,11 +44,11 @@ class OriginalValues:
 class RejectedRecords:
     """Rejected records.
 
-    - ``values``: the values, but for projected ones. Those are read in the JVM, which has the original values.
+    - ``values``: the original values; null if Python got only a projection. The JVM then supplies the original.
     - ``record_batch``, ``start``, ``size``: where the JVM finds the original value. ``record_batch`` is -1 if it is in
       ``values``.
     - ``headers``: the headers that the record came with.
-    - ``said``: a column of texts for each of :data:`SAID`.
+    - ``description``: a column of texts for each of :data:`HEADERS`.
     """
 
     record_batch: Int64s
@@ -57,7 +57,7 @@ class RejectedRecords:
     keys: pa.Array
     values: pa.Array
     headers: pa.MapArray
-    said: tuple[pa.Array, ...]
+    description: tuple[pa.Array, ...]
 
 
 def of_batch(
@@ -89,18 +89,18 @@ def of_batch(
 
 
 def reason_of(error: BaseException) -> str:
-    """Return why a record is rejected on which surecount's own code raised ``error``."""
+    """Return the reject reason for an exception in surecount's own code."""
     return reasons.OUT_OF_MEMORY if isinstance(error, MemoryError) else reasons.INTERNAL_ERROR
 
 
 def of_single(single: Single, error: BaseException, origin: Origin) -> RejectedRecords:
-    """Return a record on which surecount's own code raised ``error``. Uses little code, as that may raise again."""
+    """Build the reject of a record that raised ``error``. Avoid the normal code path, which may raise again."""
     value, record_batch, start, size = single.value, single.record_batch, single.start, int(single.entry["size"])
     if value is None or len(value) == size:
         record_batch, start, size = _IN_BLOCK, 0, 0
     else:
         value = None
-    said = (
+    description = (
         *(origin.pathway, origin.topic, origin.partition, origin.offset),
         *(reason_of(error), int(single.entry["kafka_ms"]), failures.printable(failures.text_of(error))),
     )
@@ -108,7 +108,7 @@ def of_single(single: Single, error: BaseException, origin: Origin) -> RejectedR
         *(np.array([record_batch]), np.array([start]), np.array([size])),
         *(pa.array([single.key], pa.binary()), pa.array([value], pa.binary())),
         pa.array([[*single.headers()]], pa.map_(pa.binary(), pa.binary())),
-        tuple(_texts([str(what)]) for what in said),
+        tuple(_texts([str(what)]) for what in description),
     )
 
 
@@ -143,24 +143,27 @@ def _numbers(numbers: pa.Array) -> pa.Array:
     return numbers.cast(pa.string()).cast(pa.binary())
 
 
-def block(rejected: Sequence[RejectedRecords], job: str, said: Sequence[str]) -> bytes:
-    """Encode the rejected records of a job. ``said`` names those of :data:`SAID` that become headers.
+def block(rejected: Sequence[RejectedRecords], job: str, names: Sequence[str]) -> bytes:
+    """Encode the rejected records of a job. ``names`` chooses which of :data:`HEADERS` they get.
 
     They replace headers of the same name, which an earlier job added. Producers cannot have sent these
     (:mod:`surecount.engine.headers`).
     """
     count = sum(len(records.keys) for records in rejected)
-    return b"".join([_BLOCK.pack(_MAGIC, LAYOUT, count), *(_encode(records, job, said) for records in rejected)])
+    return b"".join([_BLOCK.pack(_MAGIC, LAYOUT, count), *(_encode(records, job, names) for records in rejected)])
 
 
-def _encode(records: RejectedRecords, job: str, said: Sequence[str]) -> pa.Buffer:
+def _encode(records: RejectedRecords, job: str, names: Sequence[str]) -> pa.Buffer:
     of_job = {"job": job.encode(), "version": __version__.encode()}
-    counts, own_headers = _encode_headers(records.headers, [*said, *of_job])
-    parts = 2 + 2 * (counts + len(said) + len(of_job))
+    counts, own_headers = _encode_headers(records.headers, [*names, *of_job])
+    parts = 2 + 2 * (counts + len(names) + len(of_job))
     heads = np.stack([records.record_batch, records.start, records.size, parts], axis=1).astype("<i4")
     pieces = [_row_bytes(heads), *_lengths_and_values(records.keys), *_lengths_and_values(records.values), own_headers]
-    for name in said:
-        pieces += [pa.scalar(_prefix_length(_header_name(name))), *_lengths_and_values(records.said[SAID.index(name)])]
+    for name in names:
+        pieces += [
+            pa.scalar(_prefix_length(_header_name(name))),
+            *_lengths_and_values(records.description[HEADERS.index(name)]),
+        ]
     pieces.append(
         pa.scalar(
             b"".join(_prefix_length(_header_name(name)) + _prefix_length(value) for name, value in of_job.items())

@@ -37,7 +37,7 @@ _BATCH_BYTES = 512 << 10
 
 
 @dataclass(frozen=True)
-class Mark:
+class OffsetAndMetadata:
     """A position in an input, as the committed offset of a consumer group and its metadata."""
 
     offset: int
@@ -68,12 +68,12 @@ class RecordRefusedError(EndedError):
         self.error = error
 
 
-def committed(kafka: Kafka, topic: str, group: str) -> Mark | None:
+def committed(kafka: Kafka, topic: str, group: str) -> OffsetAndMetadata | None:
     """Read the committed position of a consumer group; open transactions are ignored."""
     failure: list[str] = []
     with _consumer(kafka, group, "read_uncommitted") as consumer:
 
-        def ask() -> tuple[Mark | None] | None:
+        def ask() -> tuple[OffsetAndMetadata | None] | None:
             try:
                 return (_position(consumer, topic),)
             except KafkaException as error:
@@ -95,12 +95,12 @@ def _rights(topic: str, name: str) -> tuple[Right, ...]:
     )
 
 
-def _position(consumer: Consumer, topic: str) -> Mark | None:
+def _position(consumer: Consumer, topic: str) -> OffsetAndMetadata | None:
     """Read the position without a retry; raise KafkaException on failure."""
     (found,) = consumer.committed([ClientPartition(topic, 0)], timeout=_STEP_S)
     if found.error is not None:
         raise KafkaException(found.error)
-    return None if found.offset < 0 else Mark(found.offset, found.metadata or "")
+    return None if found.offset < 0 else OffsetAndMetadata(found.offset, found.metadata or "")
 
 
 @contextmanager
@@ -143,7 +143,7 @@ class PositionedProducer:
         self._give_up_s = give_up_ms / 1_000
         self._stopped = stopped
         self._deadline = 0.0
-        self._committed: Mark | None = None
+        self._committed: OffsetAndMetadata | None = None
         limits = [topic.max_message_bytes for topic in targets]
         self._producer = TransactionalProducer(
             kafka,
@@ -162,7 +162,7 @@ class PositionedProducer:
             on_produced=on_produced,
         )
 
-    def start(self) -> Mark | None:
+    def start(self) -> OffsetAndMetadata | None:
         """Fence earlier producers of this name, abort their open transaction, and return the committed position."""
         self._deadline = time.monotonic() + self._give_up_s
         try:
@@ -178,7 +178,7 @@ class PositionedProducer:
             ) from error
         return self._committed
 
-    def send(self, records: Sequence[Record], end: Mark) -> None:
+    def send(self, records: Sequence[Record], end: OffsetAndMetadata) -> None:
         """Commit records and the position after them, or raise EndedError."""
         self._deadline = time.monotonic() + self._give_up_s
         try:
@@ -193,7 +193,7 @@ class PositionedProducer:
             raise
         self._committed = end
 
-    def _try_transaction(self, records: Sequence[Record], end: Mark) -> bool:
+    def _try_transaction(self, records: Sequence[Record], end: OffsetAndMetadata) -> bool:
         """Return whether a transaction was committed; False means that it was aborted and may be repeated."""
         try:
             position = ClientPartition(self._topic, 0, end.offset, end.metadata)
@@ -221,7 +221,7 @@ class PositionedProducer:
         self._check_deadline(reason)
         return False
 
-    def _connect(self) -> Mark | None:
+    def _connect(self) -> OffsetAndMetadata | None:
         """Connect a new producer, which fences older ones, and return the position that is committed then."""
         self._producer.connect()
         with _consumer(self._kafka, self._name, "read_committed") as consumer:

@@ -1,4 +1,4 @@
-"""The positions of spools in Kafka, each with the spool's account at that time.
+"""Read the committed position and counters of each spool.
 
 A spool commits them with its events, as offsets of the consumer group ``surecount.PIPELINE.spool.ID``, on the first
 topic of a pathway.
@@ -12,7 +12,7 @@ from typing import Any
 
 from surecount.config import Pipeline
 from surecount.kafka.admin import Admin
-from surecount.kafka.positioned_producer import Mark, committed
+from surecount.kafka.positioned_producer import OffsetAndMetadata, committed
 from surecount.kafka.rights import raw_topics
 
 HEADER = "surecount.spool"
@@ -22,12 +22,12 @@ _GROUPS = "spool."
 
 @dataclass(frozen=True)
 class SpoolPosition:
-    """What a spool said with its last transaction.
+    """The position and counters of a spool's last committed transaction.
 
     - ``spool``, ``run``: the ids of the spool and of its process
     - ``position``: events before this number are sent, except ``aside`` and ``lost`` ones
     - ``end``: the number after the last event that the spool had accepted
-    - ``aside``, ``lost``: numbers of events that Kafka refuses, and of damaged ones
+    - ``aside``, ``lost``: counts of events that Kafka refuses, and of damaged ones
     - ``at_ms``: the time, in ms since 1970
     """
 
@@ -40,20 +40,20 @@ class SpoolPosition:
     at_ms: int
 
     @classmethod
-    def of(cls, spool: str, mark: Mark) -> SpoolPosition:
+    def of(cls, spool: str, stored: OffsetAndMetadata) -> SpoolPosition:
         """Read a committed position. Metadata that no spool has written counts as empty."""
         try:
-            metadata = json.loads(mark.metadata)
+            metadata = json.loads(stored.metadata)
             numbers = [int(metadata[name]) for name in ("end", "aside", "lost", "at")]
-            return cls(spool, str(metadata["run"]), mark.offset, *numbers)
+            return cls(spool, str(metadata["run"]), stored.offset, *numbers)
         except (ValueError, TypeError, KeyError):
-            return cls(spool, "", mark.offset, mark.offset, 0, 0, 0)
+            return cls(spool, "", stored.offset, stored.offset, 0, 0, 0)
 
     @property
-    def mark(self) -> Mark:
+    def offset_and_metadata(self) -> OffsetAndMetadata:
         """The position for Kafka."""
         metadata: dict[str, Any] = {"run": self.run, "end": self.end, "aside": self.aside, "lost": self.lost}
-        return Mark(self.position, json.dumps({**metadata, "at": self.at_ms}))
+        return OffsetAndMetadata(self.position, json.dumps({**metadata, "at": self.at_ms}))
 
 
 def group_of(pipeline: Pipeline, spool: str) -> str:
@@ -69,7 +69,7 @@ def positions(pipeline: Pipeline) -> dict[str, SpoolPosition]:
             if not group.startswith(prefix):
                 continue
             spool = group.removeprefix(prefix)
-            for mark in (committed(kafka, name, group) for name in names):
-                if mark is not None and (spool not in found or mark.offset > found[spool].position):
-                    found[spool] = SpoolPosition.of(spool, mark)
+            for stored in (committed(kafka, name, group) for name in names):
+                if stored is not None and (spool not in found or stored.offset > found[spool].position):
+                    found[spool] = SpoolPosition.of(spool, stored)
     return found

@@ -24,7 +24,13 @@ from surecount.config.names import FieldPath
 from surecount.errors import SurecountError
 from surecount.kafka import topics
 from surecount.kafka.admin import NoBrokerError
-from surecount.kafka.positioned_producer import OVERHEAD_BYTES, EndedError, Mark, PositionedProducer, committed
+from surecount.kafka.positioned_producer import (
+    OVERHEAD_BYTES,
+    EndedError,
+    OffsetAndMetadata,
+    PositionedProducer,
+    committed,
+)
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Record
 from surecount.send.lines import Chunk, Input, Position, chunks, opened
@@ -189,11 +195,13 @@ def _send_all(
 
 def _send_chunk(producer: PositionedProducer, topic: Topic, chunk: Chunk) -> None:
     end = chunk.end
-    producer.send([Record(topic.name, value, key) for key, value in chunk.records], Mark(end.byte, end.metadata))
+    producer.send(
+        [Record(topic.name, value, key) for key, value in chunk.records], OffsetAndMetadata(end.byte, end.metadata)
+    )
 
 
-def _parsed(mark: Mark | None) -> Position | None:
-    return None if mark is None else Position.parse(mark.offset, mark.metadata)
+def _parsed(stored: OffsetAndMetadata | None) -> Position | None:
+    return None if stored is None else Position.parse(stored.offset, stored.metadata)
 
 
 def default_id(file: Path | None) -> str:

@@ -15,7 +15,7 @@ from confluent_kafka import KafkaError
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
-from surecount.kafka.positioned_producer import EndedError, Mark, RecordRefusedError
+from surecount.kafka.positioned_producer import EndedError, OffsetAndMetadata, RecordRefusedError
 from surecount.kafka.spool_positions import SpoolPosition
 from surecount.kafka.transactional_producer import Record
 from surecount.spool.aside import Aside
@@ -192,7 +192,7 @@ class Forwarder:
                 records.append(record)
         self._step("sending")
         try:
-            route.producer.send(records, self._mark(end))
+            route.producer.send(records, self._offset_and_metadata(end))
         except RecordRefusedError as refused:
             if refused.error.code() not in _OF_RECORDS:
                 raise
@@ -212,29 +212,29 @@ class Forwarder:
 
     def _connect(self, route: Route) -> None:
         """Connect, find out which events Kafka has, and leave a sign there that this process sends now."""
-        mark = route.connect()
+        stored = route.connect()
         assert route.producer is not None
-        self.position = max(self.position, self._position_at(route, mark))
-        earlier = () if mark is None else (SpoolPosition.of(self._spool, mark).run,)
+        self.position = max(self.position, self._position_at(route, stored))
+        earlier = () if stored is None else (SpoolPosition.of(self._spool, stored).run,)
         # Until the commit is confirmed, either of them may be there.
         self._known = self._known.with_runs(route.name, *earlier, self._run).ended_at(self.position, self._run)
         self._save(is_exact=self._known.is_exact)
-        route.producer.send([], self._mark(self.position))
+        route.producer.send([], self._offset_and_metadata(self.position))
         self._known = self._known.with_runs(route.name, self._run)
 
-    def _position_at(self, route: Route, mark: Mark | None) -> int:
+    def _position_at(self, route: Route, stored: OffsetAndMetadata | None) -> int:
         """The number after the last event that Kafka has. Raises StuckError if that is unknown."""
         known, runs = self._known, self._known.runs.get(route.name, ())
-        if mark is None:
+        if stored is None:
             if not runs or known.is_exact or self._tolerates_copies:
                 return known.position
             why = "has no position of this spool any more"
-        elif (self._is_known or runs) and SpoolPosition.of(self._spool, mark).run not in runs:
+        elif (self._is_known or runs) and SpoolPosition.of(self._spool, stored).run not in runs:
             why = "has events from a copy of this folder"
-        elif mark.offset > self._end_of(SpoolPosition.of(self._spool, mark).run):
+        elif stored.offset > self._end_of(SpoolPosition.of(self._spool, stored).run):
             why = "has later events than this folder, which is damaged or an old copy"
         else:
-            return mark.offset
+            return stored.offset
         if self._accept_copies:
             return known.position
         raise StuckError(
@@ -247,10 +247,11 @@ class Forwarder:
         """The highest position that a process can have committed for this folder."""
         return self._log.end if run == self._run else min(self._opened_at, self._known.ends.get(run, self._opened_at))
 
-    def _mark(self, position: int) -> Mark:
+    def _offset_and_metadata(self, position: int) -> OffsetAndMetadata:
         """A position with the spool's account at this time, for the audit and the doctor."""
         now_ms, aside = time.time_ns() // 1_000_000, self.aside
-        return SpoolPosition(self._spool, self._run, position, self._log.end, aside.refused, aside.lost, now_ms).mark
+        reached = SpoolPosition(self._spool, self._run, position, self._log.end, aside.refused, aside.lost, now_ms)
+        return reached.offset_and_metadata
 
     def _save_if_due(self, *, is_exact: bool) -> None:
         if time.monotonic() - self._saved_s >= _SAVE_S and (not is_exact or not self._known.is_exact):

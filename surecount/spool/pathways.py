@@ -13,7 +13,7 @@ from surecount.breaker import Breaker
 from surecount.config import Pathway, Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
-from surecount.kafka.positioned_producer import OVERHEAD_BYTES, Mark, PositionedProducer
+from surecount.kafka.positioned_producer import OVERHEAD_BYTES, OffsetAndMetadata, PositionedProducer
 from surecount.kafka.spool_positions import HEADER, group_of
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Record
@@ -73,7 +73,7 @@ class Route:
             return False
         return True
 
-    def connect(self) -> Mark | None:
+    def connect(self) -> OffsetAndMetadata | None:
         """Connect the producer, and return the position in Kafka. Raises SurecountError."""
         found = topics.describe_raw(self._pipeline, self._pathway)
         if missing := [name for name in self._pathway.topics if name not in found]:
@@ -88,9 +88,9 @@ class Route:
             stopped=self._stopped,
             on_produced=self._on_produced,
         )
-        mark = producer.start()
+        stored = producer.start()
         self.producer = producer
-        return mark
+        return stored
 
     def failed(self, reason: str) -> None:
         """Note a failure. The next attempt connects again."""

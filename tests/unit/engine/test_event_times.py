@@ -48,9 +48,9 @@ def test_a_batch_reports_the_largest_event_time_of_its_accepted_records(record_b
 def test_a_batch_that_is_split_reports_the_same_event_time(monkeypatch: pytest.MonkeyPatch) -> None:
     record_batches = [[sent(NOW - 5), sent(NOW - 9)], [sent(NOW - 7), Sent(b"{}")]]
     function = combining(OfRecords())
-    right = function._taker._to_pieces
+    right = function._decoder._to_pieces
     monkeypatch.setattr(
-        function._taker,
+        function._decoder,
         "_to_pieces",
         lambda columns, arrived: right(columns, arrived) if len(columns.rows) < 2 else 1 // 0,
     )

@@ -16,12 +16,12 @@ from surecount.engine.clean_rows import Arrived, Origin, arrive, sources
 from surecount.engine.decode import Rejected
 from surecount.engine.headers import RELAYED_HEADER
 from surecount.engine.record_batches import read_records, split
-from surecount.engine.rejected import SAID, OriginalValues, RejectedRecords
+from surecount.engine.rejected import HEADERS, OriginalValues, RejectedRecords
 from tests.support.blocks import Reject, read_rejects
 from tests.support.clean_rows import SOURCE_TOPICS, accepted, arrived
 from tests.support.record_batches import Sent, columns, records
 
-AGGREGATE = SAID[1:]
+AGGREGATE = HEADERS[1:]
 
 
 def contents(incoming: Arrived, record_batches: Sequence[Sequence[Sent]], rows: Sequence[int]) -> list[RejectedRecords]:
@@ -31,7 +31,7 @@ def contents(incoming: Arrived, record_batches: Sequence[Sequence[Sent]], rows: 
 
 
 def rejects(
-    record_batches: Sequence[Sequence[Sent]], rows: Sequence[int], header_names: Sequence[str] = SAID
+    record_batches: Sequence[Sequence[Sent]], rows: Sequence[int], header_names: Sequence[str] = HEADERS
 ) -> list[Reject]:
     incoming = arrived("two", *[one for record_batch in record_batches for one in record_batch])
     return read_rejects(rejected.block(contents(incoming, record_batches, rows), "shop.job", header_names))
@@ -40,7 +40,7 @@ def rejects(
 batches = st.lists(st.lists(records, min_size=1, max_size=4), min_size=1, max_size=3)
 
 
-@given(batches, st.data(), st.sampled_from([SAID, AGGREGATE]))
+@given(batches, st.data(), st.sampled_from([HEADERS, AGGREGATE]))
 def test_rejects_keep_their_key_value_and_headers(
     record_batches: list[list[Sent]], data: st.DataObject, header_names: tuple[str, ...]
 ) -> None:
@@ -106,7 +106,7 @@ def test_headers_of_an_earlier_job_are_replaced() -> None:
 def test_rejected_relay_copies_have_the_origin_of_their_original() -> None:
     sent = [Sent(b"", headers=((RELAYED_HEADER, origin),)) for origin in (b"0 7 0 a", b"1 7 0 b")]
     incoming = arrived("west.copies", *sent)
-    found = read_rejects(rejected.block(contents(incoming, [sent], [1, 0]), "shop.ingest", SAID))
+    found = read_rejects(rejected.block(contents(incoming, [sent], [1, 0]), "shop.ingest", HEADERS))
     assert [
         (one.added_headers["pathway"], one.added_headers["topic"], one.added_headers["partition"]) for one in found
     ] == [
@@ -121,7 +121,7 @@ def test_a_single_record_that_fails_becomes_a_reject(error: ValueError) -> None:
     record_batches = [[Sent(b"1234"), Sent(b"{}", b"k", headers, -5, 9, b"whole"), Sent(None, None, (), 7), Sent(b"v")]]
     singles = split(columns(record_batches))
     found = [rejected.of_single(one, error, Origin("east", "one", 3, 9)) for one in singles[1:]]
-    one, null, here = read_rejects(rejected.block(found, "shop.ingest", SAID))
+    one, null, here = read_rejects(rejected.block(found, "shop.ingest", HEADERS))
     assert (one.record_batch, one.start, one.size, one.key, one.value) == (0, 4, 5, b"k", None)
     assert one.producer_headers == [*headers]
     assert one.added_headers == {
@@ -135,7 +135,9 @@ def test_a_single_record_that_fails_becomes_a_reject(error: ValueError) -> None:
 
 @given(st.lists(records, min_size=1, max_size=8), st.sampled_from([-(1 << 63), 0, (1 << 63) - 1]))
 def test_records_beyond_the_horizon_become_rejects(sent: list[Sent], watermark: int) -> None:
-    found = read_rejects(rejected.block([rejected.too_old(accepted(arrived("one", *sent))[0], watermark)], "j", SAID))
+    found = read_rejects(
+        rejected.block([rejected.too_old(accepted(arrived("one", *sent))[0], watermark)], "j", HEADERS)
+    )
     for row, (one, reject) in enumerate(zip(sent, found, strict=True)):
         assert (reject.record_batch, reject.start, reject.size) == (-1, 0, 0)
         assert (reject.key, reject.value) == (one.key, one.value)
@@ -148,7 +150,7 @@ def test_records_beyond_the_horizon_become_rejects(sent: list[Sent], watermark: 
 
 
 def test_a_block_without_rejects_is_empty() -> None:
-    assert read_rejects(rejected.block([], "shop.job", SAID)) == []
+    assert read_rejects(rejected.block([], "shop.job", HEADERS)) == []
 
 
 def test_a_large_batch_of_only_rejects_is_fast() -> None:

@@ -30,8 +30,8 @@ def log(tmp_path: Path) -> Iterator[Log]:
 def next_event(log: Log, in_kafka: tuple[str, int] | None, shop: Pipeline = SHOP, *, accept: bool = False) -> int:
     """The number of the next event to send, if Kafka has the position of a process, or none."""
     forwarder = Forwarder(shop, log, accept_copies=accept)
-    mark = in_kafka and SpoolPosition(log.identity.id, *in_kafka, 5, 0, 0, 0).mark
-    return forwarder._position_at(forwarder.routes[0], mark)
+    stored = in_kafka and SpoolPosition(log.identity.id, *in_kafka, 5, 0, 0, 0).offset_and_metadata
+    return forwarder._position_at(forwarder.routes[0], stored)
 
 
 def test_the_position_in_kafka_counts_and_not_the_saved_one(log: Log) -> None:

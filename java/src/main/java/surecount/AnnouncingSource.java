@@ -82,7 +82,7 @@ public final class AnnouncingSource<T>
     public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context) throws Exception {
         String clientId = properties.get("client.id.prefix") + "-" + context.getIndexOfSubtask();
         return new Reader<>(
-                source.createReader(context), announcer, moved, Reading.begin(clientId), new TopicIds(properties));
+                source.createReader(context), announcer, moved, ReadAhead.begin(clientId), new TopicIds(properties));
     }
 
     @Override
@@ -124,7 +124,7 @@ public final class AnnouncingSource<T>
         private final SourceReader<T, KafkaPartitionSplit> reader;
         private final Announcer<T> announcer;
         private final Map<String, Long> moved;
-        private final Reading reading;
+        private final ReadAhead readAhead;
         private final TopicIds topicIds;
         private final Queue<T> announcements = new ArrayDeque<>();
 
@@ -135,10 +135,10 @@ public final class AnnouncingSource<T>
                 SourceReader<T, KafkaPartitionSplit> reader,
                 Announcer<T> announcer,
                 Map<String, Long> moved,
-                Reading reading,
+                ReadAhead readAhead,
                 TopicIds topicIds) {
             this.topicIds = topicIds;
-            this.reading = reading;
+            this.readAhead = readAhead;
             this.reader = reader;
             this.announcer = announcer;
             this.moved = moved;
@@ -168,7 +168,7 @@ public final class AnnouncingSource<T>
                 }
                 split.getStoppingOffset()
                         .filter(offset -> offset >= 0 && offset != MOVED)
-                        .ifPresent(offset -> reading.stopAt(split.getTopicPartition(), offset));
+                        .ifPresent(offset -> readAhead.stopAt(split.getTopicPartition(), offset));
                 all.add(moved(split));
             }
             reader.addSplits(all);
@@ -244,7 +244,7 @@ public final class AnnouncingSource<T>
         @Override
         public void close() throws Exception {
             // Close this first: the consumer's thread may be waiting in it.
-            reading.close();
+            readAhead.close();
             topicIds.close();
             reader.close();
         }

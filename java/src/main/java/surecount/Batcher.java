@@ -25,8 +25,8 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
  *                          five columns: part 1 of all record batches, part 2 of all record batches, and so on
  * </pre>
  *
- * <p>The whole values of projected records stay in the JVM, in {@link Wholes}, for {@link Decoded}. A batch ends at a
- * number of records or bytes, after some time, before a checkpoint's barrier, and at the end of the input. So the
+ * <p>The whole values of projected records stay in the JVM, in {@link WholeValues}, for {@link Decoded}. A batch ends
+ * at a number of records or bytes, after some time, before a checkpoint's barrier, and at the end of the input. So the
  * operator needs no state.
  *
  * <p>While more records wait, several batches go to Python before the task waits for its answers. The timestamp of each
@@ -75,7 +75,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
 
     private transient long sentWholeBytes;
     private transient int number;
-    private transient Wholes wholes;
+    private transient WholeValues wholes;
 
     /** When the first record batch of the batch arrived, in ms. */
     private transient long since;
@@ -97,7 +97,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     public void open() throws Exception {
         super.open();
         recordBatches = new ArrayList<>();
-        wholes = Wholes.of(getContainingTask());
+        wholes = WholeValues.of(getContainingTask());
     }
 
     @Override

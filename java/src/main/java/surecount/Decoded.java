@@ -49,7 +49,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private final Watermarks watermarks;
 
     private transient ListState<Long> newestState;
-    private transient Wholes wholes;
+    private transient WholeValues wholes;
     private transient PartitionWatermarks partitionWatermarks;
     private transient String clientId;
     private transient Map<List<Integer>, Split> splits;
@@ -99,7 +99,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     @Override
     public void open() throws Exception {
         super.open();
-        wholes = Wholes.of(getContainingTask());
+        wholes = WholeValues.of(getContainingTask());
         splits = new HashMap<>();
         sent = PartitionWatermarks.NONE;
         if (watermarks != null) {

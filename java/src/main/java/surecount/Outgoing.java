@@ -43,14 +43,14 @@ public final class Outgoing {
     static final int REJECTS_MAGIC = 0x4A524353;
 
     /** Returns a value that stayed in the JVM. */
-    interface WholeValues {
+    interface ValueLookup {
         byte[] value(int recordBatch, int start, int size);
     }
 
     private Outgoing() {}
 
     /** Splits a block of rejected records. */
-    static void rejects(byte[] block, WholeValues wholes, Consumer<byte[][]> to) {
+    static void rejects(byte[] block, ValueLookup wholes, Consumer<byte[][]> to) {
         ByteBuffer from = RecordBatchLayout.view(block);
         check(from, REJECTS_MAGIC, "rejected records");
         int count = from.getInt();

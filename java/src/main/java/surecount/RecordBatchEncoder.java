@@ -36,8 +36,8 @@ final class RecordBatchEncoder {
     }
 
     /**
-     * Returns records as a single one with the offset of the last. With {@code renamesHeaders}, {@link Aside} renames
-     * their headers.
+     * Returns records as a single one with the offset of the last. With {@code renamesHeaders}, {@link
+     * ReservedHeaders} renames their headers.
      */
     ConsumerRecord<byte[], byte[]> encode(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
         return encode(records, renamesHeaders, null);
@@ -154,7 +154,7 @@ final class RecordBatchEncoder {
 
     private int putHeaders(Header[] all, boolean renamesHeaders) {
         for (Header header : all) {
-            String name = renamesHeaders ? Aside.name(header.key()) : header.key();
+            String name = renamesHeaders ? ReservedHeaders.name(header.key()) : header.key();
             byte[] utf8 = name.getBytes(StandardCharsets.UTF_8);
             byte[] value = header.value();
             headerLengths.putInt(utf8.length);

@@ -23,7 +23,7 @@ public final class RecordBatchSchema implements KafkaRecordDeserializationSchema
 
     @Override
     public void deserialize(ConsumerRecord<byte[], byte[]> record, Collector<byte[]> out) throws IOException {
-        Reading.taken(record);
+        ReadAhead.taken(record);
         byte[] recordBatch = record.value();
         String fault = RecordBatchLayout.fault(recordBatch);
         if (fault != null) {

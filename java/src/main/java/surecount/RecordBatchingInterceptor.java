@@ -39,7 +39,7 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
 
     /**
      * The topics that producers outside surecount write, separated by semicolons. Their headers are renamed by {@link
-     * Aside}.
+     * ReservedHeaders}.
      */
     static final String FOREIGN_CONFIG = "surecount.record.batch.foreign";
 
@@ -58,7 +58,7 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     private int maxRecords;
     private int maxKeyAndHeaderBytes;
     private RecordBatchEncoder encoder;
-    private Reading reading;
+    private ReadAhead readAhead;
     private Set<String> foreign;
 
     @Override
@@ -74,7 +74,7 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
         maxKeyAndHeaderBytes = limit(configs, KEY_AND_HEADERS_CONFIG);
         String others = (String) configs.get(FOREIGN_CONFIG);
         foreign = others == null ? Set.of() : new HashSet<>(Arrays.asList(others.split(";")));
-        reading = Reading.of((String) configs.get(ConsumerConfig.CLIENT_ID_CONFIG));
+        readAhead = ReadAhead.of((String) configs.get(ConsumerConfig.CLIENT_ID_CONFIG));
     }
 
     private static int limit(Map<String, ?> configs, String name) {
@@ -104,24 +104,24 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
         for (var ofPartition : recordBatches.entrySet()) {
             for (ConsumerRecord<byte[], byte[]> recordBatch : ofPartition.getValue()) {
                 // Flink's source drops record batches at or after the stopping offset, so they must not be counted.
-                if (recordBatch.offset() < reading.stop(ofPartition.getKey())) {
+                if (recordBatch.offset() < readAhead.stop(ofPartition.getKey())) {
                     taken.add(recordBatch);
                     bytes += recordBatch.value().length;
                 }
             }
         }
-        reading.await(bytes);
-        taken.forEach(reading::add);
+        readAhead.await(bytes);
+        taken.forEach(readAhead::add);
     }
 
     private List<ConsumerRecord<byte[], byte[]>> recordBatches(
             TopicPartition partition, List<ConsumerRecord<byte[], byte[]>> records, long next) {
-        long end = reading.stop(partition);
+        long end = readAhead.stop(partition);
         List<ConsumerRecord<byte[], byte[]>> recordBatches = records.isEmpty()
                 ? new ArrayList<>()
                 : recordBatches(records, end, foreign.contains(partition.topic()));
         // A bounded source compares record offsets with its stopping offset, so they must stay.
-        if (end == Reading.NO_STOP && (records.isEmpty() || records.get(records.size() - 1).offset() < next - 1)) {
+        if (end == ReadAhead.NO_STOP && (records.isEmpty() || records.get(records.size() - 1).offset() < next - 1)) {
             byte[] content = records.isEmpty()
                     ? RecordBatchLayout.announcement(0, partition.partition())
                     : recordBatches.remove(recordBatches.size() - 1).value();

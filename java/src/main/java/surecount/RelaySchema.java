@@ -9,7 +9,7 @@ import org.apache.flink.util.Collector;
 
 /**
  * Copies records unchanged, and adds a header with their origin: partition, offset, time of the copy in seconds since
- * 1970, and topic, separated by spaces. {@link Aside} renames producers' headers.
+ * 1970, and topic, separated by spaces. {@link ReservedHeaders} renames producers' headers.
  */
 public final class RelaySchema implements KafkaRecordDeserializationSchema<byte[][]> {
 
@@ -36,7 +36,7 @@ public final class RelaySchema implements KafkaRecordDeserializationSchema<byte[
         copy[Outgoing.VALUE] = record.value();
         int part = Outgoing.HEADERS;
         for (Header header : headers) {
-            copy[part++] = Aside.name(header.key()).getBytes(StandardCharsets.UTF_8);
+            copy[part++] = ReservedHeaders.name(header.key()).getBytes(StandardCharsets.UTF_8);
             copy[part++] = header.value();
         }
         copy[part++] = RELAYED_NAME;

@@ -32,13 +32,13 @@ final class Withheld {
     private final byte[] receipt;
     private final ConsumerRecord<byte[], byte[]> remainder;
 
-    /** With {@code renamesHeaders}, all headers are the producer's, and {@link Aside} renames them. */
+    /** With {@code renamesHeaders}, all headers are the producer's, and {@link ReservedHeaders} renames them. */
     Withheld(ConsumerRecord<byte[], byte[]> record, boolean renamesHeaders) {
         List<Header> own = new ArrayList<>();
         parts.add(record.key());
         for (Header header : record.headers()) {
-            String name = renamesHeaders ? Aside.name(header.key()) : header.key();
-            if (name.startsWith(Aside.RESERVED)) {
+            String name = renamesHeaders ? ReservedHeaders.name(header.key()) : header.key();
+            if (name.startsWith(ReservedHeaders.RESERVED)) {
                 own.add(header);
             } else {
                 parts.add(name.getBytes(UTF_8));

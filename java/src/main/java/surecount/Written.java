@@ -100,7 +100,7 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
         }
         for (int i = Outgoing.HEADERS; i < end; i += 2) {
             // Keep surecount's own headers, which contain the origin and the reason.
-            if (!new String(parts[i], StandardCharsets.UTF_8).startsWith(Aside.RESERVED)) {
+            if (!new String(parts[i], StandardCharsets.UTF_8).startsWith(ReservedHeaders.RESERVED)) {
                 largest.add(i);
             }
         }

@@ -26,11 +26,11 @@ class AnnouncingSourceTest {
     private final List<String> out = new ArrayList<>();
     private final List<String> calls = new ArrayList<>();
     private final FakeReader fake = new FakeReader();
-    private final Reading reading = Reading.begin("announcing-0");
+    private final ReadAhead readAhead = ReadAhead.begin("announcing-0");
     private final RecordBatchSchema schema = new RecordBatchSchema(List.of("a", "b"));
     private final AnnouncingSource.Reader<byte[]> reader =
             new AnnouncingSource.Reader<>(
-                    fake, schema::announcement, Map.of("a:5:100", 700L, "b:1:-2", 50L), reading, new TopicIds(Map.of()));
+                    fake, schema::announcement, Map.of("a:5:100", 700L, "b:1:-2", 50L), readAhead, new TopicIds(Map.of()));
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);
@@ -65,7 +65,7 @@ class AnnouncingSourceTest {
         reader.addSplits(List.of(new KafkaPartitionSplit(new TopicPartition("a", 4), 100)));
         assertEquals(List.of(700L, 100L, 99L, 100L), fake.offsets);
         assertEquals(AnnouncingSource.MOVED, fake.first.getStoppingOffset().orElseThrow());
-        assertEquals(Reading.NO_STOP, reading.stop(partition));
+        assertEquals(ReadAhead.NO_STOP, readAhead.stop(partition));
     }
 
     @Test
@@ -81,10 +81,10 @@ class AnnouncingSourceTest {
     void theStoppingOffsetsOfABoundedSourceAreSharedWithItsConsumer() throws Exception {
         TopicPartition partition = new TopicPartition("a", 1);
         reader.addSplits(List.of(new KafkaPartitionSplit(partition, 7, 900), split("b", 1)));
-        assertEquals(900, Reading.of("announcing-0").stop(partition));
-        assertEquals(Reading.NO_STOP, Reading.of("announcing-0").stop(new TopicPartition("b", 1)));
+        assertEquals(900, ReadAhead.of("announcing-0").stop(partition));
+        assertEquals(ReadAhead.NO_STOP, ReadAhead.of("announcing-0").stop(new TopicPartition("b", 1)));
         reader.close();
-        assertThrows(IllegalStateException.class, () -> Reading.of("announcing-0"));
+        assertThrows(IllegalStateException.class, () -> ReadAhead.of("announcing-0"));
     }
 
     @Test

@@ -212,7 +212,7 @@ class BatcherTest {
                     ParsedRecordBatch.of(Read.of((byte[]) batches.get(2)).recordBatches.get(0)).records().stream()
                             .map(ParsedRecordBatch.One::value)
                             .toList());
-            Wholes wholes = Wholes.of(harness.getOperator().getContainingTask());
+            WholeValues wholes = WholeValues.of(harness.getOperator().getContainingTask());
             assertEquals("abc", text(wholes.value(2, 0, 0, 3)));
             assertEquals(text(large), text(wholes.value(2, 0, 3, 6_000)));
             assertThrows(IllegalStateException.class, () -> wholes.value(1, 0, 0, 1));

@@ -60,7 +60,7 @@ class DecodedTest {
         byte[] recordBatch = Testing.recordBatch(new RecordBatchEncoder(null, 1), utf8("x"), utf8("whole"));
         Testing.with(decoded("pieces"), harness -> {
             Row piece = Row.of(3, utf8("piece"));
-            Wholes wholes = Wholes.of(harness.getOperator().getContainingTask());
+            WholeValues wholes = WholeValues.of(harness.getOperator().getContainingTask());
             end(harness);
             wholes.put(1, new byte[][] {recordBatch});
             harness.processElement(piece, 0);

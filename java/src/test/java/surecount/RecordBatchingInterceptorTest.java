@@ -25,7 +25,7 @@ class RecordBatchingInterceptorTest {
 
     private static RecordBatchingInterceptor interceptor(String... settings) {
         Map<String, String> configs = new HashMap<>();
-        Reading reading = Reading.begin("interceptor");
+        ReadAhead readAhead = ReadAhead.begin("interceptor");
         configs.put(ConsumerConfig.CLIENT_ID_CONFIG, "interceptor");
         configs.put(RecordBatchingInterceptor.LAYOUT_CONFIG, "4");
         configs.put(RecordBatchingInterceptor.RECORDS_CONFIG, "20");
@@ -35,7 +35,7 @@ class RecordBatchingInterceptorTest {
         RecordBatchingInterceptor interceptor = new RecordBatchingInterceptor();
         interceptor.configure(configs);
         // No task takes these record batches, so nothing must wait for one.
-        reading.close();
+        readAhead.close();
         return interceptor;
     }
 
@@ -246,9 +246,9 @@ class RecordBatchingInterceptorTest {
 
     @Test
     void recordBatchesAfterTheStoppingOffsetDoNotCountAsWaiting() {
-        Reading reading = Reading.begin("interceptor-0");
+        ReadAhead readAhead = ReadAhead.begin("interceptor-0");
         TopicPartition partition = new TopicPartition("events", 0);
-        reading.stopAt(partition, 5);
+        readAhead.stopAt(partition, 5);
         List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
         for (int offset = 0; offset < 9; offset++) {
             records.add(new ConsumerRecord<>("events", 0, offset, null, new byte[100]));
@@ -257,9 +257,9 @@ class RecordBatchingInterceptorTest {
                 .onConsume(polled(partition, records, 9))
                 .records(partition);
         assertEquals(5, recordBatches.size());
-        assertTrue(reading.bytes() > 500);
-        Reading.taken(recordBatches.get(0));
-        assertEquals(0, reading.bytes());
-        reading.close();
+        assertTrue(readAhead.bytes() > 500);
+        ReadAhead.taken(recordBatches.get(0));
+        assertEquals(0, readAhead.bytes());
+        readAhead.close();
     }
 }

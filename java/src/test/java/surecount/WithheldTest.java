@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 
 class WithheldTest {
 
-    private final Wholes wholes = new Wholes();
+    private final WholeValues wholes = new WholeValues();
 
     private static ConsumerRecord<byte[], byte[]> record(String key) {
         return Testing.record(

@@ -6,12 +6,12 @@ package surecount;
  * <p>{@code surecount.x} becomes {@code producer.surecount.x}, and that becomes {@code producer.producer.surecount.x}.
  * So names stay distinct, and {@code surecount/engine/headers.py} can restore them.
  */
-final class Aside {
+final class ReservedHeaders {
 
     private static final String PREFIX = "producer.";
     static final String RESERVED = "surecount.";
 
-    private Aside() {}
+    private ReservedHeaders() {}
 
     static String name(String name) {
         return isReserved(name) ? PREFIX + name : name;

@@ -15,18 +15,18 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask;
  * <p>{@link Batcher} and {@link Decoded} share an instance, since they are chained and run in the same task. Only the
  * task's thread uses it.
  */
-final class Wholes {
+final class WholeValues {
 
-    private static final Map<StreamTask<?, ?>, Wholes> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
+    private static final Map<StreamTask<?, ?>, WholeValues> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
 
     private final Deque<Batch> batches = new ArrayDeque<>();
 
     private record Batch(int number, byte[][] recordBatches) {}
 
-    Wholes() {}
+    WholeValues() {}
 
-    static Wholes of(StreamTask<?, ?> task) {
-        return OF_TASKS.computeIfAbsent(task, any -> new Wholes());
+    static WholeValues of(StreamTask<?, ?> task) {
+        return OF_TASKS.computeIfAbsent(task, any -> new WholeValues());
     }
 
     /** Keeps the record batches of a batch. Batch numbers increase. */

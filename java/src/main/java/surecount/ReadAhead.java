@@ -13,7 +13,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
  * <p>It limits the bytes of record batches that wait for the task. While the task waits for Python, the consumer reads
  * ahead.
  */
-final class Reading {
+final class ReadAhead {
 
     /** The stopping offset of an unbounded partition. */
     static final long NO_STOP = Long.MAX_VALUE;
@@ -21,25 +21,25 @@ final class Reading {
     /** The maximum number of bytes in waiting record batches. A single poll may exceed it. */
     static final long MAX_BYTES = 32 << 20;
 
-    private static final Map<String, Reading> BY_CLIENT = new ConcurrentHashMap<>();
+    private static final Map<String, ReadAhead> BY_CLIENT = new ConcurrentHashMap<>();
 
     private final Map<TopicPartition, Long> stops = new ConcurrentHashMap<>();
     private long bytes;
     private boolean isClosed;
 
     /** Creates the object for a consumer. It replaces that of an earlier consumer with the same client id. */
-    static Reading begin(String clientId) {
-        Reading reading = new Reading();
-        BY_CLIENT.put(clientId, reading);
-        return reading;
+    static ReadAhead begin(String clientId) {
+        ReadAhead readAhead = new ReadAhead();
+        BY_CLIENT.put(clientId, readAhead);
+        return readAhead;
     }
 
     /**
      * Returns the object of a consumer. Throws IllegalStateException if there is none, since nothing would limit the
      * waiting record batches.
      */
-    static Reading of(String clientId) {
-        Reading found = BY_CLIENT.get(clientId);
+    static ReadAhead of(String clientId) {
+        ReadAhead found = BY_CLIENT.get(clientId);
         if (found == null) {
             throw new IllegalStateException("no source has the client id " + clientId
                     + ": this version of Flink's Kafka connector names its consumers differently");
@@ -84,7 +84,7 @@ final class Reading {
     static void taken(ConsumerRecord<byte[], byte[]> recordBatch) {
         for (Header header : recordBatch.headers()) {
             if (header instanceof Waiting waiting) {
-                waiting.reading.remove(waiting.length);
+                waiting.readAhead.remove(waiting.length);
             }
         }
     }
@@ -100,7 +100,7 @@ final class Reading {
 
     /** Removes only its own entry: a restarted task may already have a new one. */
     void close() {
-        BY_CLIENT.values().removeIf(reading -> reading == this);
+        BY_CLIENT.values().removeIf(readAhead -> readAhead == this);
         synchronized (this) {
             isClosed = true;
             notifyAll();
@@ -108,7 +108,7 @@ final class Reading {
     }
 
     /** Travels as a header with a record batch from the interceptor to the task. */
-    private record Waiting(Reading reading, int length) implements Header {
+    private record Waiting(ReadAhead readAhead, int length) implements Header {
 
         @Override
         public String key() {

@@ -7,7 +7,7 @@ import static surecount.Testing.utf8;
 
 import org.junit.jupiter.api.Test;
 
-class WholesTest {
+class WholeValuesTest {
 
     private final RecordBatchEncoder encoder = new RecordBatchEncoder(null, 2);
 
@@ -21,7 +21,7 @@ class WholesTest {
 
     @Test
     void aValueIsKeptUntilItsBatchOrALaterOneIsDropped() {
-        Wholes wholes = new Wholes();
+        WholeValues wholes = new WholeValues();
         wholes.put(3, new byte[][] {recordBatch("a"), recordBatch("abc", "xyz")});
         wholes.put(5, new byte[][] {recordBatch("later")});
         assertEquals("xyz", text(wholes.value(3, 1, 3, 3)));
@@ -38,7 +38,7 @@ class WholesTest {
 
     @Test
     void batchNumbersMayOverflow() {
-        Wholes wholes = new Wholes();
+        WholeValues wholes = new WholeValues();
         wholes.put(Integer.MAX_VALUE, new byte[][] {recordBatch("abc")});
         wholes.put(Integer.MIN_VALUE, new byte[][] {recordBatch("def")});
         wholes.drop(Integer.MAX_VALUE);

@@ -10,11 +10,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 @Timeout(60)
-class ReadingTest {
+class ReadAheadTest {
 
-    private static final int MOST = (int) Reading.MAX_BYTES;
+    private static final int MOST = (int) ReadAhead.MAX_BYTES;
 
-    private final Reading reading = Reading.begin("reading-0");
+    private final ReadAhead readAhead = ReadAhead.begin("readAhead-0");
 
     private static ConsumerRecord<byte[], byte[]> recordBatch(int size) {
         return new ConsumerRecord<>("events", 0, 0, null, new byte[size]);
@@ -22,7 +22,7 @@ class ReadingTest {
 
     /** Starts a thread that waits until this many bytes of record batches fit. */
     private Thread waiting(int more) throws InterruptedException {
-        Thread thread = new Thread(() -> reading.await(more));
+        Thread thread = new Thread(() -> readAhead.await(more));
         thread.start();
         while (thread.isAlive() && thread.getState() != Thread.State.WAITING) {
             Thread.onSpinWait();
@@ -33,39 +33,39 @@ class ReadingTest {
     @Test
     void aPollWaitsUntilTheTaskHasTakenEnoughRecordBatches() throws Exception {
         var recordBatches = List.of(recordBatch(MOST / 2), recordBatch(MOST / 2));
-        recordBatches.forEach(reading::add);
+        recordBatches.forEach(readAhead::add);
         Thread poll = waiting(MOST / 2 + 1);
-        Reading.taken(recordBatches.get(0));
+        ReadAhead.taken(recordBatches.get(0));
         while (poll.getState() != Thread.State.WAITING) {
             Thread.onSpinWait();
         }
-        Reading.taken(recordBatches.get(1));
+        ReadAhead.taken(recordBatches.get(1));
         poll.join();
-        assertEquals(0, reading.bytes());
+        assertEquals(0, readAhead.bytes());
     }
 
     @Test
     void aPollOfAnySizeFitsIfNoRecordBatchWaits() {
-        reading.await(10L * MOST);
-        reading.add(recordBatch(1));
-        reading.await(MOST - 1);
+        readAhead.await(10L * MOST);
+        readAhead.add(recordBatch(1));
+        readAhead.await(MOST - 1);
     }
 
     @Test
     void closingTheSourceEndsTheWait() throws Exception {
-        reading.add(recordBatch(MOST));
+        readAhead.add(recordBatch(MOST));
         Thread poll = waiting(1);
         assertTrue(poll.isAlive());
-        reading.close();
+        readAhead.close();
         poll.join();
     }
 
     @Test
     void anInterruptEndsTheWaitAndIsNotCleared() throws Exception {
-        reading.add(recordBatch(MOST));
+        readAhead.add(recordBatch(MOST));
         boolean[] isInterrupted = {false};
         Thread poll = new Thread(() -> {
-            reading.await(1);
+            readAhead.await(1);
             isInterrupted[0] = Thread.currentThread().isInterrupted();
         });
         poll.start();
@@ -76,15 +76,15 @@ class ReadingTest {
 
     @Test
     void closingAnOldReaderKeepsTheNewOneWithTheSameClientId() {
-        Reading next = Reading.begin("reading-0");
-        reading.close();
-        assertEquals(next, Reading.of("reading-0"));
+        ReadAhead next = ReadAhead.begin("readAhead-0");
+        readAhead.close();
+        assertEquals(next, ReadAhead.of("readAhead-0"));
         next.close();
-        assertThrows(IllegalStateException.class, () -> Reading.of("reading-0"));
+        assertThrows(IllegalStateException.class, () -> ReadAhead.of("readAhead-0"));
     }
 
     @Test
     void aRecordBatchThatWasNotCountedCanBeTaken() {
-        Reading.taken(recordBatch(3));
+        ReadAhead.taken(recordBatch(3));
     }
 }
