@@ -36,7 +36,7 @@ STACK_TESTS := $(BIN)/python -m pytest tests/cluster tests/job --dist loadfile -
 
 test: setup ## all tests but the long ones: 25 to 45 minutes on 2 cores; with ARGS="PATH …" what they choose
 ifeq ($(ARGS),)
-	@$(BIN)/python -m pytest tests/unit -q -n auto
+	@$(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal
 	@$(STACK_TESTS) -n 3 -m "not long"
 else
 	@$(BIN)/python -m pytest $(ARGS)
@@ -46,7 +46,7 @@ test-long: setup ## backups, two operators, pathways, tutorials: minutes each; b
 	@$(STACK_TESTS) -n 2 -m long
 
 test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: 1 to 2 minutes on 2 cores
-	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto $(ARGS)
+	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)
 
 lint: $(VENV)/.installed ## ruff, mypy, and which folder may import which
 	@$(BIN)/ruff format --check .

@@ -1,4 +1,4 @@
-"""Shorten `make test-fast`: fewer examples in property tests, and no tests that take seconds."""
+"""Shorten `make test-fast`: fewer examples in property tests, and no tests that take seconds or start servers."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ import pytest
 
 from surecount.audit.records.truth import Truth
 from surecount.engine.decode import Batch, Decoder
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.records import GOOD, NOW, PIPELINE
 
 SPEC = replace(PIPELINE.spec(), max_value_bytes=1 << 26)
@@ -70,6 +70,7 @@ RECORDS: dict[str, Callable[[int], str]] = {
 }
 
 
+@full_suite_only
 @pytest.mark.parametrize("name", RECORDS)
 def test_time_grows_with_the_length(name: str) -> None:
     job, audit = Decoder(SPEC), Truth(PIPELINE, spec=SPEC)

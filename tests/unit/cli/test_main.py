@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from surecount.cli import main as cli
+from tests.support.examples import full_suite_only
 
 HEAVY = {"confluent_kafka", "numpy", "pyarrow", "requests"}
 """Libraries whose import takes longer than a short command."""
@@ -67,6 +68,7 @@ def test_the_table_has_the_first_line_of_a_commands_help(name: str) -> None:
     assert cli.load(name).help.partition("\n")[0] == cli.COMMANDS[name][1]
 
 
+@full_suite_only
 @pytest.mark.parametrize("program", LIGHT.values(), ids=LIGHT)
 def test_the_command_line_starts_without_heavy_imports(program: str) -> None:
     at_exit = f"import atexit, sys; atexit.register(lambda: print({HEAVY} & sys.modules.keys(), file=sys.stderr))"

@@ -17,6 +17,8 @@ from surecount.local.processes import is_alive
 from surecount.waiting import wait_until
 from tests.support.examples import full_suite_only
 
+pytestmark = full_suite_only
+
 ENTRYPOINT = PROJECT / "deploy" / "entrypoint.sh"
 
 # Each prints its own pid and that of a child, which would outlive it.
@@ -101,7 +103,6 @@ def test_a_health_check_fails_with_1_and_says_why() -> None:
     assert (done.returncode, done.stderr) == (1, "zookeeper is not in service\n")
 
 
-@full_suite_only
 def test_surecount_commands_run_with_flinks_folders_set(tmp_path: Path) -> None:
     environ = {**os.environ, "SURECOUNT_ROLE_DIR": str(tmp_path)}
     command = [ENTRYPOINT, "surecount", "check", PROJECT / "examples" / "shop.toml"]

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from surecount.engine.id_log import NO_WATERMARK, IdLog
 from surecount.engine.ids import of_fields
 from surecount.engine.store import UnknownVersionError
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 
 HORIZON = 800
 
@@ -106,6 +106,7 @@ def test_duplicates_within_the_horizon_are_found_also_after_restarts(steps: list
         assert admit(log, batch, watermark) == model.admit(batch, watermark)
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(5))
 def test_many_ids_over_many_slices_with_restores_and_old_copies(seed: int) -> None:
     random_ = random.Random(seed)

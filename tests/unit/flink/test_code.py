@@ -15,6 +15,7 @@ from surecount.cli import templates
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, package
+from tests.support.examples import full_suite_only
 
 
 def with_decode(file: Path, decode: str) -> Pipeline:
@@ -34,6 +35,7 @@ def _restore_imports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterato
             del sys.modules[name]
 
 
+@full_suite_only
 @pytest.mark.parametrize("function", ["decode", "decode_fast"])
 def test_the_decode_functions_of_the_template_work_on_a_worker(tmp_path: Path, function: str) -> None:
     file, _ = templates.write(tmp_path, "csv-one")

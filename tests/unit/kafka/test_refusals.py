@@ -19,6 +19,7 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.refusals import RefusedError, connection_refusal, lacks_right, mend_of, unauthorized
 from surecount.kafka.rights import Right, principal
 from surecount.local import secure
+from tests.support.examples import full_suite_only
 
 USER = Kafka(
     bootstrap_servers="a:1",
@@ -96,6 +97,7 @@ def _of_tls(trusted: Path, address: str) -> tuple[Kafka, list[KafkaError]]:
     ]
 
 
+@full_suite_only
 def test_a_command_reports_an_expired_certificate_at_once(authority: Path) -> None:
     with _server(authority, "expired") as address:
         began = time.monotonic()

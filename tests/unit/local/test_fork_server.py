@@ -14,6 +14,9 @@ import pytest
 
 from surecount.local import fork_server
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
+
+pytestmark = full_suite_only
 
 FILE = fork_server.__file__
 MARK = "json.tool"

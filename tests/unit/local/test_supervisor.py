@@ -17,6 +17,9 @@ from surecount.local.layout import Layout
 from surecount.local.spec import ProcessSpec, StackSpec, load_observed, save_stack
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
+
+pytestmark = full_suite_only
 
 # Starts a child, as a TaskManager starts Python workers, and goes on.
 PARENT = "sleep 1000 & exec sleep 1000"

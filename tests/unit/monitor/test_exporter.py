@@ -30,6 +30,7 @@ from surecount.monitor import exporter
 from surecount.monitor.catalog import CHECK_STATE, CLUSTER_UP, COLLECTED
 from surecount.monitor.exporter import COSTLY_EVERY, Exporter, Server, Watch
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import FACTS, NOW
 
 PIPELINE = """
@@ -256,6 +257,7 @@ def test_invalid_arguments_are_refused(
     assert done.exception.exit_code == 2
 
 
+@full_suite_only
 @pytest.mark.usefixtures("flink_home")
 def test_sigterm_ends_the_monitor_at_once_while_it_waits_for_clusters(tmp_path: Path) -> None:
     """Run the real command with addresses at which no cluster answers."""

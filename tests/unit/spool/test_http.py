@@ -21,7 +21,10 @@ from surecount.spool import http as module
 from surecount.spool.http import Application
 from surecount.spool.log import Log
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
 from tests.support.spools import append, entry, open_log, read_all
+
+pytestmark = full_suite_only
 
 PIPELINE = """
 name = "shop"

@@ -17,6 +17,7 @@ from apache_beam.runners.worker.statesampler import StateSampler
 from apache_beam.utils.counters import CounterFactory
 from pyflink.fn_execution.state_impl import RemoteKeyedStateBackend
 
+from tests.support.examples import full_suite_only
 from udfs import pyflink_patches
 from udfs.pyflink_patches import SWITCH, prepare_worker
 
@@ -142,6 +143,7 @@ print(*(name for name in sys.modules if name == "apache_beam"))
 """
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("plans", "loaded"),
     [("from udfs import pyflink_patches; pyflink_patches.plan_without_beam()", ""), ("", "apache_beam")],

@@ -15,6 +15,7 @@ from surecount.view.database import Database, TooLongError, UnavailableError
 from surecount.view.queries import parse
 from surecount.view.tables import Namespace, Tables
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import SOME, fill, shop, window
 from tests.support.postgres import needs_postgres
 
@@ -123,6 +124,7 @@ def test_without_a_database_the_reason_is_reported(two: Pipeline) -> None:
     assert "surecount view" in caught.value.hint
 
 
+@full_suite_only
 def test_a_slow_question_does_not_open_the_breaker(filled: Pipeline) -> None:
     """Three of these would otherwise make the database count as down, for everybody."""
     answers = Answers(filled, timeout_s=0.3)

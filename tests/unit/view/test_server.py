@@ -11,7 +11,10 @@ import requests
 
 from surecount.config import Pipeline
 from surecount.view.openapi import document
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import SOME, fill, get, served, shop, window
+
+pytestmark = full_suite_only
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, Lost
 from surecount.audit.offsets.consistent_cut import Cut
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.shop_topics import (
     AFTER,
     BEFORE,
@@ -322,6 +322,7 @@ def read_in_parts(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
     monkeypatch.setattr(following, "_BATCH", 1)
 
 
+@full_suite_only
 @pytest.mark.parametrize("name", ["a lost result", "a missing reject", "a result that is no JSON"])
 def test_a_kill_in_the_middle_of_a_step_does_not_change_the_verdict(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The audit saves its state while it reads. A restart from any saved state leads to the same verdict."""
