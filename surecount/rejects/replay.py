@@ -235,7 +235,7 @@ class _Chunk:
     def add(self, reject: Reject, record: Record) -> None:
         self._rejects.append(reject)
         self._records.append(record)
-        self._bytes += len(record.value or b"") + _key_and_header_bytes(record.key, record.headers)
+        self._bytes += len(record.value or b"") + _key_and_header_bytes(record.key, record.headers or ())
 
     def send(self, transactions: _Transactions | None, positions: _Positions, summary: Summary) -> None:
         """Send the records, unless this is a dry run (``transactions`` is None), and count them."""
