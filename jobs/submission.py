@@ -45,6 +45,7 @@ def run(
     """
     arguments = _arguments(description)
     pipeline = load(arguments.pipeline)
+    name = arguments.name or default_name(pipeline, kind, arguments.pathway)
     if pipeline.performance.replace_internals:
         plan_without_beam()
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
@@ -52,7 +53,12 @@ def run(
     build(environment, pipeline, arguments)
     if arguments.await_savepoint:
         _await_savepoint(environment)
-    execute(environment, arguments.name or f"{pipeline.name}.{kind}", bundles(pipeline))
+    execute(environment, name, bundles(pipeline))
+
+
+def default_name(pipeline: Pipeline, kind: JobKind, pathway: str | None) -> str:
+    """Return the name by which surecount's commands find the job. Raises SurecountError if there is no such job."""
+    return pipeline.job(f"{kind}.{pathway}" if pathway else kind).name
 
 
 def _await_savepoint(environment: StreamExecutionEnvironment) -> None:

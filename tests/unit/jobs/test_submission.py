@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from jobs.submission import default_name
 from surecount.local.flink import flink_home, jars
 from tests.support.examples import full_suite_only
+from tests.support.healthy_pipeline import RELAYED
 
 _PROGRAM = """
 import sys
@@ -121,3 +123,8 @@ def test_the_operator_for_decoding_depends_on_replace_internals(
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120, env=environment)
     assert done.returncode == 0, done.stderr
     assert done.stdout.splitlines() == [f"{kind} {batches}", f"{kind} byte[]"]
+
+
+def test_a_relay_that_is_submitted_by_hand_is_named_after_its_pathway() -> None:
+    assert default_name(RELAYED, "relay", "west") == "shop.relay.west"
+    assert default_name(RELAYED, "ingest", None) == "shop.ingest"
