@@ -34,7 +34,7 @@ interleavings: setup ## two operators at once, whose commands are killed: make i
 
 STACK_TESTS := $(BIN)/python -m pytest tests/cluster tests/job --dist loadfile --no-loadscope-reorder --durations 25
 
-test: setup ## all tests but the long ones: 25 to 45 minutes on 2 cores; with ARGS="PATH …" what they choose
+test: setup ## all tests but the long ones: about 23 minutes on 2 cores; with ARGS="PATH …" what they choose
 ifeq ($(ARGS),)
 	@$(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal
 	@$(STACK_TESTS) -n 3 -m "not long"
@@ -45,7 +45,7 @@ endif
 test-long: setup ## backups, two operators, pathways, tutorials: minutes each; before a release
 	@$(STACK_TESTS) -n 2 -m long
 
-test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: 1 to 2 minutes on 2 cores
+test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: about 50 s on 2 cores
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)
 
 lint: $(VENV)/.installed ## ruff, mypy, and which folder may import which
