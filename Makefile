@@ -45,7 +45,7 @@ endif
 test-long: setup ## backups, two operators, pathways, tutorials: minutes each; before a release
 	@$(STACK_TESTS) -n 2 -m long
 
-test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: about 50 s on 2 cores
+test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: about 40 s on 2 cores
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)
 
 lint: $(VENV)/.installed ## ruff, mypy, and which folder may import which

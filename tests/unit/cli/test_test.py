@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 
 from surecount.cli.main import app
 from surecount.local.layout import PROJECT
+from tests.support.examples import full_suite_only
 
 ORDERS = PROJECT / "examples" / "orders"
 
@@ -81,6 +82,7 @@ def test_files_of_cases_may_be_empty_or_not_text(tmp_path: Path) -> None:
     assert "base64" in command(file, expect=2)
 
 
+@full_suite_only
 def test_the_examples_cases_pass() -> None:
     """Run a new process, because other tests load a module of the same name."""
     command = [sys.executable, "-m", "surecount.cli.main", "test", str(ORDERS / "orders.toml")]

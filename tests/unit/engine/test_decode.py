@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from surecount.engine import reasons, strict_json
 from surecount.engine.decode import Batch, Columns, Decoder, Rejected
 from surecount.engine.spec import Aggregate, EventTime, Field, Spec
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.records import BAD, FINE, GOOD, NO_TIMES, NOW, SPEC, record
 
 
@@ -132,6 +132,7 @@ def test_the_smallest_integer_of_seconds_does_not_wrap_around_to_1970() -> None:
     assert [r.reason for r in rejected] == [reasons.EVENT_TIME_NEGATIVE]
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     "odd", [b"x", b"{}", b"", b"\xff", b'{"ts":"\xc3', b"\xa9", b'{"k":"a\\n","ts":1}', b'{"ts":1e2}']
 )

@@ -19,6 +19,7 @@ from surecount.engine.record_batches import read_records, split
 from surecount.engine.rejected import HEADERS, OriginalValues, RejectedRecords
 from tests.support.blocks import Reject, read_rejects
 from tests.support.clean_rows import SOURCE_TOPICS, accepted, arrived
+from tests.support.examples import full_suite_only
 from tests.support.record_batches import Sent, columns, records
 
 AGGREGATE = HEADERS[1:]
@@ -153,6 +154,7 @@ def test_a_block_without_rejects_is_empty() -> None:
     assert read_rejects(rejected.block([], "shop.job", HEADERS)) == []
 
 
+@full_suite_only
 def test_a_large_batch_of_only_rejects_is_fast() -> None:
     sent = [Sent(b"broken" * 20, b"key", (("trace", b"abc"),), offset=row) for row in range(100_000)]
     record_batches = [sent[at : at + 251] for at in range(0, len(sent), 251)]

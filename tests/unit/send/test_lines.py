@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from surecount.errors import SurecountError
 from surecount.send import lines
 from surecount.send.lines import Chunk, Head, Input, Position, chunks, opened
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 
 LARGEST = 1_000
 
@@ -104,6 +104,7 @@ def waiting(source: Input, stop: Callable[[], bool]) -> Iterator[Chunk]:
     return chunks(source.lines(LARGEST + 1), Position(), key=None, largest=LARGEST, stopped=stop)
 
 
+@full_suite_only
 def test_lines_are_sent_without_waiting_for_more(pipe: tuple[Input, BinaryIO]) -> None:
     source, feed = pipe
     found = waiting(source, lambda: False)

@@ -14,6 +14,7 @@ from surecount.spool import lines as module
 from surecount.spool.lines import Lines
 from surecount.spool.log import Log
 from surecount.waiting import wait_until
+from tests.support.examples import full_suite_only
 from tests.support.spools import open_log, read_all
 
 
@@ -90,6 +91,7 @@ def test_a_followed_file_goes_on_where_the_log_has_it(tmp_path: Path) -> None:
             assert values(log) == [b"%d" % one for one in range(1, number + 1)]
 
 
+@full_suite_only
 def test_a_source_waits_while_the_spool_is_full(
     tmp_path: Path, stdin: Callable[[bytes], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -53,6 +53,7 @@ class Job:
 def found(monkeypatch: pytest.MonkeyPatch, *samples: Sample, bounded: bool = False, markers: bool = False) -> Cut:
     job = Job(list(samples), markers)
     monkeypatch.setattr(cut, "_Job", lambda _stage: job)
+    monkeypatch.setattr(cut, "_STABLE_S", 0.005)  # the longest time between two samples
     return find_cut(aggregate_stage(PIPELINE), bounded=bounded, timeout_s=0.5)
 
 
