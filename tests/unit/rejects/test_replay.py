@@ -6,7 +6,7 @@ import pytest
 
 from surecount.config import Pipeline, parse
 from surecount.rejects.reading import REASONS, Reject
-from surecount.rejects.replay import ONLY_WHEN_NAMED, LeftOutError, Summary, Targets, check_chosen
+from surecount.rejects.replay import _CHUNK_BYTES, ONLY_WHEN_NAMED, LeftOutError, Summary, Targets, _Chunk, check_chosen
 from tests.support.rejects import reject
 
 AGGREGATE = [{"name": "a", "key": ["k"], "window": "1 min"}]
@@ -158,3 +158,11 @@ def test_a_record_that_ingest_cannot_copy_is_left_out() -> None:
     """Ingest would reject it again at each replay."""
     with pytest.raises(LeftOutError, match="too large for ingest"):
         Targets(WITH_ID).record(reject(own=(("trace", b"h" * (4 << 20)),)), PARTITIONS)
+
+
+def test_keys_and_headers_count_towards_the_size_of_a_transaction() -> None:
+    large, chunk = reject(own=(("trace", b"h" * (3 << 20)),)), _Chunk()
+    for _ in range(_CHUNK_BYTES // (3 << 20) + 1):
+        assert not chunk.is_full
+        chunk.add(large, Targets(WITH_ID).record(large, PARTITIONS))
+    assert chunk.is_full
