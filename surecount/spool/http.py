@@ -203,7 +203,11 @@ async def _answer(
 
 
 async def _refuse(send: Send, error: SurecountError, unread: Receive | None) -> None:
-    """Answer with an error. If a part of the request's body is ``unread``, discard it and close the connection."""
+    """Answer with an error.
+
+    ``unread`` receives the rest of the request's body; None if all was read. The rest is discarded, and then the
+    connection is closed.
+    """
     status, after_s = (error.status, error.after_s) if isinstance(error, RequestError) else (503, _RETRY_S)
     headers = [(b"retry-after", str(after_s).encode())] if after_s else []
     headers += [(b"connection", b"close")] if unread else []

@@ -8,7 +8,7 @@ import pytest
 
 IS_FAST = bool(os.environ.get("SURECOUNT_FAST_TESTS"))
 
-full_suite_only = pytest.mark.skipif(IS_FAST, reason="takes seconds; `make test` runs it")
+full_suite_only = pytest.mark.skipif(IS_FAST, reason="takes seconds or starts a server; `make test` runs it")
 """Skips a test in `make test-fast`."""
 
 

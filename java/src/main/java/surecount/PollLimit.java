@@ -32,7 +32,7 @@ public final class PollLimit implements Deserializer<byte[]>, ConsumerIntercepto
     private static final class Poll {
         long bytes;
 
-        /** Those of the last record. Its key and its value come with the same object. */
+        /** Identifies the current record: Kafka passes the same headers object with its key and its value. */
         Headers headers;
     }
 
@@ -52,7 +52,7 @@ public final class PollLimit implements Deserializer<byte[]>, ConsumerIntercepto
     @Override
     public byte[] deserialize(String topic, Headers headers, ByteBuffer data) {
         Poll poll = POLL.get();
-        // Only between records: if a large key could refuse its own value, no poll would get past that record.
+        // Check only at the start of a record. Otherwise a large key would fail every poll at its value.
         if (headers != poll.headers) {
             if (poll.bytes > MAX_BYTES) {
                 throw new PollFullException();
