@@ -2,7 +2,25 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from surecount.engine import spec as specs
+
+
+def check_names(aggregate: specs.Aggregate) -> None:
+    """Raise ValueError if a name would be twice in a part of a result, or means two fields."""
+    others = [[one.field for one in aggregate.others if one.kind == kind] for kind in specs.MEASURE_KINDS]
+    for fields in [(*aggregate.key, *aggregate.sums), *others]:
+        names = [field.name for field in fields]
+        if twice := next((name for name in names if names.count(name) > 1), None):
+            raise ValueError(f"aggregate {aggregate.name!r} names the field {twice!r} twice")
+    seen: dict[str, specs.Field] = {}
+    for field in (replace(field, optional=False) for field in (*aggregate.key, *aggregate.measured)):
+        if seen.setdefault(field.name, field) != field:
+            raise ValueError(
+                f"aggregate {aggregate.name!r} declares {field.name!r} in two ways; declare it once and repeat only "
+                "its name, or give one of them another name"
+            )
 
 
 def check_types(fields: tuple[specs.Field, ...]) -> None:

@@ -1,4 +1,4 @@
-"""Tables that name a field of a record: keys, event ids, sums and the event time."""
+"""Tables that name a field of a record: keys, event ids, measures and the event time."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ def key_field(key: str | KeyField) -> specs.Field:
 
 
 class SumField(Placed):
-    """A field to sum, with its type."""
+    """A field of `sum`, `min`, `max` or `avg`, with its type."""
 
     dumped_if_set = (*_PLACES, "name", "optional", "round")
 
@@ -118,7 +118,7 @@ class SumField(Placed):
     round: specs.Rounding | None = None
     """How to round a decimal with more digits than `scale`. Without it, the record is rejected."""
     optional: bool = False
-    """Whether the field may be missing or null. The record then counts, and adds nothing to the sum."""
+    """Whether the field may be missing or null. The record then counts, and the measure skips it."""
 
     @model_validator(mode="after")
     def _scale_goes_with_decimal(self) -> Self:
@@ -129,6 +129,19 @@ class SumField(Placed):
         """The field as the engine's plain value."""
         name, at = self._named(self.name)
         return specs.Field(name, self.type, self.scale, self.optional, self.round, at)
+
+
+class ValueField(SumField):
+    """A field of `latest` or `distinct`, with its type."""
+
+    type: specs.ValueType | None = None  # type: ignore[assignment]
+    """Type of the values. Default: `int` for `latest`, `string` for `distinct`."""
+
+    def spec(self, default: specs.ValueType = "string") -> specs.Field:
+        """The field as the engine's plain value. Without a type, it has the ``default``."""
+        name, at = self._named(self.name)
+        kind = "int" if self.kafka == "partition" else self.type or default
+        return specs.Field(name, kind, self.scale, self.optional, self.round, at)
 
 
 def sum_field(total: str | SumField) -> specs.Field:

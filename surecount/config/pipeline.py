@@ -10,7 +10,7 @@ from pydantic import Field, PrivateAttr, ValidationInfo, model_validator
 
 from surecount.config.aggregate import Aggregate
 from surecount.config.base import Model, is_stored
-from surecount.config.field_conflicts import check_nesting, check_types
+from surecount.config.field_conflicts import check_names, check_nesting, check_types
 from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
 from surecount.config.sink import LARGEST_RECORD as LARGEST_RECORD  # a released name
@@ -97,7 +97,7 @@ class Pipeline(Model):
     source: Source
     """Which topics to read, and how to interpret their records."""
     aggregate: list[Aggregate] = Field(min_length=1)
-    """What to count and sum; one table per aggregate."""
+    """What to count and measure; one table per aggregate."""
     checkpoint: Checkpoint = Field(default_factory=lambda: Checkpoint())
     """When Flink saves state and the sinks commit."""
     state: State = Field(default_factory=lambda: State())
@@ -132,10 +132,8 @@ class Pipeline(Model):
         names = [aggregate.name for aggregate in self.aggregate]
         if twice := next((n for n in names if names.count(n) > 1), None):
             raise ValueError(f"two aggregates are named {twice!r}; each needs its own name")
-        for aggregate in self.aggregate:
-            paths = [field.name for field in aggregate.fields]
-            if twice := next((p for p in paths if paths.count(p) > 1), None):
-                raise ValueError(f"aggregate {aggregate.name!r} names the field {twice!r} twice")
+        for aggregate in self.spec().aggregates:
+            check_names(aggregate)
         return self
 
     @model_validator(mode="after")
@@ -192,7 +190,7 @@ class Pipeline(Model):
             if not check.required and check.field.place in always_required:
                 raise ValueError(
                     f"the check of {check.field.path!r} has required = false, but the pipeline needs the field as "
-                    "event time, key, sum or event id, or another check requires it; remove required = false"
+                    "event time, key, measure or event id, or another check requires it; remove required = false"
                 )
         return self
 
@@ -353,7 +351,7 @@ class Pipeline(Model):
         time = self.source.event_time
         event_time = specs.EventTime() if time == "kafka" else time.spec()
         of_source = {field.place: field for field in (*self.source.id_fields, event_time.field) if field}
-        declared = {field.place: field for aggregate in self.aggregate for field in aggregate.fields} | of_source
+        declared = {field.place: field for aggregate in self.aggregate for field in aggregate.declared} | of_source
         return specs.Spec(
             aggregates=tuple(aggregate.spec(declared) for aggregate in self.aggregate),
             event_time=event_time,
@@ -365,6 +363,7 @@ class Pipeline(Model):
             checks=tuple(check.spec(declared.get(check.place)) for check in self.source.checks),
             where=tuple(condition.spec(declared.get(condition.place)) for condition in self.source.where),
             lenient=self.source.lenient,
+            horizon_ms=self.source.horizon,
         )
 
     def aggregate_spec(self) -> specs.Spec:
@@ -405,4 +404,6 @@ def _of_clean_records(aggregate: specs.Aggregate) -> specs.Aggregate:
         return replace(field, at=_in_clean_records(field.at))
 
     where = tuple(replace(condition, field=moved(condition.field)) for condition in aggregate.where)
-    return replace(aggregate, key=tuple(map(moved, aggregate.key)), sums=tuple(map(moved, aggregate.sums)), where=where)
+    others = tuple(replace(measure, field=moved(measure.field)) for measure in aggregate.others)
+    key, sums = tuple(map(moved, aggregate.key)), tuple(map(moved, aggregate.sums))
+    return replace(aggregate, key=key, sums=sums, where=where, others=others)

@@ -65,7 +65,7 @@ class Source(Model):
     event_id: FieldPath | KeyField | Annotated[list[FieldPath | KeyField], Field(min_length=1)] | None = None
     """The field or fields that identify an event. If set, an ingest job removes duplicates."""
     horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
-    """How long ingest remembers event ids, in event time. Longer: finds later duplicates, keeps more state."""
+    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more state."""
     where: list[Condition] = Field(default_factory=list)
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: list[Check] = Field(default_factory=list)

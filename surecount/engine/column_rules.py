@@ -55,7 +55,7 @@ class ColumnRules:
         wanted = {aggregate.name: self._meeting(aggregate.where, in_source) for aggregate in spec.aggregates}
         is_wanted = np.logical_or.reduce([*wanted.values()])
         for aggregate in spec.aggregates:
-            for field in (*aggregate.key, *aggregate.sums):
+            for field in (*aggregate.key, *aggregate.measured):
                 self._require(field, wanted[aggregate.name], may_be_absent=field.optional)
         for field in spec.event_id:
             self._require(field, is_wanted, may_be_absent=False)

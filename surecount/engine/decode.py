@@ -44,8 +44,8 @@ class Columns:
     """Accepted records, and filtered ones.
 
     - ``rows``: the rows of the accepted records in the batch; ``time_ms``: their event times.
-    - ``fields``: an array for each key, sum and id, by :attr:`Field.column`: string, bool, int64 or :data:`WIDE`, or
-      float64. A value is null if it is absent, and may be null if no aggregate that wants the record needs it.
+    - ``fields``: an array for each key, measured field and id, by :attr:`Field.column`: string, bool, float64, int64 or
+      :data:`WIDE`. A value is null if it is absent, and may be if no aggregate that wants the record needs it.
     - ``wanted``: for each aggregate with a ``where``, by name, which of these records meet it.
     - ``filtered_rows``: the records that no aggregate wants; ``filtered_ms``: their event times, -1 if not valid.
     """
@@ -118,7 +118,7 @@ class _Decoding:
 
     def __init__(self, spec: Spec, reader: formats.Format, batch: Batch) -> None:
         self._spec, self._format, self._batch = spec, reader, batch
-        kept = [*(field for one in spec.aggregates for field in (*one.key, *one.sums)), *spec.event_id]
+        kept = [*(field for one in spec.aggregates for field in (*one.key, *one.measured)), *spec.event_id]
         self._kept = {field.column: field for field in kept}
         self._filtering = [aggregate for aggregate in spec.aggregates if aggregate.where]
         self._sizes = np.diff(arrow_columns.offsets(batch.values)) if batch.sizes is None else batch.sizes

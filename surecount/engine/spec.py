@@ -9,15 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Literal
+from typing import Literal, get_args
 
 KeyType = Literal["string", "int", "bool"]
 SumType = Literal["int", "decimal", "float"]
+ValueType = Literal["string", "int", "decimal", "float", "bool"]
 FieldType = Literal["string", "int", "decimal", "float", "bool", "any"]
 """``any`` is for a condition that only asks whether the field exists."""
 Rounding = Literal["half-even", "half-up"]
 TimeUnit = Literal["s", "ms", "us", "ns", "rfc3339", "iso8601"]
+MeasureKind = Literal["sum", "min", "max", "avg", "latest", "distinct"]
 
+MEASURE_KINDS: tuple[MeasureKind, ...] = get_args(MeasureKind)
+"""The kinds of measures, in the order of results."""
 MAX_DIGITS = 38
 MAIN_PATHWAY = "main"
 """The pathway of a pipeline that names none."""
@@ -56,7 +60,7 @@ class Field:
 
     - ``path``: its name in results. Without ``at``, it is also the dotted path in the record's value.
     - ``scale``: the number of decimals of a decimal; ``rounding`` says how to round a value that has more.
-    - ``optional``: whether a key or a sum may be missing or null.
+    - ``optional``: whether a key or a measured field may be missing or null.
     """
 
     path: str
@@ -83,7 +87,7 @@ class Field:
 
     @cached_property
     def column(self) -> str:
-        """A name that is unique within a pipeline: keys, sums and ids that share it have the same values."""
+        """A name that is unique within a pipeline: keys, measures and ids that share it have the same values."""
         if self.at is None and self.rounding is None:
             return self.path
         return f"{self.path} {self.place.kind}{list(self.place.parts)} {self.type} {self.scale} {self.rounding}"
@@ -149,7 +153,7 @@ class Window:
 class Measure:
     """What an aggregate computes from a field, besides the count. Results have it as ``{kind: {field name: …}}``."""
 
-    kind: Literal["sum"]
+    kind: MeasureKind
     field: Field
 
 
@@ -163,13 +167,17 @@ class Format:
 
 @dataclass(frozen=True)
 class Aggregate:
-    """A count and any number of sums per key, in tumbling windows of ``window_ms``, of records that meet ``where``."""
+    """A count and measures per key, in tumbling windows of ``window_ms``, of records that meet ``where``.
+
+    ``others`` are its measures besides ``sums``. Ask :attr:`measures` for all.
+    """
 
     name: str
     key: tuple[Field, ...]
     sums: tuple[Field, ...]
     window_ms: int
     where: tuple[Condition, ...] = ()
+    others: tuple[Measure, ...] = ()
 
     @cached_property
     def window(self) -> Window:
@@ -179,7 +187,12 @@ class Aggregate:
     @cached_property
     def measures(self) -> tuple[Measure, ...]:
         """Its measures, in the order of results."""
-        return tuple(Measure("sum", field) for field in self.sums)
+        return (*(Measure("sum", field) for field in self.sums), *self.others)
+
+    @cached_property
+    def measured(self) -> tuple[Field, ...]:
+        """The fields of its measures, each once."""
+        return tuple(dict.fromkeys(measure.field for measure in self.measures))
 
 
 @dataclass(frozen=True)
@@ -207,6 +220,7 @@ class Spec:
     - ``where``: records that fail one of these conditions are filtered for all aggregates.
     - ``lenient``: whether other spellings of a value are accepted, such as ``"40"`` for an int.
     - ``max_copy_bytes``, ``max_result_bytes``: the size limits of clean records and of results, if they need checking.
+    - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
     """
 
     aggregates: tuple[Aggregate, ...]
@@ -221,6 +235,7 @@ class Spec:
     lenient: bool = False
     max_copy_bytes: int | None = None
     max_result_bytes: int | None = None
+    horizon_ms: int = 3_600_000
 
     @property
     def format(self) -> Format:
@@ -230,11 +245,11 @@ class Spec:
     def needs(self, aggregates: Iterable[Aggregate]) -> tuple[tuple[Field, ...], tuple[Field, ...]]:
         """Return the required and the optional fields of a record that counts in these aggregates.
 
-        Each field is there once, in the order of validation: event time, keys and sums, event id, checks.
+        Each field is there once, in the order of validation: event time, keys and measures, event id, checks.
         """
         time = self.event_time.field
         fields = [(time, True)] if time else []
-        fields += [(field, not field.optional) for one in aggregates for field in (*one.key, *one.sums)]
+        fields += [(field, not field.optional) for one in aggregates for field in (*one.key, *one.measured)]
         fields += [(field, True) for field in self.event_id]
         fields += [(check.field, check.required) for check in self.checks]
         required = dict.fromkeys(field for field, is_required in fields if is_required)

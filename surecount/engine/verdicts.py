@@ -53,7 +53,7 @@ def verdict(record: Record, spec: Spec) -> Verdict:
     required, optional = (spec.fields, spec.optional) if aggregates == spec.aggregates else spec.needs(aggregates)
     time_field = spec.event_time.field
     time = None if time_field is None else reader.time_value(time_field)
-    is_needed = {field for one in aggregates for field in (*one.key, *one.sums)}
+    is_needed = {field for one in aggregates for field in (*one.key, *one.measured)}
     is_needed.update(spec.event_id, (check.field for check in spec.checks))
     read = {field: reader.required(field) for field in required if field in is_needed}
     read |= {field: reader.optional(field) for field in optional}

@@ -87,7 +87,7 @@ class Reader:
 
     def __init__(self, spec: Spec, *, dotted: bool = False) -> None:
         self.spec = spec
-        counted = [field for aggregate in spec.aggregates for field in (*aggregate.key, *aggregate.sums)]
+        counted = [field for aggregate in spec.aggregates for field in (*aggregate.key, *aggregate.measured)]
         self.kept = tuple(dict.fromkeys([*counted, *spec.event_id]))
         """The fields of keys, sums and the event id."""
         self.event_times = EventTimes(spec)
@@ -115,7 +115,7 @@ class Reader:
         aggregates = [aggregate for aggregate, wants in zip(self.spec.aggregates, wanted, strict=True) if wants]
         required, optional = self.spec.needs(aggregates)
         # The event time may be a key, a sum or a checked field, too. It is then read once more, by that type.
-        others = {field for aggregate in aggregates for field in (*aggregate.key, *aggregate.sums)}
+        others = {field for aggregate in aggregates for field in (*aggregate.key, *aggregate.measured)}
         others |= {*self.spec.event_id, *(check.field for check in self.spec.checks)}
         return [(field, self.slots[field], field in required) for field in (*required, *optional) if field in others]
 
