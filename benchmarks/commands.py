@@ -12,6 +12,7 @@ from benchmarks import (
     audit,
     compare,
     deduplication,
+    distinct,
     filling,
     growth,
     kills,
@@ -160,6 +161,17 @@ def deduplication_command(
         events, duplicates, rounds, limit, parse_settings(settings or []), batch_records=batch_records, alone=alone,
         heap=heap, profile=profile, session=context.obj,
     )  # fmt: skip
+
+
+@app.command("distinct")
+def distinct_command(
+    context: typer.Context,
+    values: Annotated[int, typer.Option(min=1_000, help="Count this many values, then ten times as many.")] = 1_000_000,
+    worker_memory: Annotated[str, typer.Option(help="Set performance.worker_memory.")] = "512 MiB",
+    limit: Annotated[float, typer.Option(help="Cancel a run after this many seconds.")] = 300.0,
+) -> None:
+    """Measure state and worker memory of distinct counts, over 1,000 keys and in a single key."""
+    distinct.run(context.obj, values, worker_memory, limit)
 
 
 @app.command("drills")

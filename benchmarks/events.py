@@ -55,6 +55,7 @@ class Columns:
     - ``thousandths``: the summed float, times 1,000.
     - ``chance``: a pseudorandom number. It is the event's id, and chooses its layout.
     - ``garbage``: whether the value is one that no program may count.
+    - ``user``: the number of the user among those of its key.
     """
 
     ms: Ints
@@ -63,6 +64,7 @@ class Columns:
     thousandths: Ints
     chance: Ints
     garbage: NDArray[np.bool_]
+    user: Ints
 
 
 @dataclass(frozen=True)
@@ -73,6 +75,7 @@ class Events:
       of order.
     - Values have this ``shape``. Plain ones have about ``size`` bytes, and ``aggregates`` key fields, at most 5.
     - A fraction ``duplicates`` of the events comes a second time, soon after the first.
+    - In the shape ``distinct``, each key has ``values`` users of its own, which take turns.
     """
 
     count: int
@@ -84,6 +87,7 @@ class Events:
     seed: int = 1
     shape: Shape = "plain"
     duplicates: float = 0.0
+    values: int = 1
 
     @property
     def windows(self) -> int:
@@ -102,7 +106,8 @@ class Events:
         ms = np.maximum(ms - ms % self.window_ms, ms - (chance >> 8) % _DISORDER_MS)
         keys = [numbers * step % self.keys for step in _STEPS[: self.aggregates]]
         garbage = ((chance >> 40) % _GARBAGE_EVERY == 0) & (self.shape == "mixed")
-        return Columns(ms, keys, (chance >> 24) % _AMOUNTS, (chance >> 32) % 60_000, chance, garbage)
+        user = numbers // self.keys % self.values
+        return Columns(ms, keys, (chance >> 24) % _AMOUNTS, (chance >> 32) % 60_000, chance, garbage, user)
 
     def slices(self) -> Iterator[Ints]:
         """Return the numbers of the events in the order of their records, with duplicates, a slice at a time."""
@@ -190,7 +195,7 @@ def _render(events: Events, columns: Columns, start_ms: int) -> list[bytes]:
 
 def _sentinels(events: Events, keys: list[str], ms: int) -> list[bytes]:
     zeros = np.zeros(len(keys), np.int64)
-    columns = Columns(zeros, [], zeros, zeros, zeros, zeros > 0)
+    columns = Columns(zeros, [zeros], zeros, zeros, zeros, zeros > 0, zeros)
     layout = layouts.templates(events.shape, events.aggregates)[:1]
     texts = {
         name: pa.array(keys) if name.startswith("key") else _text(name, columns, ms) for name in layouts.names(layout)
@@ -208,8 +213,9 @@ def _text(name: str, columns: Columns, start_ms: int) -> pa.Array:
             with_blank = pa.array(columns.ms + start_ms, pa.timestamp("ms")).cast(pa.string())
             return join(pc.binary_replace_slice(with_blank, 10, 11, "T"), "Z", "")
         case "id":
-            hexadecimal = np.frombuffer(columns.chance.astype(">i8").tobytes().hex().encode(), "S16")
-            return pa.array(hexadecimal, pa.binary()).cast(pa.string())
+            return _hexadecimal(columns.chance)
+        case "user":  # in no order, and without a common prefix that would compress
+            return _hexadecimal(_pseudorandom((columns.keys[0] << 32) + columns.user))
         case "amount":
             return _digits(columns.amount)
         case "cost":
@@ -218,6 +224,11 @@ def _text(name: str, columns: Columns, start_ms: int) -> pa.Array:
             return join(_digits(columns.thousandths // 1_000), _digits(columns.thousandths % 1_000, 3), ".")
         case _:  # key, key_1, …
             return join("k", _digits(columns.keys[int(name[4:] or 0)], 7), "")
+
+
+def _hexadecimal(numbers: Ints) -> pa.Array:
+    digits = np.frombuffer(numbers.astype(">i8").tobytes().hex().encode(), "S16")
+    return pa.array(digits, pa.binary()).cast(pa.string())
 
 
 def _digits(numbers: Ints, width: int = 1) -> pa.Array:

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-Shape = Literal["plain", "usage", "mixed", "decimal"]
+Shape = Literal["plain", "usage", "mixed", "decimal", "extremes", "distinct"]
 """What the values look like. :mod:`benchmarks.peers.work` describes each."""
 
 _ENVELOPE = (
@@ -39,8 +39,10 @@ def templates(shape: Shape, aggregates: int = 1, size: int = 0) -> list[str]:
 
     Plain values have a key for each of ``aggregates``, and are padded to about ``size`` bytes.
     """
-    if shape == "usage":
+    if shape in ("usage", "extremes"):
         return [_cloud_event(_DATA)]
+    if shape == "distinct":
+        return [_cloud_event((*_DATA, '"user":"<user>"'))]
     if shape == "decimal":
         return [_cloud_event(('"cost":<cost>', '"seconds":<seconds>'))]
     if shape == "mixed":

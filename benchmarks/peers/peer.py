@@ -15,8 +15,9 @@ import orjson
 
 from benchmarks.peers.work import Work
 
-Result = tuple[int, str, int, int, int, float]
-"""The result of a window and key: number of the aggregate, key, start in ms since 1970, count, sum, float sum."""
+Result = tuple[int, str, int, int, int, float, tuple[int, ...]]
+"""The result of a window and key: number of the aggregate, key, start in ms since 1970, count, sum, float sum or
+average, and minimum and maximum or the distinct count, if the work has them."""
 EVERYTHING = frozenset({"slots", "event_time", "aggregates", "shape"})
 """The fields of :class:`Work` that cases vary."""
 
@@ -90,7 +91,8 @@ class Peer(ABC):
             found["start"],
             found["count"],
             found["sum"],
-            found.get("seconds", 0.0),
+            found.get("seconds", found.get("avg", 0.0)),
+            tuple(found[name] for name in ("min", "max", "distinct") if name in found),
         )
 
     def leftovers(self, work: Work) -> Iterable[str]:  # noqa: ARG002

@@ -14,6 +14,8 @@ their key is ``subject``:
 - ``mixed``: the same, but values vary in their other fields, order and white space. Invalid ones are skipped.
 - ``decimal``: the sum is that of ``data.cost``, which has four decimals, in ten-thousandths. Results also have
   ``"seconds"``, the sum of the float ``data.seconds``.
+- ``extremes``: as ``usage``. Results also have ``"min"``, ``"max"`` and ``"avg"`` of ``data.tokens``.
+- ``distinct``: as ``usage``. Results also have ``"distinct"``, the exact number of different ``data.user``.
 
 Programs import this module in their own environments, so it uses only the standard library.
 """

@@ -58,14 +58,14 @@ def settings(url: str, work: Work) -> dict[str, str]:
 def aggregate(work: Work) -> list[str]:
     """Return the statements that count and sum."""
     number = "`aggregate` INT, " if work["aggregates"] > 1 else ""
-    seconds = ", `seconds` DOUBLE" if work["shape"] == "decimal" else ""
+    more = MORE_RESULTS.get(work["shape"], "")
     time = "`time`" if work["shape"] != "plain" else "event_time"
     valid = "`time` IS NOT NULL AND subject IS NOT NULL AND `data`.tokens IS NOT NULL"
     return [
         f"""CREATE TEMPORARY TABLE source ({columns(work)},
             WATERMARK FOR {time} AS {time} - {interval(work["out_of_orderness_ms"])}) WITH ({source(work)})""",
         f"CREATE TEMPORARY VIEW events AS SELECT * FROM source WHERE {valid if work['shape'] == 'mixed' else 'TRUE'}",
-        f"""CREATE TEMPORARY TABLE results ({number}`key` STRING, `start` BIGINT, `count` BIGINT, `sum` BIGINT{seconds})
+        f"""CREATE TEMPORARY TABLE results ({number}`key` STRING, `start` BIGINT, `count` BIGINT, `sum` BIGINT{more})
             WITH ({sink(work)})""",
         # A single statement, so that the job has one source and one sink.
         "INSERT INTO results " + " UNION ALL ".join(select(work, time, i) for i in range(work["aggregates"])),
@@ -90,6 +90,7 @@ def columns(work: Work) -> str:
     """Return the columns that counting needs."""
     if work["shape"] != "plain":
         data = "cost DECIMAL(18, 4), `seconds` DOUBLE" if work["shape"] == "decimal" else "tokens BIGINT"
+        data += ", `user` STRING" if work["shape"] == "distinct" else ""
         return f"subject STRING, `time` TIMESTAMP_LTZ(3), `data` ROW<{data}>"
     times = {
         "field": "ts BIGINT, event_time AS TO_TIMESTAMP_LTZ(ts, 3)",
@@ -134,6 +135,14 @@ SUMS = {
     "usage": "SUM(`data`.tokens)",
     "mixed": "SUM(`data`.tokens)",
     "decimal": "CAST(SUM(`data`.cost) * 10000 AS BIGINT), SUM(`data`.`seconds`)",
+    # The average of a BIGINT would be a BIGINT.
+    "extremes": "SUM(`data`.tokens), MIN(`data`.tokens), MAX(`data`.tokens), AVG(CAST(`data`.tokens AS DOUBLE))",
+    "distinct": "SUM(`data`.tokens), COUNT(DISTINCT `data`.`user`)",
+}
+MORE_RESULTS = {
+    "decimal": ", `seconds` DOUBLE",
+    "extremes": ", `min` BIGINT, `max` BIGINT, `avg` DOUBLE",
+    "distinct": ", `distinct` BIGINT",
 }
 # Flink SQL has no function that returns milliseconds since 1970.
 MILLISECONDS = """

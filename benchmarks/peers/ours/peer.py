@@ -35,12 +35,19 @@ name = "totals_{number}"
 key = ["{key}"]
 sum = {sums}
 window = "{window_ms} ms"
+{more}
 """
 _SUMS = {
     "plain": '["amount"]',
     "usage": '["data.tokens"]',
     "mixed": '["data.tokens"]',
+    "extremes": '["data.tokens"]',
+    "distinct": '["data.tokens"]',
     "decimal": '[{ field = "data.cost", type = "decimal", scale = 4 }, { field = "data.seconds", type = "float" }]',
+}
+_MORE = {
+    "extremes": 'min = ["data.tokens"]\nmax = ["data.tokens"]\navg = ["data.tokens"]',
+    "distinct": 'distinct = ["data.user"]',
 }
 
 
@@ -57,19 +64,25 @@ class Ours(FlinkPeer):
 
     def start(self, work: Work) -> FlinkRun:
         """Start a run. Raises SurecountError if surecount or Flink refuses it."""
-        pipeline, file = self.stage.pipeline(work.results, toml(work))
+        pipeline, file = self.stage.pipeline(work.results, self.toml(work))
         job = submit(pipeline, file, self.stage.flink, self.stage.stack.flink_env(), parallelism=work.slots)
         return running(self.stage, job)
+
+    def toml(self, work: Work) -> str:
+        """Return the pipeline file of a run, without name and ``[kafka]``."""
+        return toml(work)
 
     def parse(self, value: bytes) -> Result:
         """Parse a result. docs/records.md describes it."""
         found = orjson.loads(value)
         number = int(found["aggregate"].removeprefix("totals_"))
         (key,) = found["key"].values()
-        total, *more = found["sum"].values()
-        if more:
-            return number, key, _ms(found["start"]), found["count"], int(Decimal(total).scaleb(4)), more[0]
-        return number, key, _ms(found["start"]), found["count"], total, 0.0
+        total, *floats = found["sum"].values()
+        if floats:
+            return number, key, _ms(found["start"]), found["count"], int(Decimal(total).scaleb(4)), floats[0], ()
+        average = sum(parts["sum"] / parts["count"] for parts in found.get("avg", {}).values())
+        more = tuple(value for kind in ("min", "max", "distinct") for value in found.get(kind, {}).values())
+        return number, key, _ms(found["start"]), found["count"], total, average, more
 
     def leftovers(self, work: Work) -> list[str]:
         """Return the topics for corrections and rejects."""
@@ -82,7 +95,9 @@ def toml(work: Work) -> str:
     time_field = '{ field = "ts", unit = "ms" }' if is_plain else '{ field = "time", unit = "rfc3339" }'
     source = _SOURCE.format(**{**asdict(work), "event_time": '"kafka"' if work.event_time == "kafka" else time_field})
     aggregates = [
-        _AGGREGATE.format(number=number, key=key, sums=_SUMS[work.shape], window_ms=work.window_ms)
+        _AGGREGATE.format(
+            number=number, key=key, sums=_SUMS[work.shape], window_ms=work.window_ms, more=_MORE.get(work.shape, "")
+        )
         for number, key in enumerate(key_fields(work) if is_plain else ["subject"])
     ]
     return "".join([source, *aggregates])

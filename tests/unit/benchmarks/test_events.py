@@ -110,6 +110,30 @@ def test_float_sums_are_compared_with_the_exact_sum(factor, rounded, wrong) -> N
     assert (results.rounded, results.wrong()) == (rounded, wrong)
 
 
+@pytest.mark.parametrize(
+    ("off", "wrong"), [((0, 0, 0), ""), ((1, 0, 0), "20 wrong"), ((0, 1, 0), "20 wrong"), ((0, 0, 1), "20 wrong")]
+)
+def test_minimum_maximum_and_average_are_checked(off, wrong) -> None:
+    events = Events(600, keys=10, per_window=30, shape="extremes")
+    results = Results(events, START_MS)
+    for (key, start_ms), data in cloud_events(events).items():
+        tokens = [one["tokens"] for one in data]
+        more = min(tokens) + off[0], max(tokens) + off[1]
+        results.add(0, key, start_ms, len(data), sum(tokens), sum(tokens) / len(data) + off[2], more)
+    assert (results.missing, results.wrong()) == (0, wrong)
+
+
+@pytest.mark.parametrize(("off", "wrong"), [(0, ""), (1, "20 wrong")])
+def test_distinct_counts_are_checked_and_each_key_has_its_own_users(off, wrong) -> None:
+    events = Events(350, keys=10, per_window=30, shape="distinct", values=12)
+    results, found = Results(events, START_MS), cloud_events(events)
+    for (key, start_ms), data in found.items():
+        users = len({one["user"] for one in data})
+        results.add(0, key, start_ms, len(data), sum(one["tokens"] for one in data), more=(users + off,))
+    assert (results.missing, results.wrong()) == (0, wrong)
+    assert len({one["user"] for data in found.values() for one in data}) == 120
+
+
 def test_duplicates_repeat_whole_values() -> None:
     events = Events(5_000, keys=10, per_window=100, shape="usage", duplicates=0.1)
     times = Counter(value for _, value in values(events, START_MS))
