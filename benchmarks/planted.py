@@ -63,7 +63,7 @@ PLANTED = {
     "nothing": None,
     "at-least-once": Planted(
         "the sinks are at-least-once",
-        "jobs/sinks.py", '_GUARANTEE = "EXACTLY_ONCE"', '_GUARANTEE = "AT_LEAST_ONCE"',
+        "surecount/jobs/sinks.py", '_GUARANTEE = "EXACTLY_ONCE"', '_GUARANTEE = "AT_LEAST_ONCE"',
     ),
     "closed-through-off": Planted(
         "buckets forget which windows they have closed, and use only the watermark",
@@ -81,15 +81,15 @@ PLANTED = {
     ),
     "prefix-reused": Planted(
         "all sinks of both jobs share one transactional id prefix",
-        "jobs/sinks.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
+        "surecount/jobs/sinks.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
     ),
     "commit-skipped": Planted(
         "transactions time out after 4 s, before a restarted job can commit them",
-        "jobs/sinks.py", "str(pipeline.sink.transaction_timeout)", '"4000"',
+        "surecount/jobs/sinks.py", "str(pipeline.sink.transaction_timeout)", '"4000"',
     ),
     "duplicates-pass": Planted(
         "duplicates are not removed",
-        "udfs/deduplicate.py", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old",
+        "surecount/udfs/deduplicate.py", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old",
     ),
 }  # fmt: skip
 """Bugs by name. "nothing" is the control run, in which chaos must find no error."""

@@ -8,7 +8,7 @@
 
     flink run -py jobs/aggregate.py -pyfs FOLDER --pipeline shop.toml
 
-FOLDER contains the packages jobs, udfs and surecount.
+FOLDER contains the package surecount, and your modules if the pipeline names functions.
 
 docs/architecture.md explains each step, docs/glossary.md the terms.
 """
@@ -23,16 +23,16 @@ from typing import Any
 from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
-from jobs.connectors import IdleClock, decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
-from jobs.sinks import largest_record, sink
-from jobs.submission import Bundle, run
 from surecount.config import Job, Pipeline
 from surecount.engine.aggregate_changes import AggregateChanges
 from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
 from surecount.engine.spec import SourceTopic
-from udfs.decode import DecodeAndCombine
-from udfs.rows import MERGED
-from udfs.windows import Windows
+from surecount.jobs.connectors import IdleClock, decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
+from surecount.jobs.sinks import largest_record, sink
+from surecount.jobs.submission import Bundle, run
+from surecount.udfs.decode import DecodeAndCombine
+from surecount.udfs.rows import MERGED
+from surecount.udfs.windows import Windows
 
 _SOURCE = "1_kafka"
 

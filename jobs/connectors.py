@@ -17,14 +17,14 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.datastream.data_stream import KeyedStream
 from pyflink.java_gateway import get_gateway
 
-from jobs.sinks import producer_properties as producer_properties  # a released name
-from jobs.sinks import sink as sink  # a released name
-from jobs.uids import with_recovery_number
 from surecount.config import Job, Pipeline
 from surecount.engine import record_batches, tokens
+from surecount.jobs.sinks import producer_properties as producer_properties  # a released name
+from surecount.jobs.sinks import sink as sink  # a released name
+from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
-from udfs.pyflink_patches import bundled
-from udfs.rows import BYTES, DECODED
+from surecount.udfs.pyflink_patches import bundled
+from surecount.udfs.rows import BYTES, DECODED
 
 _RELAY_TIMEOUT_MS = 600_000
 """How long a relay waits for its cluster when it looks for new partitions. Then the job restarts."""

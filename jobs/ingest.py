@@ -18,15 +18,15 @@ from dataclasses import replace
 from pyflink.datastream import DataStream, StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
-from jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
-from jobs.sinks import largest_record, sink
-from jobs.submission import Bundle, run
 from surecount.config import Pipeline
 from surecount.engine.clean_rows import sources
 from surecount.engine.event_times import OfRecords
-from udfs.decode import DecodeAndIdentify, DecodeReplayed
-from udfs.deduplicate import Deduplicate
-from udfs.rows import ADMITTED
+from surecount.jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
+from surecount.jobs.sinks import largest_record, sink
+from surecount.jobs.submission import Bundle, run
+from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed
+from surecount.udfs.deduplicate import Deduplicate
+from surecount.udfs.rows import ADMITTED
 
 _SOURCE, _REPLAY_SOURCE = "1_kafka", "replayed"
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from pyflink.java_gateway import get_gateway
 
-from jobs.uids import with_recovery_number
 from surecount.config import LARGEST_RECORD, Job, Pipeline
 from surecount.engine.sizes import room
+from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
 
 

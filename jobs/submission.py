@@ -17,8 +17,8 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.config import JobKind, Pipeline, load, parse
 from surecount.errors import SurecountError
-from udfs.pyflink_patches import SWITCH, plan_without_beam
-from udfs.worker import MEMORY
+from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
+from surecount.udfs.worker import MEMORY
 
 
 @dataclass(frozen=True)

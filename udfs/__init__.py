@@ -1,9 +1,8 @@
 """Functions that PyFlink calls. They give batches and keyed state to :mod:`surecount.engine`, which has the logic.
 
-A user's own ``udfs`` folder, beside the pipeline file, extends this package. Its modules may have the names of ours
-(:mod:`surecount.flink.code`), so ours import each other only as ``from udfs.MODULE import NAME``.
+Import them as ``surecount.udfs.MODULE``: the name ``udfs`` may be a user's (:mod:`surecount.released_names`).
 """
 
-from pkgutil import extend_path
+from surecount.released_names import give_way
 
-__path__ = extend_path(__path__, __name__)
+give_way(__name__)

@@ -6,9 +6,9 @@ from pyflink.common import Types
 from pyflink.datastream import KeyedProcessFunction, RuntimeContext
 from pyflink.datastream.state import MapStateDescriptor, ValueStateDescriptor
 
-from udfs.pyflink_patches import prepare_worker
-from udfs.rows import BYTES
-from udfs.worker import freeze_loaded_objects, limit_memory, register_versions
+from surecount.udfs.pyflink_patches import prepare_worker
+from surecount.udfs.rows import BYTES
+from surecount.udfs.worker import freeze_loaded_objects, limit_memory, register_versions
 
 
 class BucketState(KeyedProcessFunction):

@@ -18,10 +18,10 @@ from surecount.engine.event_times import EventTimes
 from surecount.engine.memory import LIMIT
 from surecount.engine.record_batches import Batch, SourceRecords, read_batch
 from surecount.engine.spec import MAIN_PATHWAY, SourceTopic, Spec
-from udfs.metrics import Flows
-from udfs.pyflink_patches import prepare_worker
-from udfs.rows import END, REJECTS
-from udfs.worker import freeze_loaded_objects, limit_memory, names_limit
+from surecount.udfs.metrics import Flows
+from surecount.udfs.pyflink_patches import prepare_worker
+from surecount.udfs.rows import END, REJECTS
+from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
 
 
 class Decode(ProcessFunction):

@@ -13,10 +13,10 @@ from surecount.engine import copies, flows, reasons, rejected
 from surecount.engine.clean_rows import Records
 from surecount.engine.id_log import Bools, IdLog
 from surecount.engine.ids import digests_of
-from udfs.bucket_state import BucketState
-from udfs.metrics import Flows
-from udfs.rows import CLEAN, DUPLICATE, TOO_OLD
-from udfs.worker import names_limit
+from surecount.udfs.bucket_state import BucketState
+from surecount.udfs.metrics import Flows
+from surecount.udfs.rows import CLEAN, DUPLICATE, TOO_OLD
+from surecount.udfs.worker import names_limit
 
 
 class Deduplicate(BucketState):

@@ -12,10 +12,10 @@ from surecount.engine import combine, flows, result_blocks
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges
 from surecount.engine.spec import Spec
 from surecount.engine.window_log import Merged, WindowLog
-from udfs.bucket_state import BucketState
-from udfs.metrics import Flows, now_ms, register_waiting
-from udfs.rows import CORRECTION, RESULT
-from udfs.worker import names_limit
+from surecount.udfs.bucket_state import BucketState
+from surecount.udfs.metrics import Flows, now_ms, register_waiting
+from surecount.udfs.rows import CORRECTION, RESULT
+from surecount.udfs.worker import names_limit
 
 _LAST_WATERMARK = (1 << 63) - 1
 """The watermark that Flink sends at the end of a bounded input."""

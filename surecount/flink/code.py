@@ -1,87 +1,65 @@
 """Collect the Python code of a job, ours and the user's, in the folder that Flink ships to its workers.
 
-A user's packages ``udfs`` and ``jobs`` are merged with ours. If both have a module of one name, the user's keeps it.
-Ours gets a prefix, and the import lines of our modules are rewritten.
+All of ours is in the package ``surecount`` there, so the user's modules may have any other name.
 """
 
 from __future__ import annotations
 
-import atexit
 import hashlib
-import importlib
 import io
-import re
 import sys
 import zipfile
-from collections.abc import Collection, Mapping
-from functools import cache
+from collections.abc import Mapping
 from pathlib import Path
-from pkgutil import extend_path
-from tempfile import TemporaryDirectory
 
-import udfs
-from surecount.config import Pipeline
+from surecount import released_names, user_modules
+from surecount.config import JobKind, Pipeline
 from surecount.engine.own_decode import resolve
 from surecount.errors import SurecountError
 
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
-    *("jobs/*.py", "udfs/*.py", "surecount/__init__.py", "surecount/errors.py"),
-    *("surecount/engine/*.py", "surecount/config/*.py", "surecount/kafka/__init__.py", "surecount/kafka/security.py"),
+    *("__init__.py", "errors.py", "released_names.py", "jobs/*.py", "udfs/*.py"),
+    *("engine/**/*.py", "registry/*.py", "config/*.py", "kafka/__init__.py", "kafka/security.py"),
 )
-_IMPORT = re.compile(rb"^( *from )((?:udfs|jobs)\.\w+)(?= import )", re.MULTILINE)
-# Flink starts the programs of the jobs by their paths.
-_RENAMABLE = re.compile(r"udfs\.\w+|jobs\.(?!(aggregate|ingest|relay)$)\w+")
+_FUNCTIONS = ("decode", "transform")
+"""The settings of ``[source]`` that name a function of the user."""
 
 
-def package(target: Path, pipeline_file: Path, decode: str | None) -> None:
-    """Copy the code of a job into the folder ``target``.
+def functions_of(pipeline: Pipeline) -> dict[str, str]:
+    """The user's functions that a pipeline names, as ``module:function``, by setting."""
+    return {setting: path for setting in _FUNCTIONS if (path := getattr(pipeline.source, setting, None))}
 
-    If ``decode`` names a function in a module or package beside the pipeline file, that is included. Raises
-    SurecountError if it would replace the program of a job, or a module of the package ``surecount``.
-    """
-    theirs = {} if decode is None else _users_files(pipeline_file.resolve().parent, decode)
+
+def users_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
+    """The user's Python files that the workers of a pipeline need, by relative path."""
+    return user_modules.files_of(pipeline_file.resolve().parent, map(_module, functions_of(pipeline).values()))
+
+
+def package(target: Path, pipeline_file: Path, decode: str | None = None, *functions: str) -> None:
+    """Copy the code of a job into the folder ``target``: ours, and the user's for ``decode`` and other functions."""
+    modules = [_module(path) for path in (decode, *functions) if path]
+    files = user_modules.files_of(pipeline_file.resolve().parent, modules) | _our_files()
+    # Without an __init__.py, any other package of that name on a worker would hide the user's.
+    tops = {name.partition("/")[0] for name in files}
+    inits = {f"{top}/__init__.py": b"" for top in released_names.PACKAGES if top in tops}
     # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
-    _write(target, {name: path.read_bytes() for name, path in theirs.items()} | _our_code(_taken(theirs)))
+    _write(target, inits | {name: path.read_bytes() for name, path in files.items()})
+
+
+def program(folder: Path, kind: JobKind) -> Path:
+    """The program of a job in a folder of :func:`package`. The code of earlier releases has it in ``jobs``."""
+    ours = folder / "surecount" / "jobs"
+    return (ours if ours.is_dir() else folder / "jobs") / f"{kind}.py"
 
 
 def _our_files() -> dict[str, Path]:
-    return {str(path.relative_to(PROJECT)): path for pattern in _SHIPPED for path in PROJECT.glob(pattern)}
+    found = (path for pattern in _SHIPPED for path in (PROJECT / "surecount").glob(pattern))
+    return {str(path.relative_to(PROJECT)): path for path in found}
 
 
-def _users_files(folder: Path, decode: str) -> dict[str, Path]:
-    """The files of :func:`beside` without our own, which it finds if the pipeline file is in our checkout."""
-    ours = _our_files()
-    return {name: path for name, path in beside(folder, decode).items() if not _is_same(path, ours.get(name))}
-
-
-def _taken(theirs: Mapping[str, Path]) -> frozenset[str]:
-    """The names of our modules that the user has, too. Raises SurecountError for one that we cannot give up."""
-    ours = {_module(name) for name in _our_files() if Path(name).name != "__init__.py"}
-    taken = {
-        module: name for name in theirs for module in (_module(name), _module(Path(name).parent)) if module in ours
-    }
-    for module, name in taken.items():
-        if not _RENAMABLE.fullmatch(module):
-            raise SurecountError(f"{theirs[name]}: surecount has a module {name} too", "rename your module")
-    return frozenset(taken)
-
-
-def _module(path: str | Path) -> str:
-    return ".".join(Path(path).parts).removesuffix(".py")
-
-
-def _our_code(taken: Collection[str]) -> dict[str, bytes]:
-    """The content of our files by relative path, with other names for the modules that are ``taken``."""
-
-    def renamed(module: str) -> str:
-        return module.replace(".", "._surecount_") if module in taken else module
-
-    code = {}
-    for name, path in _our_files().items():
-        target = renamed(_module(name)).replace(".", "/") + ".py" if _module(name) in taken else name
-        code[target] = _IMPORT.sub(lambda line: line[1] + renamed(line[2].decode()).encode(), path.read_bytes())
-    return code
+def _module(function: str) -> str:
+    return function.partition(":")[0]
 
 
 def _write(target: Path, files: Mapping[str, bytes]) -> None:
@@ -113,79 +91,44 @@ def unzip_code(archive: bytes, target: Path) -> None:
 
 
 def beside(folder: Path, decode: str) -> dict[str, Path]:
-    """The files of the module or package that holds a decode function, by relative path.
+    """The files of the module or package that holds a function, by relative path.
 
     Empty if it is not in ``folder``, the pipeline file's folder.
     """
-    top = decode.partition(":")[0].partition(".")[0]
-    module = folder / f"{top}.py"
-    found = [module] if module.is_file() else (folder / top).rglob("*.py")
-    return {str(path.relative_to(folder)): path for path in found}
+    return user_modules.in_folder(folder, _module(decode).partition(".")[0])
 
 
 def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:
-    """Import the user's decode function, if the pipeline has one, in the same way as the workers.
+    """Import the user's functions, if the pipeline has any, in the same way as the workers.
 
-    A module beside the pipeline file takes precedence over others of its name. Commands call this before they need the
-    function. Raises SurecountError if it cannot be imported.
+    A module beside the pipeline file takes precedence over others of its name. Commands call this before they need a
+    function. Raises SurecountError if one cannot be imported.
     """
-    decode = pipeline.source.decode
-    if decode is None:
-        return
-    folder = pipeline_file.resolve().parent
-    if str(folder) not in sys.path:
-        sys.path.insert(0, str(folder))
-    udfs.__path__ = extend_path(udfs.__path__, udfs.__name__)
-    _give_way(folder, decode)
-    importlib.invalidate_caches()
-    setting = f"{pipeline_file}: source.decode = {decode!r}"
+    for name, path in functions_of(pipeline).items():
+        _check_function(f"{pipeline_file}: source.{name} = {path!r}", pipeline_file.resolve().parent, path)
+
+
+def _check_function(setting: str, folder: Path, path: str) -> None:
     try:
-        function = resolve(decode)
+        user_modules.make_importable(folder, _module(path))
+        function = resolve(path)
     except Exception as error:  # importing a user's module may raise anything
         raise SurecountError(
             f"{setting}: {type(error).__name__}: {error}",
-            "write it as package.module:function; the module must be beside the pipeline file or installed on the "
-            "workers, and a package needs an __init__.py",
+            "write it as package.module:function; the module must be beside the pipeline file, in the working "
+            "directory, on PYTHONPATH, or installed here and on the workers",
         ) from error
     if not callable(function):
         raise SurecountError(f"{setting} is not a function")
-    _check_not_shadowed(setting, folder, decode)
+    _check_not_shadowed(setting, folder, _module(path))
 
 
-def _give_way(folder: Path, decode: str) -> None:
-    """Give the user's modules in ``udfs`` their names in this process, as :func:`package` does for the workers."""
-    taken = _taken(_users_files(folder, decode))
-    if not any(module.startswith("udfs.") for module in taken):
-        return
-    first = [str(folder / "udfs"), str(Path(_renamed_copy(taken).name, "udfs"))]
-    udfs.__path__ = list(dict.fromkeys([*first, *udfs.__path__]))
-    for module in taken:
-        name = module.removeprefix("udfs.")
-        if _is_same(PROJECT / "udfs" / f"{name}.py", getattr(sys.modules.get(module), "__file__", None)):
-            del sys.modules[module]
-            vars(udfs).pop(name, None)
-
-
-@cache
-def _renamed_copy(taken: frozenset[str]) -> TemporaryDirectory[str]:
-    """Our package ``udfs`` without the ``taken`` names, until the process ends. The user's code may import it."""
-    folder = TemporaryDirectory(prefix="surecount-udfs-")
-    atexit.register(folder.cleanup)
-    _write(Path(folder.name), {name: code for name, code in _our_code(taken).items() if name.startswith("udfs/")})
-    return folder
-
-
-def _is_same(path: Path, other: Path | str | None) -> bool:
-    return other is not None and path.exists() and Path(other).exists() and path.samefile(other)
-
-
-def _check_not_shadowed(setting: str, folder: Path, decode: str) -> None:
-    """Raise SurecountError if this process has loaded another module of that name, which the workers would not."""
-    module = decode.partition(":")[0]
-    path = folder.joinpath(*module.split("."))
-    own = next((file for file in (path.with_suffix(".py"), path / "__init__.py") if file.is_file()), None)
+def _check_not_shadowed(setting: str, folder: Path, module: str) -> None:
+    """Raise SurecountError if this process has loaded another module of that name than the workers would."""
+    root = user_modules.root_of(folder, module)
+    own = None if root is None else user_modules.file_of(root, module)
     loaded = getattr(sys.modules[module], "__file__", None)
-    if own is not None and not _is_same(own, loaded):
+    if own is not None and not (loaded and Path(loaded).exists() and own.samefile(loaded)):
         raise SurecountError(
             f"{setting}: there is another module {module}, {loaded or 'built into Python'}", "rename your module"
         )

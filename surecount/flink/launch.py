@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import s3
+from surecount.flink.code import program
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Run, TakenError
 from surecount.waiting import WaitTimeoutError, wait_until
@@ -205,6 +206,10 @@ def _command(
     # A copy of the pipeline that was checked: the user's file may change meanwhile.
     file, code = folder / f"{pipeline.name}.json", folder / "code"
     file.write_text(settings_for(pipeline), encoding="utf-8")
+    # Flink runs the program as a module, and would prefer a user's module of the same name, such as aggregate.
+    entry = folder / f"surecount_{job.kind}.py"
+    entry.unlink(missing_ok=True)
+    entry.symlink_to(program(code, job.kind))
     return [
         str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
         "--jobmanager", rest_address(flink.url),
@@ -212,7 +217,7 @@ def _command(
         *(f"-D{key}={value}" for key, value in settings.items()),
         *(["--fromSavepoint", _pointer(run.snapshot)] if run.snapshot else []),
         *(["--allowNonRestoredState"] if moved else []),
-        "--python", str(code / "jobs" / f"{job.kind}.py"),
+        "--python", str(entry),
         "--pyFiles", str(code),
         "--pipeline", str(file),
         "--parallelism", str(run.parallelism),

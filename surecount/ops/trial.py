@@ -13,13 +13,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from importlib import import_module
 from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 import pyarrow as pa
 
-import udfs
 from surecount.config import Pipeline
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.envelopes import Envelopes
@@ -27,6 +27,7 @@ from surecount.engine.headers import PREFIX
 from surecount.engine.memory import LIMIT
 from surecount.engine.spec import Spec
 from surecount.errors import SurecountError
+from surecount.released_names import PACKAGES
 
 PATIENCE_S = 30.0
 _MEMORY_BYTES = 2 << 30
@@ -59,7 +60,8 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
     if pipeline.source.decode is None:
         return _decode(pipeline.spec(), batch)
     memory_bytes = pipeline.performance.worker_memory or _MEMORY_BYTES
-    question = (sys.path, [*udfs.__path__], memory_bytes, pipeline.spec(), batch)
+    packages = {name: [*sys.modules[name].__path__] for name in PACKAGES if hasattr(sys.modules.get(name), "__path__")}
+    question = (sys.path, packages, memory_bytes, pipeline.spec(), batch)
     failure = f'the first records were not tried: source.decode = "{pipeline.source.decode}"'
     with tempfile.TemporaryDirectory(prefix="surecount-trial-") as folder:
         answer = Path(folder) / "answer"
@@ -97,7 +99,9 @@ def _decode(spec: Spec, batch: Batch) -> list[tuple[str, str]]:
 
 
 def _main(answer: Path) -> None:
-    sys.path[:], udfs.__path__, memory_bytes, spec, batch = pickle.load(sys.stdin.buffer)
+    sys.path[:], packages, memory_bytes, spec, batch = pickle.load(sys.stdin.buffer)
+    for name, path in packages.items():
+        import_module(name).__path__ = path
     LIMIT.set(memory_bytes)
     draft = answer.with_suffix(".draft")
     draft.write_text(json.dumps(_decode(spec, batch)), encoding="utf-8")

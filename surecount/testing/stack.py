@@ -17,7 +17,7 @@ from surecount.audit import Report, audit
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_for_end
-from surecount.flink.code import beside, check_decode
+from surecount.flink.code import check_decode, users_files
 from surecount.flink.rest import Flink
 from surecount.kafka import clients, topics
 from surecount.kafka.reader import Ranges, TopicReader
@@ -132,10 +132,9 @@ def _write(file: Path, folder: Path, servers: str) -> Path:
         for setting in ("bootstrap_servers", "properties", "security"):
             pathway.pop(setting, None)
     data["topics"] = {"duplicates": f"{name}.duplicates"} if config.load(file).has_ingest else {}
-    if decode := source.get("decode"):
-        for relative, path in beside(file.resolve().parent, decode).items():
-            (folder / relative).parent.mkdir(parents=True, exist_ok=True)
-            (folder / relative).symlink_to(path)  # a copy would be a second module with the same name
+    for relative, path in users_files(file, config.load(file)).items():
+        (folder / relative).parent.mkdir(parents=True, exist_ok=True)
+        (folder / relative).symlink_to(path)  # a copy would be a second module with the same name
     written = folder / f"{name}.json"
     written.write_text(json.dumps(data), encoding="utf-8")
     return written

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-import udfs
 from surecount import config
 from surecount.cli import templates
 from surecount.config import Pipeline
@@ -28,7 +27,6 @@ def with_decode(file: Path, decode: str) -> Pipeline:
 @pytest.fixture(autouse=True)
 def _restore_imports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     monkeypatch.setattr(sys, "path", [*sys.path])
-    monkeypatch.setattr(udfs, "__path__", [*udfs.__path__])
     yield
     for name, module in [*sys.modules.items()]:
         if (getattr(module, "__file__", None) or "").startswith(str(tmp_path)):
@@ -138,34 +136,7 @@ print([reason for reason, _ in trial.rejects_of(pipeline, [trial.Sample(b"7", 1)
     assert done.stdout.splitlines() == [*["rows windows worker deduplicate"] * 2, "['decode_failed']"], done.stderr
 
 
-@pytest.mark.parametrize("top", ["udfs", "jobs"])
-def test_jobs_and_workers_load_our_modules_and_the_users_of_the_same_names(tmp_path: Path, top: str) -> None:
-    """This covers each module that we add."""
-    programs = ("aggregate", "ingest", "relay")
-    names = [path.stem for path in (PROJECT / top).glob("*.py") if path.stem not in ("__init__", *programs)]
-    (tmp_path / top).mkdir()
-    for name in names:
-        (tmp_path / top / f"{name}.py").write_text("THEIRS = True\n")
-    package(tmp_path / "code", tmp_path / "shop.toml", f"{top}.{names[0]}:decode")
-    program = f"""
-import importlib, sys
-import jobs.aggregate, jobs.ingest, jobs.relay
-names = {[f"{top}.{name}" for name in names]}
-assert not set(names) & set(sys.modules), "our code has imported a module of the user"
-assert all(importlib.import_module(name).THEIRS for name in names)
-"""
-    code = tmp_path / "code"
-    subprocess.run([sys.executable, "-c", program], env={"PYTHONPATH": str(code)}, cwd=code, check=True, timeout=120)
-
-
-def test_a_users_module_cannot_replace_the_program_of_a_job(tmp_path: Path) -> None:
-    (tmp_path / "jobs").mkdir()
-    (tmp_path / "jobs" / "ingest.py").write_text("")
-    with pytest.raises(SurecountError, match=r"surecount has a module jobs/ingest\.py too"):
-        package(tmp_path / "code", tmp_path / "shop.toml", "jobs.mine:decode")
-
-
-def test_our_code_is_shipped_as_it_is_if_no_name_is_taken(tmp_path: Path) -> None:
+def test_our_code_is_shipped_as_it_is(tmp_path: Path) -> None:
     package(tmp_path, PROJECT / "shop.toml", "udfs.decode:batchwise")
     shipped = [path for path in tmp_path.rglob("*") if path.is_file()]
     assert shipped and all(path.read_bytes() == (PROJECT / path.relative_to(tmp_path)).read_bytes() for path in shipped)

@@ -1,0 +1,121 @@
+"""Find a user's modules, so that commands import them and jobs take them to the workers.
+
+A module is searched beside the pipeline file, then in the working directory, then in the other folders of
+``sys.path``, such as those of PYTHONPATH. Installed packages are left to Python: workers need them installed, too.
+"""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import sys
+import sysconfig
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from surecount import released_names
+
+_NOT_DATA = (".py", ".pyc", ".pyi", ".typed", ".md")
+
+
+def root_of(folder: Path, module: str) -> Path | None:
+    """The folder from which ``module`` is imported, if it is the user's. ``folder`` has the pipeline file."""
+    top = module.partition(".")[0]
+    if top == "surecount":
+        return None
+    return next(
+        (root for root in _roots(folder) if _has(root, module) and not released_names.is_ours(root / top)), None
+    )
+
+
+def _roots(folder: Path) -> Iterator[Path]:
+    yield folder
+    installed = [Path(sysconfig.get_path(name)).resolve() for name in ("stdlib", "platstdlib")]
+    for entry in ("", *sys.path):
+        with suppress(OSError):  # the working directory may be deleted
+            root = Path(entry).resolve()
+            if not any(map(root.is_relative_to, installed)) and not any(root.glob("*.dist-info")):
+                yield root
+
+
+def _has(root: Path, module: str) -> bool:
+    path = root.joinpath(*module.split("."))
+    return path.with_name(f"{path.name}.py").is_file() or (path.is_dir() and any(path.rglob("*.py")))
+
+
+def file_of(root: Path, module: str) -> Path | None:
+    """The file of a module in a folder, or the ``__init__.py`` of a package."""
+    path = root.joinpath(*module.split("."))
+    return next((file for file in (path / "__init__.py", path.with_name(f"{path.name}.py")) if file.is_file()), None)
+
+
+def add_to_path(folder: Path) -> None:
+    """Let Python import from ``folder`` first, and from the working directory last."""
+    if str(folder) in sys.path:
+        sys.path.remove(str(folder))
+    sys.path.insert(0, str(folder))
+    with suppress(OSError):
+        if str(Path.cwd()) not in sys.path:
+            sys.path.append(str(Path.cwd()))
+    importlib.invalidate_caches()
+    for package in released_names.PACKAGES:
+        if root_of(folder, package):
+            released_names.forget(package)
+
+
+def make_importable(folder: Path, module: str) -> None:
+    """Let Python find ``module`` where :func:`root_of` does. This may run the user's code, which may raise anything."""
+    add_to_path(folder)
+    top, root = module.partition(".")[0], root_of(folder, module)
+    if root is None or top not in released_names.PACKAGES or not (root / top).is_dir():
+        return
+    # Many projects have packages of these names, and one process may load the pipelines of several.
+    package = importlib.import_module(top)
+    package.__path__ = [*dict.fromkeys([str(root / top), *getattr(package, "__path__", ())])]
+
+
+def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
+    """The Python files that workers need for these modules, by relative path.
+
+    They are the whole packages of the modules, and the user's packages that these import.
+    """
+    files: dict[str, Path] = {}
+    waiting, done = [*modules], set()
+    while waiting:
+        module = waiting.pop(0)
+        top = module.partition(".")[0]
+        if top in done or (root := root_of(folder, module)) is None:
+            continue
+        done.add(top)
+        # A copy without its data or compiled parts would hide the complete package, which the workers may have.
+        if root != folder and top not in released_names.PACKAGES and _has_data(root / top):
+            continue
+        found = in_folder(root, top)
+        files |= found
+        waiting += sorted({name for file in found.values() for name in _imports(file)})
+    return files
+
+
+def in_folder(root: Path, top: str) -> dict[str, Path]:
+    """The Python files of a top-level module or package in a folder, by relative path."""
+    module = root / f"{top}.py"
+    is_module = module.is_file() and not (root / top / "__init__.py").is_file()
+    return {str(path.relative_to(root)): path for path in ([module] if is_module else (root / top).rglob("*.py"))}
+
+
+def _has_data(package: Path) -> bool:
+    return any(path.is_file() and path.suffix not in _NOT_DATA for path in package.rglob("[!.]*"))
+
+
+def _imports(file: Path) -> Iterator[str]:
+    """The modules that a file imports by absolute names, without those of Python's library."""
+    try:
+        tree = ast.parse(file.read_bytes())
+    except (SyntaxError, ValueError, OSError):  # an import of this file says so, if there is any
+        return
+    for node in ast.walk(tree):
+        names = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
+        if isinstance(node, ast.ImportFrom) and node.module and not node.level:
+            names = [node.module]
+        yield from (name for name in names if name.partition(".")[0] not in sys.stdlib_module_names)
