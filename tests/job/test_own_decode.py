@@ -11,6 +11,7 @@ from surecount.cli import templates
 from surecount.kafka import clients
 from tests.support.commands import run_command
 from tests.support.pipelines import PIPELINE, Running, results
+from tests.support.projects import write_packages
 
 NOW = 1_700_000_000_000
 
@@ -24,6 +25,8 @@ def test_commands_and_workers_find_the_function_from_any_folder(make: Callable[.
     (tmp_path / "lines.csv").write_text("".join(f"{line}\n" for line in good + bad))
     other_folder = tmp_path / "elsewhere"
     other_folder.mkdir()
+    write_packages(other_folder)
+    (other_folder / "aggregate.py").write_text("raise SystemExit('this is not the job')\n")
     options = (str(run.file), "--dir", str(run.stack.directory), "--bounded")
     run_command(other_folder, "check", str(run.file))
     run_command(other_folder, "send", str(run.file), str(tmp_path / "lines.csv"))
