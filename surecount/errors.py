@@ -1,4 +1,4 @@
-"""The error type that users see."""
+"""The errors that users see, and the one that their functions raise."""
 
 from __future__ import annotations
 
@@ -31,3 +31,11 @@ class SurecountError(Exception):
 
 class DeniedError(SurecountError):
     """Kafka, Flink or a storage answers, but denies this user access."""
+
+
+class Retry(Exception):  # noqa: N818  # users write ``raise surecount.Retry("why")``
+    """Raise it in a ``decode`` or ``transform`` function if something that the function needs is down.
+
+    No record is rejected. The job waits, and calls the function again with the same records. Meanwhile,
+    ``surecount status`` shows the text of the exception.
+    """

@@ -363,6 +363,7 @@ class Pipeline(Model):
             checks=tuple(check.spec(declared.get(check.place)) for check in self.source.checks),
             where=tuple(condition.spec(declared.get(condition.place)) for condition in self.source.where),
             lenient=self.source.lenient,
+            schemas=self.source.schemas,
             horizon_ms=self.source.horizon,
         )
 

@@ -10,12 +10,16 @@ from surecount.config.base import Model
 from surecount.config.conditions import Bound, Check, Choice, Condition
 from surecount.config.fields import EventTimeField, KeyField, key_field
 from surecount.config.names import FieldPath, ImportPath, PathwayName, TopicName
+from surecount.config.schemas import Registry, with_content
 from surecount.config.security import Clients
 from surecount.config.topic_patterns import TopicPattern
 from surecount.config.units import duration, size_between
 from surecount.engine import spec as specs
+from surecount.registry.schemas import TYPES, Schema
 
 __all__ = ["Bound", "Check", "Choice", "EventTimeField", "Kafka", "KeyField", "Pathway", "Source", "key_field"]
+
+_OF_SCHEMA_FILES = ("schema_file", "schema_message", "schema_text", "schema_imports")
 
 
 class Kafka(Clients):
@@ -46,7 +50,7 @@ class Pathway(Clients):
 class Source(Model):
     """Which topics to read, and how to interpret their records."""
 
-    dumped_if_set = ("lenient", "where", "topic_pattern")
+    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES)
 
     topics: list[TopicName] = Field(default_factory=list)
     """The topics to read, on the pipeline's own cluster. Set this, `topic_pattern` or both, or else pathways."""
@@ -54,8 +58,19 @@ class Source(Model):
     """Regular expression for the whole names of further topics to read, also of those that are created later."""
     pathway: list[Pathway] = Field(default_factory=list)
     """Pathways: ways by which events arrive, possibly the same events by several. One table each."""
-    format: Literal["json", "cloudevents"] = "json"
-    """Format of the records; `cloudevents` means CloudEvents in structured mode."""
+    format: Literal["json", "cloudevents", "avro", "protobuf", "json-schema"] = "json"
+    """Format of the records; `cloudevents` means CloudEvents in structured mode. The last three need `registry` or
+    `schema_file`."""
+    registry: Registry | None = None
+    """The schema registry, for values in Confluent's wire format."""
+    schema_file: str | None = Field(None, min_length=1)
+    """File with the schema of values that do not begin with a schema's id, relative to the pipeline file."""
+    schema_message: str | None = Field(None, min_length=1)
+    """Name of the Protobuf message in `schema_file`. Default: the first."""
+    schema_text: str | None = None
+    """The schema itself. Default: the content of `schema_file`."""
+    schema_imports: dict[str, str] = Field(default_factory=dict)
+    """The schemas that `schema_text` refers to, by name. Default: the files that a `.proto` file imports."""
     decode: ImportPath | None = None
     """Your own function for other formats, as `module:function`, in a module beside the pipeline file."""
     lenient: bool = False
@@ -89,6 +104,30 @@ class Source(Model):
             return data
         return {"event_time": {"field": "time", "unit": "rfc3339"}, "event_id": ["source", "id"], **data}
 
+    @model_validator(mode="before")
+    @classmethod
+    def _read_schema_file(cls, data: Any) -> Any:
+        return with_content(data) if isinstance(data, dict) else data
+
+    @model_validator(mode="after")
+    def _has_schema(self) -> Self:
+        given = [name for name in ("registry", *_OF_SCHEMA_FILES) if getattr(self, name)]
+        if self.format not in TYPES:
+            if given:
+                raise ValueError(f'{given[0]}: only with format = "avro", "protobuf" or "json-schema"')
+        elif self.decode:
+            raise ValueError(f'format = "{self.format}" cannot be combined with decode, which reads the values itself')
+        elif self.registry is None and self.schema_text is None:
+            raise ValueError(
+                f'format = "{self.format}" needs [source.registry] with its url, or a schema_file for values that do '
+                "not begin with a schema's id"
+            )
+        elif self.registry is not None and len(given) > 1:
+            raise ValueError(f"{given[1]} cannot be combined with registry: values either have a schema's id or not")
+        elif self.schema_message and self.format != "protobuf":
+            raise ValueError('schema_message: only with format = "protobuf"')
+        return self
+
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         if self.topic_pattern and self.pathway:
@@ -105,6 +144,16 @@ class Source(Model):
         if optional := next((field for field in self.id_fields if field.optional), None):
             raise ValueError(f"event_id {optional.name!r} is optional, but every event needs an id")
         return self
+
+    @property
+    def schemas(self) -> specs.Format | None:
+        """The format as plain values, if it is one with schemas."""
+        if self.format == "json" or self.format == "cloudevents":
+            return None
+        if self.registry is not None:
+            return specs.Format(self.format, registry=self.registry.spec())
+        schema = Schema(self.format, self.schema_text or "", tuple(self.schema_imports.items()))
+        return specs.Format(self.format, schema=schema, message=self.schema_message)
 
     @property
     def checks(self) -> tuple[Check, ...]:

@@ -10,7 +10,6 @@ import logging
 import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -25,6 +24,7 @@ from surecount.engine.event_times import EventTimes, RecordBatchTimes
 from surecount.engine.record_batches import Batch, Int64s, Single, SourceRecords, read_records, split
 from surecount.engine.rejected import OriginalValues, RejectedRecords
 from surecount.engine.spec import Spec
+from surecount.errors import Retry
 
 AddOrigins = Callable[[SourceRecords, Int64s, Int64s], Arrived]
 """Adds origins. It gets the records, the number of each one's topic, and its partition."""
@@ -69,10 +69,13 @@ class BatchDecoder:
     def decode(self, batch: Batch) -> DecodedBatch:
         """Decode a batch. Each record ends up in a piece or is rejected, whatever it contains.
 
-        Raises MemoryError if the worker has no memory left for any record.
+        Raises MemoryError if the worker has no memory left for any record, and Retry if something is down.
         """
-        with suppress(Exception):  # even with a bug here, one record must not stop the job
+        try:
             return self._decode_at_once(batch)
+        except Exception as error:  # even with a bug here, one record must not stop the job
+            if isinstance(error, Retry):
+                raise
         # The exception is gone by now, with all that its frames had allocated.
         return self._decode_halves(batch)
 
@@ -110,6 +113,8 @@ class BatchDecoder:
             first, last = parts.pop()
             try:
                 part = self._decode_singles(singles[first:last], batch)
+            except Retry:
+                raise
             except Exception as error:
                 if last - first > 1:
                     middle = (first + last) // 2

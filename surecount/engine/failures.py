@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import threading
 
+from surecount.errors import Retry
+
 MAX_TEXT = 1_000
 """The maximum length in characters."""
 
@@ -25,6 +27,11 @@ def text_of(error: BaseException) -> str:
         if is_shutdown(another):
             raise
         return f"{name}, which has no text"
+
+
+def passes(error: BaseException) -> bool:
+    """Whether an exception in a user's function is not the fault of a record, so that it must not be caught."""
+    return isinstance(error, Retry) or is_shutdown(error)
 
 
 def is_shutdown(error: BaseException) -> bool:

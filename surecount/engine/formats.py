@@ -49,6 +49,9 @@ class Format(Protocol):
     def parts(self, batch: Values, is_wanted: Bools) -> Iterator[Part]:
         """Read the wanted rows by columns, as far as that is possible."""
 
+    def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
+        """Read one value of a batch, after :meth:`parts`; raises RejectedError. Unused members may be left out."""
+
     def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:
         """Read one value, and apply the rules to its record; raises RejectedError."""
 
@@ -66,10 +69,13 @@ class _Json:
                 lambda field: scanned.column(self._nodes, field.place.parts), every, is_wanted & scanned.are_read
             )
 
-    def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:
+    def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
         if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT:
-            return verdicts.verdict(to_record(batch.tokens.document(self._nodes, row)), self._spec)
-        return verdicts.verdict(to_record(strict_json.parse(value, self._spec)), self._spec)
+            return batch.tokens.document(self._nodes, row)
+        return strict_json.parse(value, self._spec)
+
+    def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:
+        return verdicts.verdict(to_record(self.document(batch, row, value)), self._spec)
 
 
 class _Function:
@@ -90,6 +96,9 @@ class _Function:
         elif len(rows) > _MAX_SINGLE:
             for part in np.array_split(rows, _PARTS):
                 yield from self._parts(values, part)
+
+    def document(self, _batch: Values, _row: int, value: bytes) -> Mapping[str, Any]:
+        return self._function.document(value)
 
     def verdict(self, _batch: Values, _row: int, value: bytes, to_record: ToRecord) -> Verdict:
         return self._function.verdict(value, to_record)

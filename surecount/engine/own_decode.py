@@ -1,4 +1,4 @@
-"""Call a user's decode function and read its result. An exception in the user's code rejects one record."""
+"""Call a user's decode function and read its result. Its exceptions reject one record, except for Retry."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class UserFunction:
         try:
             columns = user_tables.conform(self._function(values), len(values), self._spec)
         except BaseException as error:
-            if failures.is_shutdown(error):
+            if failures.passes(error):
                 raise
             return None
         if columns is None or user_tables.text_bytes(columns, len(values)).max(initial=0) > _MAX_TEXT_BYTES:
@@ -47,14 +47,9 @@ class UserFunction:
 
     def verdict(self, value: bytes, to_record: Callable[[Mapping[str, Any]], Record]) -> Verdict:
         """Decode one value, and apply the rules to its record; raises RejectedError."""
-        with _reject_on_error():
-            document = self._document(value)
+        document = self.document(value)
         # The mapping may be a class of the user's, whose methods raise.
-        with _reject_on_error(RejectedError):
-            if not isinstance(document, Mapping):
-                raise RejectedError(
-                    reasons.NOT_AN_OBJECT, f"decode returned a {type(document).__name__}, not a mapping"
-                )
+        with rejecting(reasons.DECODE_FAILED, RejectedError):
             verdict = verdicts.verdict(to_record(document), self._spec)
         size = sum(len(value.encode()) for value in verdict.values.values() if isinstance(value, str))
         if size > _MAX_TEXT_BYTES:
@@ -63,7 +58,15 @@ class UserFunction:
             )
         return verdict
 
-    def _document(self, value: bytes) -> Any:
+    def document(self, value: bytes) -> Mapping[str, Any]:
+        """Decode one value; raises RejectedError."""
+        with rejecting(reasons.DECODE_FAILED):
+            document = self._call(value)
+            if isinstance(document, Mapping):
+                return document
+        raise RejectedError(reasons.NOT_AN_OBJECT, f"decode returned a {type(document).__name__}, not a mapping")
+
+    def _call(self, value: bytes) -> Any:
         if not self.takes_batches:
             return self._function(value)
         table = self._function(pa.array([value], pa.binary()))
@@ -74,8 +77,8 @@ class UserFunction:
 
 
 @contextmanager
-def _reject_on_error(*passing: type[BaseException]) -> Iterator[None]:
-    """Turn any exception of the user's code into a RejectedError, except for the types ``passing``.
+def rejecting(reason: str, *passing: type[BaseException]) -> Iterator[None]:
+    """Turn any exception of the user's code into a RejectedError, except for Retry and the types ``passing``.
 
     A MemoryError passes if the worker is full: a smaller batch may leave more room.
     """
@@ -84,9 +87,9 @@ def _reject_on_error(*passing: type[BaseException]) -> Iterator[None]:
     except passing:
         raise
     except BaseException as error:
-        if failures.is_shutdown(error) or memory.is_full(error):
+        if failures.passes(error) or memory.is_full(error):
             raise
-        raise RejectedError(reasons.DECODE_FAILED, failures.text_of(error)) from error
+        raise RejectedError(reason, failures.text_of(error)) from error
 
 
 def resolve(path: str) -> Callable[[Any], Any]:

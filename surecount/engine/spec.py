@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Literal, get_args
 
+from surecount.registry.schemas import Registry, Schema
+
 KeyType = Literal["string", "int", "bool"]
 SumType = Literal["int", "decimal", "float"]
 ValueType = Literal["string", "int", "decimal", "float", "bool"]
@@ -159,10 +161,18 @@ class Measure:
 
 @dataclass(frozen=True)
 class Format:
-    """How the values of records are read: as JSON, or by the user's function at ``package.module:name``."""
+    """How the values of records are read: as JSON, by the user's ``function`` at ``package.module:name``, or with
+    schemas (docs/formats.md).
 
-    kind: Literal["json", "function"]
+    With a ``registry``, each value begins with the id of its schema. Otherwise all have the one ``schema``; for
+    Protobuf, ``message`` names one of its messages, or is None for the first.
+    """
+
+    kind: Literal["json", "function", "avro", "protobuf", "json-schema"]
     function: str = ""
+    registry: Registry | None = None
+    schema: Schema | None = None
+    message: str | None = None
 
 
 @dataclass(frozen=True)
@@ -220,6 +230,7 @@ class Spec:
     - ``where``: records that fail one of these conditions are filtered for all aggregates.
     - ``lenient``: whether other spellings of a value are accepted, such as ``"40"`` for an int.
     - ``max_copy_bytes``, ``max_result_bytes``: the size limits of clean records and of results, if they need checking.
+    - ``schemas``: the format, if it is one with schemas. To read values, ask :attr:`format`.
     - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
     """
 
@@ -235,12 +246,25 @@ class Spec:
     lenient: bool = False
     max_copy_bytes: int | None = None
     max_result_bytes: int | None = None
+    schemas: Format | None = None
     horizon_ms: int = 3_600_000
 
     @property
     def format(self) -> Format:
         """How values are read."""
-        return Format("function", self.decode) if self.decode else Format("json")
+        return self.schemas or (Format("function", self.decode) if self.decode else Format("json"))
+
+    @cached_property
+    def timestamp_units(self) -> dict[tuple[str | int, ...], TimeUnit]:
+        """The paths in a value at which a timestamp of Avro or Protobuf is an integer, with its unit.
+
+        Anywhere else it is a text.
+        """
+        numeric = [field for field in self.used if field.type in ("int", "decimal", "float")]
+        units: dict[Place, TimeUnit] = {field.place: "ms" for field in numeric}
+        if self.event_time.field is not None and not self.event_time.is_text:
+            units[self.event_time.field.place] = self.event_time.unit
+        return {place.parts: unit for place, unit in units.items() if place.kind == "value"}
 
     def needs(self, aggregates: Iterable[Aggregate]) -> tuple[tuple[Field, ...], tuple[Field, ...]]:
         """Return the required and the optional fields of a record that counts in these aggregates.

@@ -7,15 +7,14 @@ the same rules as this module does for librdkafka.
 
 from __future__ import annotations
 
-import os
 import re
 import ssl
 import stat
 from base64 import b64decode
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
+from surecount import credentials
 from surecount.config import Kafka, Pipeline, Security
 from surecount.errors import SurecountError
 
@@ -70,7 +69,7 @@ def for_librdkafka(kafka: Kafka) -> dict[str, str]:
         found["sasl.username"] = security.username or ""
         found["sasl.password"] = password(security)
     if security.ca_file is not None:
-        found["ssl.ca.location"] = str(_checked_ca_file(security.ca_file, "ca_file"))
+        found["ssl.ca.location"] = str(credentials.checked_ca_file(security.ca_file, "security.ca_file"))
     if security.cert_file is not None and security.key_file is not None:
         certificate, key = _checked_key_pair(security.cert_file, security.key_file)
         found |= {"ssl.certificate.location": str(certificate), "ssl.key.location": str(key)}
@@ -88,7 +87,7 @@ def _token_properties(security: Security) -> dict[str, str]:
         "sasl.oauthbearer.client.secret": password(security),
         "sasl.oauthbearer.scope": security.scope,
         "sasl.oauthbearer.extensions": _extensions(security),
-        "https.ca.location": ca_file and str(_checked_ca_file(ca_file, "token_ca_file")),
+        "https.ca.location": ca_file and str(credentials.checked_ca_file(ca_file, "security.token_ca_file")),
     }
     return {name: value for name, value in properties.items() if value}
 
@@ -100,36 +99,7 @@ def _extensions(security: Security) -> str:
 def password(security: Security) -> str:
     """The password or the client secret, without its line end. Errors never contain it."""
     kind = security.secret_name
-    if variable := getattr(security, f"{kind}_env"):
-        return _from_variable(variable, kind)
-    name = getattr(security, f"{kind}_file") or ""
-    where, words = f"security.{kind}_file {name}", kind.replace("_", " ")
-    hint = f"write the {words} as one line of UTF-8"
-    text = None
-    with suppress(UnicodeDecodeError):
-        text = _read(name, f"{kind}_file").decode()
-    if text is None:  # raised outside of the except block: UnicodeDecodeError holds the file's content
-        raise SurecountError(f"{where} is not UTF-8", hint)
-    if text.endswith("\n"):
-        text = text[:-1].removesuffix("\r")
-    if not text:
-        raise SurecountError(f"{where} is empty", hint)
-    if {"\n", "\r", "\0"} & set(text):
-        raise SurecountError(f"{where} holds more than one line", hint)
-    if text.startswith("\ufeff"):
-        raise SurecountError(f"{where} begins with a byte order mark, which would be part of the {words}", hint)
-    return text
-
-
-def _from_variable(name: str, kind: str) -> str:
-    where = f"security.{kind}_env: the environment variable {name}"
-    text = os.environ.get(name, "")
-    if not text:
-        raise SurecountError(f"{where} is not set", f"set it here and for Flink's processes, or use {kind}_file")
-    if not text.isascii() or {"\n", "\r"} & set(text):
-        # How a JVM decodes a variable depends on the machine's locale.
-        raise SurecountError(f"{where} is not a single line of ASCII", f"use {kind}_file")
-    return text
+    return credentials.secret("security", kind, getattr(security, f"{kind}_file"), getattr(security, f"{kind}_env"))
 
 
 def check(pipeline: Pipeline) -> list[str]:
@@ -146,7 +116,7 @@ def check(pipeline: Pipeline) -> list[str]:
 def _warnings(security: Security) -> Iterator[str]:
     for setting in ("password_file", "client_secret_file", "key_file"):
         name = getattr(security, setting)
-        if name is not None and stat.S_IMODE(_path(name, setting).stat().st_mode) & stat.S_IROTH:
+        if name is not None and stat.S_IMODE(credentials.path_of(name, f"security.{setting}").stat().st_mode) & stat.S_IROTH:
             yield f"every user of this machine can read security.{setting} {name}; `chmod o= {name}` prevents it"
     if security.protocol == "SASL_PLAINTEXT":
         what = {"PLAIN": "the password", "OAUTHBEARER": "the token"}.get(security.mechanism or "", "every record")
@@ -155,23 +125,10 @@ def _warnings(security: Security) -> Iterator[str]:
         yield "security.token_url sends the client secret over the network unencrypted; an https URL does not"
 
 
-def _checked_ca_file(name: str, setting: str) -> Path:
-    path = _path(name, setting)
-    _read(name, setting)
-    try:
-        ssl.create_default_context(cafile=path)
-    except ssl.SSLError as error:
-        raise SurecountError(
-            f"security.{setting} {name} holds no certificates in PEM: {error.reason or error}",
-            "openssl x509 -inform der -in FILE -out NEW_FILE converts a certificate",
-        ) from error
-    return path
-
-
 def _checked_key_pair(cert_name: str, key_name: str) -> tuple[Path, Path]:
-    certificate, key = _path(cert_name, "cert_file"), _path(key_name, "key_file")
-    _read(cert_name, "cert_file")
-    _check_key(key_name, _read(key_name, "key_file"))
+    certificate, key = credentials.path_of(cert_name, "security.cert_file"), credentials.path_of(key_name, "security.key_file")
+    credentials.read(cert_name, "security.cert_file")
+    _check_key(key_name, credentials.read(key_name, "security.key_file"))
     try:
         # The key has no passphrase; the callback keeps OpenSSL from asking for one.
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(certificate, key, password=lambda: b"")
@@ -201,25 +158,3 @@ def _check_key(name: str, content: bytes) -> None:
         raise SurecountError(f"{where} is not valid PEM: {error}", _CONVERT.format(name)) from error
     if not any(kind in der[:40] for kind in _KEY_TYPES):
         raise SurecountError(f"{where} is neither an RSA nor an EC key", "the Java client supports no other types")
-
-
-def _read(name: str, setting: str) -> bytes:
-    try:
-        return _path(name, setting).read_bytes()
-    except OSError as error:
-        raise SurecountError(
-            f"security.{setting} {name} cannot be read: {error.strerror}",
-            "the file is needed on this machine, and on those of Flink's JobManager and TaskManagers",
-        ) from error
-
-
-def _path(name: str, setting: str) -> Path:
-    if not name.startswith("${"):
-        return Path(name)
-    variable, _, rest = name[2:].partition("}")
-    if not (start := os.environ.get(variable)):
-        raise SurecountError(
-            f"security.{setting} {name}: the environment variable {variable} is not set",
-            "set it here and for Flink's processes",
-        )
-    return Path(start + rest)

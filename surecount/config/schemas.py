@@ -1,0 +1,105 @@
+"""The ``[source.registry]`` table, and the content of ``source.schema_file``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Annotated, Any, Self
+
+from pydantic import AfterValidator, model_validator
+
+from surecount.config.base import Model
+from surecount.config.security import FilePath, Username, Variable
+from surecount.registry import schemas
+
+_FOLDER: ContextVar[Path | None] = ContextVar("folder", default=None)
+_IMPORT = re.compile(r"""//[^\n]*|/\*.*?\*/|\bimport\s+(?:public\s+|weak\s+)?["']([^"'\n]+)["']\s*;""", re.DOTALL)
+
+
+def _url(value: str) -> str:
+    if re.fullmatch(r"https?://([A-Za-z0-9._-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/+%-]*)?", value, re.ASCII):
+        return value
+    raise ValueError("must be a URL like https://registry.example, in ASCII, without user and password")
+
+
+class Registry(Model):
+    """The schema registry, for `avro`, `protobuf` and `json-schema`. Flink's TaskManagers need the files, too."""
+
+    url: Annotated[str, AfterValidator(_url)]
+    """Base of Confluent's REST API. For Apicurio, it ends with `/apis/ccompat/v7`."""
+    username: Username | None = None
+    """User name or API key for HTTP's basic authentication."""
+    password_file: FilePath | None = None
+    """File that holds the password."""
+    password_env: Variable | None = None
+    """Environment variable that holds the password."""
+    ca_file: FilePath | None = None
+    """Certificates of the authorities to trust, in PEM format. Default: those of the system."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _no_password(cls, data: Any) -> Any:
+        if isinstance(data, dict) and "password" in data:
+            raise ValueError(
+                "password is not a setting, since pipeline files hold no secrets; write the password to a file and "
+                "name it in password_file, or name an environment variable in password_env"
+            )
+        return data
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        if bool(self.password_file) + bool(self.password_env) != bool(self.username):
+            raise ValueError("a login needs username, and either password_file or password_env")
+        if self.ca_file and not self.url.startswith("https:"):
+            raise ValueError("ca_file: only with a url that begins with https")
+        return self
+
+    def spec(self) -> schemas.Registry:
+        """The settings as plain values."""
+        return schemas.Registry(**self.model_dump())
+
+
+@contextmanager
+def files_in(folder: Path) -> Iterator[None]:
+    """Read a relative ``schema_file`` from this folder, and not from the working directory."""
+    token = _FOLDER.set(folder)
+    try:
+        yield
+    finally:
+        _FOLDER.reset(token)
+
+
+def with_content(source: dict[str, Any]) -> dict[str, Any]:
+    """Add to the settings of a source the content of its schema file, and of the files that this imports.
+
+    Jobs and the run ledger get these settings. So they need no file, and a changed file is a changed pipeline.
+    """
+    name = source.get("schema_file")
+    if not isinstance(name, str) or source.get("schema_text") is not None:
+        return source
+    path = (_FOLDER.get() or Path()) / name
+    text, imports = _read(path), dict[str, str]()
+    if source.get("format") == "protobuf":
+        _add_imports(text, path.parent, imports, set())
+    return {**source, "schema_text": text, "schema_imports": imports}
+
+
+def _add_imports(text: str, folder: Path, imports: dict[str, str], seen: set[str]) -> None:
+    for name in filter(None, _IMPORT.findall(text)):
+        if name not in seen and (folder / name).is_file():  # protoc has the others, or names them
+            seen.add(name)
+            inner = _read(folder / name)
+            _add_imports(inner, folder, imports, seen)
+            imports[name] = inner
+
+
+def _read(path: Path) -> str:
+    try:
+        return path.read_text(encoding="utf-8-sig")
+    except OSError as error:
+        raise ValueError(f"schema_file: {path} cannot be read: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        raise ValueError(f"schema_file: {path} is not UTF-8; it must be an .avsc, .proto or .json file") from error

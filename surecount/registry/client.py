@@ -1,0 +1,137 @@
+"""Get and register schemas. "Unknown" is what a registry has said; anything else raises UnavailableError."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from urllib.parse import quote
+
+from surecount.errors import SurecountError
+from surecount.registry import listing
+from surecount.registry.schemas import IDS, TYPES, InvalidSchemaError, Registry, Schema, SchemaKind
+from surecount.registry.transport import Transport
+
+_NOT_FOUND = (40401, 40402, 40403)
+"""A registry's codes for an unknown subject, version and schema."""
+_KINDS = {name: kind for kind, name in TYPES.items()}
+_MAX_REFERENCES = 500
+_AT_ONCE = 8
+"""The number of requests at a time. For more ids than these, a list of all ids is quicker."""
+
+
+class Client:
+    """A client of one registry. All methods raise :class:`surecount.registry.schemas.UnavailableError`.
+
+    It keeps the schemas that it got by id. An unknown id may be given to a schema at any time, so it asks each time.
+    """
+
+    def __init__(self, registry: Registry, timeout_s: float = 5.0) -> None:
+        self._url = registry.url.rstrip("/")
+        self._transport = Transport(registry, timeout_s)
+        self._known: dict[int, Schema] = {}
+
+    def check(self) -> None:
+        """Ask one small question, to see that the registry answers and accepts the login."""
+        self._get(f"/schemas/ids/{IDS[-1]}")
+
+    def by_id(self, schema_id: int) -> Schema | None:
+        """Return a schema with its references; None if the registry does not know it. Raises InvalidSchemaError."""
+        if schema_id not in self._known and schema_id in IDS and (content := self._get(f"/schemas/ids/{schema_id}")):
+            self._known[schema_id] = self._schema(content, schema_id)
+        return self._known.get(schema_id)
+
+    def by_ids(self, ids: Collection[int]) -> dict[int, Schema | InvalidSchemaError]:
+        """Return those of many ids that the registry knows now. A flood of unknown ids takes few requests."""
+        new = {schema_id for schema_id in ids if schema_id in IDS and schema_id not in self._known}
+        if len(new) > _AT_ONCE:
+            listed = listing.all_ids(self._transport, self._url)
+            # A registry may list less than it gives by id, depending on the user's rights.
+            if listed and listed >= self._known.keys():
+                new &= listed
+        if len(new) > 1:
+            threads = ThreadPoolExecutor(_AT_ONCE)
+            try:
+                answers = [*threads.map(self._or_invalid, new)]
+            finally:
+                threads.shutdown(cancel_futures=True)
+        else:
+            answers = [*map(self._or_invalid, new)]
+        schemas = {schema_id: answer for schema_id, answer in zip(new, answers, strict=True) if answer is not None}
+        return schemas | {schema_id: self._known[schema_id] for schema_id in ids if schema_id in self._known}
+
+    def latest(self, subject: str) -> Schema | None:
+        """Return the latest version of a subject; None if there is none. Raises InvalidSchemaError."""
+        content = self._get(f"{_versions(subject)}/latest")
+        return None if content is None else self._schema(content, content.get("id"))
+
+    def register(
+        self, subject: str, kind: SchemaKind, text: str, references: Iterable[tuple[str, str, int]] = ()
+    ) -> int:
+        """Add a schema to a subject, unless it is there, and return its id.
+
+        ``references`` have a name, a subject and a version. Raises SurecountError if the registry refuses the schema.
+        """
+        named = [dict(zip(("name", "subject", "version"), reference, strict=True)) for reference in references]
+        body = {"schema": text, "schemaType": TYPES[kind], "references": named}
+        answer = self._transport.ask(self._url + _versions(subject), body)
+        if answer.status == 200 and isinstance(answer.content, dict) and isinstance(answer.content.get("id"), int):
+            return int(answer.content["id"])
+        if answer.status in (409, 422):
+            raise SurecountError(
+                f"{self._transport.name} refuses the schema for the subject {subject}: {answer}",
+                "it must be valid, and compatible with the subject's earlier versions",
+            )
+        raise self._transport.unexpected(answer)
+
+    def _or_invalid(self, schema_id: int) -> Schema | InvalidSchemaError | None:
+        try:
+            return self.by_id(schema_id)
+        except InvalidSchemaError as error:
+            return error
+
+    def _get(self, path: str) -> dict[str, Any] | None:
+        """Return an answer that describes a schema; None if the registry does not know it."""
+        answer = self._transport.ask(self._url + path)
+        if answer.status == 404 and answer.error_code in _NOT_FOUND:
+            return None
+        if answer.status != 200 or not _is_schema(answer.content):
+            raise self._transport.unexpected(answer)
+        return dict(answer.content)
+
+    def _schema(self, content: dict[str, Any], schema_id: int | None) -> Schema:
+        kind = _KINDS.get(str(content.get("schemaType") or "AVRO"))
+        if kind is None:
+            raise InvalidSchemaError(f"it has the type {content['schemaType']!r}")
+        texts: dict[str, str] = {}
+        self._add_references(content, texts, set())
+        return Schema(kind, content["schema"], tuple(texts.items()), schema_id)
+
+    def _add_references(self, content: dict[str, Any], texts: dict[str, str], seen: set[str]) -> None:
+        for reference in content.get("references") or ():
+            name, subject, version = reference["name"], reference["subject"], reference["version"]
+            if name in seen:
+                continue
+            seen.add(name)
+            if len(seen) > _MAX_REFERENCES:
+                raise InvalidSchemaError(f"it has more than {_MAX_REFERENCES} references")
+            inner = self._get(f"{_versions(subject)}/{'latest' if version == -1 else version}?deleted=true")
+            if inner is None:
+                raise InvalidSchemaError(f"it refers to version {version} of {subject!r}, which the registry lacks")
+            self._add_references(inner, texts, seen)
+            texts[name] = inner["schema"]
+
+
+def _versions(subject: str) -> str:
+    return f"/subjects/{quote(subject, safe='', errors='replace')}/versions"
+
+
+def _is_schema(content: Any) -> bool:
+    if not isinstance(content, dict) or not isinstance(content.get("schema"), str):
+        return False
+    references, types = content.get("references") or [], {"name": str, "subject": str, "version": int}
+    return isinstance(references, list) and all(
+        isinstance(reference, dict) and isinstance(reference.get(name), kind)
+        for reference in references
+        for name, kind in types.items()
+    )

@@ -1,0 +1,52 @@
+"""Schemas, and the address of a registry, as plain values."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+from surecount.errors import Retry, SurecountError
+
+SchemaKind = Literal["avro", "protobuf", "json-schema"]
+TYPES: dict[SchemaKind, str] = {"avro": "AVRO", "protobuf": "PROTOBUF", "json-schema": "JSON"}
+"""A registry's name for each kind."""
+
+PREFIX_BYTES = 5
+"""In Confluent's wire format, a value begins with a zero byte and the id of its schema, 4 bytes big-endian."""
+IDS = range(1, 1 << 31)
+"""The ids that a registry can give."""
+
+
+@dataclass(frozen=True)
+class Registry:
+    """Where a registry is, and how to log in. It names the password's file or variable, and never holds it."""
+
+    url: str
+    username: str | None = None
+    password_file: str | None = None
+    password_env: str | None = None
+    ca_file: str | None = None
+
+
+@dataclass(frozen=True)
+class Schema:
+    """A schema as it was registered, or as its file has it.
+
+    - ``text``: JSON; for Protobuf, a ``.proto`` text, or a FileDescriptorProto in base64.
+    - ``references``: name and text of each schema that it refers to, directly or not. Each comes after those that it
+      refers to.
+    - ``id``: None for a schema file.
+    """
+
+    kind: SchemaKind
+    text: str
+    references: tuple[tuple[str, str], ...] = ()
+    id: int | None = None
+
+
+class UnavailableError(SurecountError, Retry):
+    """The registry is slow or down, refuses the login, or gives an answer that no registry gives."""
+
+
+class InvalidSchemaError(SurecountError):
+    """A schema cannot be used: it does not compile, or the registry lacks one of its references."""
