@@ -116,7 +116,10 @@ def check(pipeline: Pipeline) -> list[str]:
 def _warnings(security: Security) -> Iterator[str]:
     for setting in ("password_file", "client_secret_file", "key_file"):
         name = getattr(security, setting)
-        if name is not None and stat.S_IMODE(credentials.path_of(name, f"security.{setting}").stat().st_mode) & stat.S_IROTH:
+        if (
+            name is not None
+            and stat.S_IMODE(credentials.path_of(name, f"security.{setting}").stat().st_mode) & stat.S_IROTH
+        ):
             yield f"every user of this machine can read security.{setting} {name}; `chmod o= {name}` prevents it"
     if security.protocol == "SASL_PLAINTEXT":
         what = {"PLAIN": "the password", "OAUTHBEARER": "the token"}.get(security.mechanism or "", "every record")
@@ -126,7 +129,10 @@ def _warnings(security: Security) -> Iterator[str]:
 
 
 def _checked_key_pair(cert_name: str, key_name: str) -> tuple[Path, Path]:
-    certificate, key = credentials.path_of(cert_name, "security.cert_file"), credentials.path_of(key_name, "security.key_file")
+    certificate, key = (
+        credentials.path_of(cert_name, "security.cert_file"),
+        credentials.path_of(key_name, "security.key_file"),
+    )
     credentials.read(cert_name, "security.cert_file")
     _check_key(key_name, credentials.read(key_name, "security.key_file"))
     try:

@@ -233,7 +233,7 @@ FAR = {"name": "far", "topics": ["in"], "bootstrap_servers": "far:9092"}
         ({"topics": ["shop.clean"], "event_id": "id"}, {}, "topic 'shop.clean' is named twice"),
         ({}, {"duplicates": "d"}, "topics.duplicates = 'd': only ingest detects duplicates; set source.event_id"),
         ({"event_id": "id"}, {"duplicates": "shop.clean"}, "topic 'shop.clean' is named twice"),
-        ({"format": "avro"}, {}, "source.format = 'avro': Input should be 'json' or 'cloudevents'"),
+        ({"format": "xml"}, {}, "source.format = 'xml': Input should be 'json', 'cloudevents'"),
         ({"horizon": "1 ms"}, {}, "source.horizon: '1 ms' is outside the range 1 s to 400 d"),
     ],
 )
