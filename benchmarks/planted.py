@@ -72,7 +72,7 @@ PLANTED = {
     ),
     "late-dropped": Planted(
         "late partials are dropped",
-        "surecount/engine/window_log.py", "late.append(Merged(", "print(Merged(",
+        "surecount/engine/window_log.py", "late.append(self._correct(", "print(self._correct(",
     ),
     "window-kept": Planted(
         "a closed window stays in the log",

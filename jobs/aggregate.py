@@ -29,10 +29,10 @@ from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
 from surecount.engine.spec import SourceTopic
 from surecount.jobs.connectors import IdleClock, decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
 from surecount.jobs.sinks import largest_record, sink
-from surecount.jobs.submission import Bundle, run
+from surecount.jobs.submission import Bundle, configure, run
 from surecount.udfs.decode import DecodeAndCombine
 from surecount.udfs.rows import MERGED
-from surecount.udfs.windows import Windows
+from surecount.udfs.windows import Windows, flink_settings
 
 _SOURCE = "1_kafka"
 
@@ -63,12 +63,13 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
     changes = AggregateChanges.between([earlier.aggregate_spec() for earlier in arguments.earlier], spec)
     marks = _watermarks(pipeline, job, arguments)
-    if changes.started:  # a window that began before the newest event time of the savepoint is marked as partial
+    if changes.need_newest:  # a window that began before the newest event time of the savepoint is marked as partial
         marks = marks.tellingNewestTo(spec.buckets)
     decoded = decode_batches(batches, decode, job.inputs, "decode", marks)
 
     # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
     # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
+    configure(environment, flink_settings(spec, changes))
     merged = (
         key_by_bucket(decoded.accepted)
         .process(Windows(spec, pipeline.watermark_patience, changes), MERGED)

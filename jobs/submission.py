@@ -146,6 +146,11 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
     )
 
 
+def configure(environment: StreamExecutionEnvironment, settings: Mapping[str, str]) -> None:
+    """Add Flink settings to a job that is being built."""
+    environment.configure(_configuration(settings))
+
+
 def _parameters(pipeline: Pipeline) -> Iterator[tuple[str, str]]:
     """Return the job parameters, which Python workers read."""
     yield SWITCH, str(pipeline.performance.replace_internals).lower()

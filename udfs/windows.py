@@ -8,9 +8,10 @@ from typing import Any
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
-from surecount.engine import combine, flows, result_blocks
+from surecount.engine import combine, flows, measures, result_blocks
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges
 from surecount.engine.spec import Spec
+from surecount.engine.store import RecentSegments
 from surecount.engine.window_log import Merged, WindowLog
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
@@ -23,6 +24,19 @@ _LAST_WATERMARK = (1 << 63) - 1
 _NEWEST_BYTES = 8
 """The size of an element that has only an event time. Partials are larger."""
 
+_RECENT_BYTES = 48 << 20
+
+
+def flink_settings(spec: Spec, changes: AggregateChanges = NO_CHANGES) -> dict[str, str]:
+    """Return the Flink settings that :class:`Windows` needs.
+
+    PyFlink keeps the last 1,000 segments that each bucket has read, and as many that it has written. That would be
+    whole sets of distinct values. So with these, the function has a cache of its own, which is limited in bytes.
+    """
+    if not any(map(measures.distinct_of, (*spec.aggregates, *changes.removed))):
+        return {}
+    return {"python.map-state.read-cache-size": "1", "python.map-state.write-cache-size": "32"}
+
 
 class Windows(BucketState):
     """Keeps the window logs of this subtask's buckets in keyed state. Event-time timers close the windows.
@@ -32,8 +46,8 @@ class Windows(BucketState):
     again. :class:`udfs.decode.DecodeAndCombine` sends every bucket such an element. If no more records arrive, a timer
     at the end of the input closes the windows.
 
-    If an aggregate is new, each subtask of the source first sends every bucket the newest event time of its snapshot.
-    These elements precede the first checkpoint. Those after a later restart are ignored.
+    If an aggregate or a measure is new, each subtask of the source first sends every bucket the newest event time of
+    its snapshot. These elements precede the first checkpoint. Those after a later restart are ignored.
     """
 
     def __init__(self, spec: Spec, patience_ms: int, changes: AggregateChanges = NO_CHANGES) -> None:
@@ -44,6 +58,8 @@ class Windows(BucketState):
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
         self._log = WindowLog(self._spec, self, self._changes)
+        self._recent = RecentSegments(_RECENT_BYTES if flink_settings(self._spec, self._changes) else 0)
+        self._bucket = 0
         self._starting_buckets: set[int] = set()
         self._restored_buckets: set[int] = set()
         self._flows = Flows(context.get_metrics_group())
@@ -53,6 +69,7 @@ class Windows(BucketState):
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         bucket, timers = context.get_current_key(), context.timer_service()
+        self._bucket = bucket
         if bucket not in self._restored_buckets:
             self._restored_buckets.add(bucket)
             if not self._log.has_started():
@@ -75,8 +92,20 @@ class Windows(BucketState):
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
+        self._bucket = _context.get_current_key()
         for closed in self._log.close(timestamp):
             yield from _rows(RESULT, closed)
+
+    def read_segment(self, name: str) -> bytes:
+        return self._recent.get(self._bucket, name) or super().read_segment(name)
+
+    def write_segment(self, name: str, data: bytes) -> None:
+        self._recent.put(self._bucket, name, data)
+        super().write_segment(name, data)
+
+    def remove_segment(self, name: str) -> None:
+        self._recent.remove(self._bucket, name)
+        super().remove_segment(name)
 
 
 def _rows(kind: int, merged: Merged) -> Iterator[Row]:

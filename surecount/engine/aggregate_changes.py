@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from surecount.engine.spec import Aggregate, Spec
+from surecount.engine.spec import Aggregate, Measure, Spec
 
 
 @dataclass(frozen=True)
@@ -15,11 +15,20 @@ class AggregateChanges:
     - ``removed``: aggregates of earlier runs that the job lacks. State may still have their open windows.
     - ``started``: names of aggregates that are new since the last run, or have another window.
     - ``earlier_runs``: the number of earlier runs. It tells this change from an earlier one of the same aggregate.
+    - ``added``: the measures that are new since the last run, each with the name of its aggregate.
+    - ``first``: the aggregates of earlier runs, each as it was in its first run.
     """
 
     removed: tuple[Aggregate, ...] = ()
     started: tuple[str, ...] = ()
     earlier_runs: int = 0
+    added: tuple[tuple[str, Measure], ...] = ()
+    first: tuple[Aggregate, ...] = ()
+
+    @property
+    def need_newest(self) -> bool:
+        """Whether the window logs have to be told the newest event time of the savepoint."""
+        return bool(self.started or self.added)
 
     @classmethod
     def between(cls, earlier: Sequence[Spec], spec: Spec) -> AggregateChanges:
@@ -28,11 +37,20 @@ class AggregateChanges:
             return cls()
         known = {aggregate.name: aggregate for run in earlier for aggregate in run.aggregates}
         windows = {aggregate.name: aggregate.window for aggregate in earlier[-1].aggregates}
+        last, now = earlier[-1].by_name, spec.by_name
         return cls(
             tuple(aggregate for name, aggregate in known.items() if name not in spec.by_name),
             tuple(name for name, aggregate in spec.by_name.items() if windows.get(name) != aggregate.window),
             len(earlier),
+            tuple((name, new) for name in last if name in now for new in added_measures(last[name], now[name])),
+            tuple({aggregate.name: aggregate for run in reversed(earlier) for aggregate in run.aggregates}.values()),
         )
+
+
+def added_measures(was: Aggregate, now: Aggregate) -> list[Measure]:
+    """Return the measures of ``now`` that ``was`` lacks, by kind and name."""
+    had = {(measure.kind, measure.field.name) for measure in was.measures}
+    return [measure for measure in now.measures if (measure.kind, measure.field.name) not in had]
 
 
 NO_CHANGES = AggregateChanges()

@@ -16,22 +16,28 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine import measures, partials, window_bounds
+from surecount.engine import distinct_values, measures, partials, value_hashes, window_bounds
 from surecount.engine.arrow_columns import to_list
 from surecount.engine.decode import Columns
 from surecount.engine.spec import Aggregate, Spec
 
-_FRAME = struct.Struct("<HqI")  # length of the name, window start, length of the partial
+_FRAME = struct.Struct("<HqIH")  # length of the name, window start, length of the partial, number of value lists
+_LENGTH = struct.Struct("<I")
 
 
 @dataclass(frozen=True)
 class Piece:
-    """A partial with its bucket, aggregate and window start in ms."""
+    """A partial with its bucket, aggregate and window start in ms.
+
+    ``values`` has the encoded :class:`~surecount.engine.distinct_values.Values` of each ``distinct`` measure. Their
+    keys are the rows of the partial.
+    """
 
     bucket: int
     aggregate: str
     start: int
     partial: bytes
+    values: tuple[bytes, ...] = ()
 
 
 def combine(columns: Columns, spec: Spec) -> Iterator[Piece]:
@@ -41,18 +47,24 @@ def combine(columns: Columns, spec: Spec) -> Iterator[Piece]:
     for aggregate in spec.aggregates:
         if aggregate.name in columns.wanted and not columns.wanted[aggregate.name].any():
             continue
-        grouped = _group(columns, aggregate)
-        keys = [grouped.column(f"k{i}") for i in range(len(aggregate.key))]
-        buckets = bucket_of(keys, spec.buckets) if keys else np.zeros(grouped.num_rows, np.int64)
-        starts = grouped.column("start").to_numpy()
-        order = np.lexsort((starts, buckets))
-        buckets, starts = buckets[order], starts[order]
-        in_order = grouped.take(pa.array(order)).drop_columns(["start"])
-        changes = np.flatnonzero(np.diff(buckets) | np.diff(starts)) + 1
-        bounds = [0, *changes.tolist(), len(order)]
-        for first, last in pairwise(bounds):
-            partial = partials.encode(in_order.slice(first, last - first), aggregate)
-            yield Piece(int(buckets[first]), aggregate.name, int(starts[first]), partial)
+        yield from _pieces(columns, aggregate, spec.buckets)
+
+
+def _pieces(columns: Columns, aggregate: Aggregate, number: int) -> Iterator[Piece]:
+    grouped = _group(columns, aggregate)
+    keys = partials.keys(grouped, aggregate)
+    buckets = bucket_of(keys, number) if keys else np.zeros(grouped.num_rows, np.int64)
+    starts = grouped.column("start").to_numpy()
+    order = np.lexsort((starts, buckets))
+    buckets, starts, grouped = buckets[order], starts[order], grouped.take(pa.array(order))
+    changes = np.flatnonzero(np.diff(buckets) | np.diff(starts)) + 1
+    bounds = [0, *changes.tolist(), len(order)]
+    values = _values(columns, grouped, aggregate)
+    in_order = grouped.drop_columns(["start", "rows"] if values else ["start"])
+    for first, last in pairwise(bounds):
+        partial = partials.encode(in_order.slice(first, last - first), aggregate)
+        of_piece = tuple(one.of_keys(first, last).unique().encode() for one in values)
+        yield Piece(int(buckets[first]), aggregate.name, int(starts[first]), partial, of_piece)
 
 
 def _group(columns: Columns, aggregate: Aggregate) -> pa.RecordBatch:
@@ -60,9 +72,22 @@ def _group(columns: Columns, aggregate: Aggregate) -> pa.RecordBatch:
     table = {name: columns.fields[field.column] for name, field in zip(names, aggregate.key, strict=True)}
     table["start"] = pa.array(window_bounds.starts(aggregate.window, columns.time_ms))
     table["count"] = pa.array(np.ones(len(columns.rows), np.int64))
-    table |= {measure.column: measure.lift(columns.fields) for measure in measures.of(aggregate)}
+    table |= {measure.column: measure.lift(columns.fields, columns.time_ms) for measure in measures.of(aggregate)}
     rows, wanted = pa.table(table), columns.wanted.get(aggregate.name)
-    return partials.group(rows if wanted is None else rows.filter(pa.array(wanted)), [*names, "start"], aggregate)
+    rows = rows if wanted is None else rows.filter(pa.array(wanted))
+    return partials.group(rows, [*names, "start"], aggregate, with_rows=bool(measures.distinct_of(aggregate)))
+
+
+def _values(columns: Columns, grouped: pa.RecordBatch, aggregate: Aggregate) -> list[distinct_values.Values]:
+    """Return the values of each ``distinct`` measure, in the order of their groups."""
+    if not (distinct := measures.distinct_of(aggregate)):
+        return []
+    listed, wanted = grouped.column("rows"), columns.wanted.get(aggregate.name)
+    rows, groups = listed.flatten().to_numpy(), listed.value_parent_indices().to_numpy()
+    if wanted is not None:
+        rows = np.flatnonzero(wanted)[rows]
+    keys = value_hashes.of_keys(partials.keys(grouped, aggregate), grouped.num_rows)
+    return [distinct_values.Values.of(columns.fields[one.field.column], rows, groups, keys) for one in distinct]
 
 
 def bucket_of(keys: list[pa.Array], buckets: int) -> npt.NDArray[np.int64]:
@@ -79,8 +104,11 @@ def by_bucket(pieces: Iterable[Piece]) -> dict[int, bytes]:
     encoded: dict[int, list[bytes]] = {}
     for piece in pieces:
         name = piece.aggregate.encode()
-        head = _FRAME.pack(len(name), piece.start, len(piece.partial))
-        encoded.setdefault(piece.bucket, []).extend((head, name, piece.partial))
+        head = _FRAME.pack(len(name), piece.start, len(piece.partial), len(piece.values))
+        parts = encoded.setdefault(piece.bucket, [])
+        parts += (head, name, piece.partial)
+        for values in piece.values:
+            parts += (_LENGTH.pack(len(values)), values)
     return {bucket: b"".join(parts) for bucket, parts in encoded.items()}
 
 
@@ -88,9 +116,14 @@ def unpack(bucket: int, data: bytes) -> Iterator[Piece]:
     """Decode the pieces of one bucket, as encoded by :func:`by_bucket`."""
     at = 0
     while at < len(data):
-        name_length, start, length = _FRAME.unpack_from(data, at)
+        name_length, start, length, lists = _FRAME.unpack_from(data, at)
         at += _FRAME.size
         name = data[at : at + name_length].decode()
         at += name_length
-        yield Piece(bucket, name, start, data[at : at + length])
+        partial, values = data[at : at + length], []
         at += length
+        for _ in range(lists):
+            (length,) = _LENGTH.unpack_from(data, at)
+            at += _LENGTH.size + length
+            values.append(data[at - length : at])
+        yield Piece(bucket, name, start, partial, tuple(values))

@@ -1,16 +1,18 @@
 """Partials: counts and measures per key, for one aggregate and window. They cross the network and are kept in state.
 
-Layout of version 1:
+Layout:
 
 - 1 byte with the version, and 3 bytes of padding.
-- A little-endian uint32. Bit i is set if the column of measure i is binary, and not int64.
+- A little-endian integer. Bit i is set if the column of measure i is wide. In version 1 it has 4 bytes. In version 2,
+  8 more bytes follow for each 64 measures beyond the first 32, or part of that.
 - An Arrow IPC record batch, without its schema: the key columns, ``count`` as int64, and a column for each measure
   (:mod:`surecount.engine.measures`). Optional keys may be null.
+
+Version 1 has only sums, and is still written for them, so that the code before an upgrade can take over again.
 """
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Sequence
 
 import numpy as np
@@ -19,74 +21,104 @@ import pyarrow as pa
 
 from surecount.engine import measures, numbers
 from surecount.engine.arrow_columns import TYPES
+from surecount.engine.measures.base import listing
 from surecount.engine.spec import Aggregate
 from surecount.engine.store import UnknownVersionError
 
-VERSION = 1
-_HEADER = struct.Struct("<BxxxI")  # 8 bytes, so that the Arrow data is aligned
+VERSION = 2
+_BITS_AT = 4
 
 
 def schema(aggregate: Aggregate, wide: int) -> pa.Schema:
-    """Return the columns ``k0…``, ``count``, ``s0…``. Bit i of ``wide`` says that measure i is not int64."""
-    keys = [(f"k{i}", TYPES[field.type]) for i, field in enumerate(aggregate.key)]
-    found = [(one.column, pa.binary() if wide >> i & 1 else pa.int64()) for i, one in enumerate(measures.of(aggregate))]
-    return pa.schema([*keys, ("count", pa.int64()), *found])
+    """Return the columns ``k0…``, ``count``, ``s0…``. Bit i of ``wide`` says that measure i is wide."""
+    columns = [(f"k{i}", TYPES[field.type]) for i, field in enumerate(aggregate.key)]
+    found = [(one.column, one.type(is_wide=bool(wide >> i & 1))) for i, one in enumerate(measures.of(aggregate))]
+    return pa.schema([*columns, ("count", pa.int64()), *found])
+
+
+def version_for(aggregate: Aggregate) -> int:
+    """Return the lowest version that can hold the partials of an aggregate."""
+    return VERSION if aggregate.others or len(aggregate.sums) > 32 else 1
 
 
 def encode(partial: pa.RecordBatch, aggregate: Aggregate) -> bytes:
     """Encode a batch with the columns of :func:`schema`."""
-    wide = 0
+    wide, types, version = 0, partial.schema, version_for(aggregate)
     for i, measure in enumerate(measures.of(aggregate)):
-        wide |= (partial.schema.field(measure.column).type == pa.binary()) << i
+        wide |= (types.field(measure.column).type != measure.type(is_wide=False)) << i
     body: bytes = partial.serialize().to_pybytes()
-    return _HEADER.pack(VERSION, wide) + body
+    return (version | wide << 8 * _BITS_AT).to_bytes(_header_bytes(version, aggregate), "little") + body
 
 
 def decode(data: bytes, aggregate: Aggregate) -> pa.RecordBatch:
     """Decode the output of :func:`encode`; raises UnknownVersionError."""
-    version, wide = _HEADER.unpack_from(data)
-    if version != VERSION:
-        raise UnknownVersionError(f"the partial has version {version}; this code reads version {VERSION}")
-    return pa.ipc.read_record_batch(pa.py_buffer(data)[_HEADER.size :], schema(aggregate, wide))
+    if (version := data[0]) not in (1, VERSION):
+        raise UnknownVersionError(f"the partial has version {version}; this code reads versions 1 to {VERSION}")
+    size = _header_bytes(version, aggregate)
+    wide = int.from_bytes(data[_BITS_AT:size], "little")
+    return pa.ipc.read_record_batch(pa.py_buffer(data)[size:], schema(aggregate, wide))
+
+
+def _header_bytes(version: int, aggregate: Aggregate) -> int:
+    """Return a multiple of 8, so that the Arrow data is aligned."""
+    return 8 if version == 1 else 8 * -(-(8 * _BITS_AT + len(aggregate.measures)) // 64)
+
+
+def keys(partial: pa.RecordBatch, aggregate: Aggregate) -> list[pa.Array]:
+    """Return the key columns."""
+    return [partial.column(f"k{i}") for i in range(len(aggregate.key))]
+
+
+def converted(partial: pa.RecordBatch, was: Aggregate, now: Aggregate) -> pa.RecordBatch:
+    """Give a partial the measures that its aggregate has now. Those that it lacks have had no values."""
+    had = {(measure.kind, measure.field.name): partial.column(measure.column) for measure in measures.of(was)}
+    columns = {name: partial.column(name) for name in partial.schema.names[: len(now.key) + 1]}
+    for measure in measures.of(now):
+        columns[measure.column] = had.get((measure.kind, measure.field.name), measure.empty(partial.num_rows))
+    return pa.record_batch(columns)
 
 
 def merge(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
     """Merge partials into one that has each key once."""
-    keys = [f"k{i}" for i in range(len(aggregate.key))]
-    columns = {name: pa.concat_arrays([partial.column(name) for partial in partials]) for name in [*keys, "count"]}
+    names = [f"k{i}" for i in range(len(aggregate.key))]
+    columns = {name: pa.concat_arrays([partial.column(name) for partial in partials]) for name in [*names, "count"]}
     for measure in measures.of(aggregate):
         columns[measure.column] = measure.concat([partial.column(measure.column) for partial in partials])
-    return group(pa.table(columns), keys, aggregate)
+    return group(pa.table(columns), names, aggregate)
 
 
-def group(table: pa.Table, by: list[str], aggregate: Aggregate) -> pa.RecordBatch:
-    """Merge ``count`` and the column of each measure, grouped by the columns ``by``."""
-    merges = {measure.column: measure.merge(table.column(measure.column)) for measure in measures.of(aggregate)}
+def group(table: pa.Table, by: list[str], aggregate: Aggregate, *, with_rows: bool = False) -> pa.RecordBatch:
+    """Merge ``count`` and the column of each measure, grouped by the columns ``by``.
+
+    ``with_rows`` adds the column ``rows``, which lists the row numbers of each group.
+    """
+    merges = {one.column: one.merge(_whole(table.column(one.column))) for one in measures.of(aggregate)}
+    if with_rows:
+        merges["rows"] = measures.Merge({"all": listing(table.num_rows)}, lambda grouped: grouped["all"])
     # Arrow lists rows only by a key.
     inputs = {name: table.column(name) for name in by} or {"all": pa.array(np.zeros(table.num_rows, np.int8))}
-    keys, functions = [*inputs], [("count", "sum")]
+    grouping, functions = [*inputs], [("count", "sum")]
     inputs["count"] = table.column("count")
     for column, one in merges.items():
         for name, (values, function) in one.inputs.items():
             inputs[f"{column}_{name}"] = values
             functions.append((f"{column}_{name}", function))
-    grouped = pa.table(inputs).group_by(keys, use_threads=False).aggregate(functions)
-    columns = [grouped.column(name) for name in [*by, "count_sum"]]
+    result = pa.table(inputs).group_by(grouping, use_threads=False).aggregate(functions)
+    grouped = {name: _whole(result.column(name)) for name in result.schema.names}
+    columns = [grouped[name] for name in [*by, "count_sum"]]
     for column, one in merges.items():
-        parts = {name: grouped.column(f"{column}_{name}_{function}") for name, (_, function) in one.inputs.items()}
-        columns.append(one.result(parts))
-    return pa.RecordBatch.from_arrays([*map(_whole, columns)], names=[*by, "count", *merges])
+        columns.append(one.result({name: grouped[f"{column}_{name}_{how}"] for name, (_, how) in one.inputs.items()}))
+    return pa.RecordBatch.from_arrays(columns, names=[*by, "count", *merges])
 
 
-def _whole(column: pa.Array | pa.ChunkedArray) -> pa.Array:
-    if not isinstance(column, pa.ChunkedArray):
-        return column
+def _whole(column: pa.ChunkedArray) -> pa.Array:
     return column.chunk(0) if column.num_chunks == 1 else column.combine_chunks()
 
 
 def sums(partial: pa.RecordBatch, aggregate: Aggregate) -> list[list[int]]:
     """Return each sum column as Python integers."""
-    return [measures.integers(partial.column(measure.column)) for measure in measures.of(aggregate)]
+    count = len(aggregate.sums)
+    return [measures.integers(partial.column(measure.column)) for measure in measures.of(aggregate)[:count]]
 
 
 def float_units(values: npt.NDArray[np.float64]) -> list[int]:

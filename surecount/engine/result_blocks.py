@@ -48,17 +48,37 @@ def encode(merged: Merged) -> Iterator[ResultBlock]:
     head = f'{{"aggregate":"{merged.aggregate.name}","key":'
     key_tail = f',"start":"{start}"}}'
     middle = f',"start":"{start}","end":"{end}","count":'
-    tail = "}" if merged.late_by_ms is None else f',"late_by_ms":{merged.late_by_ms}}}'
-    if merged.is_incomplete:
-        tail = ',"partial":true}'
+    tail = _tail(merged)
     counts = to_list(merged.partial.column("count"))
     rests = map(str, counts)
     for kind, objects in _measures(merged).items():
         rests = map(f'{{}},"{kind}":{{}}'.format, rests, objects)
+    if merged.is_beyond_horizon:
+        rests = map(str.__add__, rests, _lower_bounds(merged))
     lines = [f"{key}\t{rest}" for key, rest in zip(_keys(merged), rests, strict=True)]
     size = max(1, min(MAX_RECORDS, _MAX_CHARACTERS // max(map(len, lines), default=1)))
     for at in range(0, len(lines), size):
         yield ResultBlock(head, key_tail, middle, tail, "\n".join(lines[at : at + size]))
+
+
+def _tail(merged: Merged) -> str:
+    tail = "" if merged.late_by_ms is None else f',"late_by_ms":{merged.late_by_ms}'
+    if merged.is_incomplete or merged.partial_measures:
+        tail += ',"partial":true'
+    if merged.partial_measures and not merged.is_incomplete:
+        kinds: dict[str, list[str]] = {}
+        for measure in merged.partial_measures:
+            kinds.setdefault(measure.kind, []).append(measure.field.name)
+        tail += f',"partial_measures":{orjson.dumps(kinds).decode()}'
+    return tail + "}"
+
+
+def _lower_bounds(merged: Merged) -> Iterator[str]:
+    """Return the member ``lower_bound`` of each row, or nothing if its records had no value for ``distinct``."""
+    distinct = measures.distinct_of(merged.aggregate)
+    for counts in zip(*(to_list(merged.partial.column(measure.column)) for measure in distinct), strict=True):
+        names = [measure.field.name for measure, count in zip(distinct, counts, strict=True) if count]
+        yield f',"lower_bound":{orjson.dumps({"distinct": names}).decode()}' if names else ""
 
 
 def _keys(merged: Merged) -> Iterator[str]:
@@ -76,7 +96,11 @@ def _measures(merged: Merged) -> dict[str, Iterator[str]]:
     """Return the JSON objects of each kind of measure. Results have ``sum`` even if it is empty."""
     kinds: dict[str, dict[str, list[str]]] = {"sum": {}}
     for one in measures.of(merged.aggregate):
-        kinds.setdefault(one.kind, {})[one.field.name] = one.finish(merged.partial.column(one.column))
+        column = merged.partial.column(one.column)
+        if merged.is_beyond_horizon and isinstance(one, measures.Distinct):
+            column = one.empty(len(column))
+        for member, texts in one.members(column).items():
+            kinds.setdefault(member, {})[one.field.name] = texts
     return {kind: _objects([*found], [*found.values()], merged.partial.num_rows) for kind, found in kinds.items()}
 
 

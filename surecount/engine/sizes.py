@@ -47,18 +47,30 @@ def large_copies(values: Int64s, keys: pa.Array, headers: pa.MapArray, limit: in
 
 
 def large_keys(aggregate: Aggregate, fields: Mapping[str, pa.Array], limit: int) -> Iterator[tuple[int, str]]:
-    """Return the entries of ``fields`` whose key is too large for a result, each with a detail."""
-    texts = [fields[field.column] for field in aggregate.key if field.type == "string"]
-    if not texts:
+    """Return the entries of ``fields`` whose key or ``latest`` text is too large for a result, each with a detail."""
+    keys = [fields[field.column] for field in aggregate.key if field.type == "string"]
+    texts = [fields[one.field.column] for one in aggregate.others if (one.kind, one.field.type) == ("latest", "string")]
+    if not keys and not texts:
         return
-    others = sum(_FIELD_BYTES + 2 * len(orjson.dumps(field.name)) for field in (*aggregate.key, *aggregate.sums))
-    # A result has its key twice: as the record's key, and in the value.
-    largest = (room(limit) - _ADDED_BYTES - others) // 2
-    at_most = np.sum([_ESCAPED_BYTES * _lengths(column) + len("null") for column in texts], axis=0)
-    for entry in np.flatnonzero(at_most > largest).tolist():
-        size = sum(len(orjson.dumps(column[entry].as_py())) for column in texts)
-        if size > largest:
-            yield entry, f"its key in {aggregate.name} has {size} bytes; a result can hold {largest}{_because(limit)}"
+    # A sum's name may be in partial_measures, too. That of another measure also in latest_time or lower_bound.
+    names = [(field, 2) for field in (*aggregate.key, *aggregate.sums)] + [(one.field, 3) for one in aggregate.others]
+    left = room(limit) - _ADDED_BYTES - sum(_FIELD_BYTES + n * len(orjson.dumps(field.name)) for field, n in names)
+    # A result has its key twice: as the record's key, and in the value. Its texts may be from different records, so
+    # each gets an equal share of the rest.
+    at_most = 2 * sum(map(_at_most, keys)) + (len(texts) * np.max([*map(_at_most, texts)], axis=0) if texts else 0)
+    for entry in np.flatnonzero(at_most > left).tolist():
+        key = sum(len(orjson.dumps(column[entry].as_py())) for column in keys)
+        text = max((len(orjson.dumps(column[entry].as_py())) for column in texts), default=0)
+        if 2 * key > left:
+            yield entry, f"its key in {aggregate.name} has {key} bytes; a result can hold {left // 2}{_because(limit)}"
+        elif 2 * key + len(texts) * text > left:
+            share = f"a result with its key can hold {(left - 2 * key) // len(texts)}{_because(limit)}"
+            yield entry, f"a text for latest in {aggregate.name} has {text} bytes; {share}"
+
+
+def _at_most(texts: pa.Array) -> Int64s:
+    """Return how many bytes each text has as JSON, at most."""
+    return _ESCAPED_BYTES * _lengths(texts) + len("null")
 
 
 def _because(limit: int) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from surecount.config import Job, Pipeline
+from surecount.config.sink import LARGEST_RECORD
 from surecount.kafka.admin import Admin
 from surecount.kafka.topic_rules import Cluster, largest_batches
 from surecount.kafka.topics import describe, with_defaults
@@ -17,11 +18,15 @@ def limits_of(pipeline: Pipeline, job: Job | None = None) -> dict[str, int]:
 
 def limits(pipeline: Pipeline, cluster: Cluster) -> dict[str, int]:
     """The limit in bytes of each output topic that takes less than a job could write, by itself or by its brokers."""
+    # The texts of `latest` in a result may be from different records, so source.max_value does not bound it.
+    measures = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
+    has_texts = any((measure.kind, measure.field.type) == ("latest", "string") for measure in measures)
+    unbounded = (pipeline.topics.results, pipeline.topics.corrections) if has_texts else ()
     return {
-        name: limit
+        name: min(limit, LARGEST_RECORD) if name in unbounded else limit
         for name, largest in largest_batches(pipeline).items()
         if name in cluster.topics
-        if (limit := min(cluster.topics[name].max_message_bytes, cluster.largest_batch)) < largest
+        if (limit := min(cluster.topics[name].max_message_bytes, cluster.largest_batch)) < largest or name in unbounded
     }
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from surecount.config import Job, Pipeline
 from surecount.config.describe import field_text
 from surecount.config.topic_patterns import matches
-from surecount.engine.spec import Field
+from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.errors import SurecountError
 from surecount.flink.accepted import ACCEPTABLE, NAMESAKE
 from surecount.flink.run_ledger import Run
@@ -76,7 +76,7 @@ def check_restore(
         *_bounds(snapshot, bounded=bounded),
         *_transactions(snapshot, transactions),
         *_namesake(job.name, newest or snapshot, runs, committed or {}),
-        *_changes(snapshot.run.pipeline(), pipeline, job),
+        *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot.run, runs)),
         *_names_again(pipeline, job, snapshot.run, runs),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
@@ -265,8 +265,18 @@ def refused_successor(
     yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
-def _changes(was: Pipeline, now: Pipeline, job: Job) -> Iterator[Refusal]:
-    """Refuse changes of settings that the stored state depends on: buckets, keys, sums, event id and output topics."""
+def _before_upgrade(run: Run, runs: Sequence[Run]) -> Mapping[str, Aggregate]:
+    """The aggregates of the run before ``run``, unless ``run`` was stopped: a failed upgrade goes back to them."""
+    if run.stopped_with is not None or run.snapshot is None:
+        return {}
+    earlier = lineage([other for other in runs if other.number <= run.number])[:-1]
+    return earlier[-1].pipeline().spec().by_name if earlier else {}
+
+
+def _changes(
+    was: Pipeline, now: Pipeline, job: Job, before: Mapping[str, Aggregate] | None = None
+) -> Iterator[Refusal]:
+    """Refuse changes of settings that the stored state depends on: buckets, keys, measures, event id and outputs."""
     if not job.is_relay and was.state.buckets != now.state.buckets:
         yield Refusal(
             "buckets",
@@ -274,7 +284,7 @@ def _changes(was: Pipeline, now: Pipeline, job: Job) -> Iterator[Refusal]:
             f"set state.buckets = {was.state.buckets}; to change it, give the pipeline another name",
         )
     if job.kind == "aggregate":
-        yield from _aggregates(was, now)
+        yield from _aggregates(was, now, before or {})
     if job.kind == "ingest" and was.source.id_fields != now.source.id_fields:
         yield Refusal(
             "event_id",
@@ -311,33 +321,37 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
             )
 
 
-def _aggregates(was: Pipeline, now: Pipeline) -> Iterator[Refusal]:
+def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: Mapping[str, Aggregate]) -> Iterator[Refusal]:
     before = was.spec().by_name
     for aggregate in now.spec().aggregates:
-        name = aggregate.name
-        if name not in before:
+        if (name := aggregate.name) not in before:
             continue
-        for part, had, has in (
-            ("key", before[name].key, aggregate.key),
-            ("sum", before[name].sums, aggregate.sums),
-        ):
-            if not _fits(had, has, part):
+        hint = f"change it back, or rename the changed aggregate: then {name!r} ends and a new one begins"
+        if not _key_fits(before[name].key, aggregate.key):
+            keys = f"had key = {_fields(before[name].key)}, but now has {_fields(aggregate.key)}"
+            yield Refusal("aggregate_key", f"aggregate {name!r} {keys}", hint)
+        if name in before_upgrade and before_upgrade[name].measures == aggregate.measures:
+            continue
+        for kind in MEASURE_KINDS:
+            had, has = ([m.field for m in one.measures if m.kind == kind] for one in (before[name], aggregate))
+            if not {*map(_stored, had)} <= {*map(_stored, has)}:
                 yield Refusal(
-                    f"aggregate_{part}",
-                    f"aggregate {name!r} had {part} = {_fields(had)}, but now has {_fields(has)}",
-                    f"change it back, or rename the changed aggregate: then {name!r} ends and a new one begins",
+                    "aggregate_sum" if kind == "sum" else "aggregate_measure",
+                    f"aggregate {name!r} had {kind} = {_fields(had)}, but now has {_fields(has)}: a measure can be "
+                    "added, but not removed or given another type",
+                    hint,
                 )
 
 
-def _fits(had: Sequence[Field], has: Sequence[Field], part: str) -> bool:
-    """Whether state fits the fields. It holds names and typed values, not how they were read.
+def _stored(field: Field) -> tuple[str, str, int]:
+    """What state depends on. It holds names and typed values, not how they were read."""
+    return field.name, field.type, field.scale
 
-    A key that was optional must stay so: open windows may have null in it.
-    """
+
+def _key_fits(had: Sequence[Field], has: Sequence[Field]) -> bool:
+    """Whether state fits a key. A field that was optional must stay so: open windows may have null in it."""
     return len(had) == len(has) and all(
-        (old.name, old.type, old.scale) == (new.name, new.type, new.scale)
-        and not (part == "key" and old.optional and not new.optional)
-        for old, new in zip(had, has, strict=True)
+        _stored(old) == _stored(new) and (new.optional or not old.optional) for old, new in zip(had, has, strict=True)
     )
 
 

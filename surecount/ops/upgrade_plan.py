@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
 from surecount.config import Job, Pipeline, format_duration
 from surecount.config.describe import condition_text, field_text
-from surecount.engine.spec import Aggregate
+from surecount.engine.aggregate_changes import added_measures
+from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.flink.job_jars import SHIPPED, hashes
 from surecount.flink.run_ledger import Run, config_of
 from surecount.ops.restore_rules import Refusal, refused_successor
@@ -99,10 +100,22 @@ def _aggregate(was: Aggregate, now: Aggregate) -> Iterator[str]:
     if was.where != now.where:
         before, after = (" and ".join(map(condition_text, one.where)) or "not set" for one in (was, now))
         yield f"where {before} → {after}; open windows keep what they have counted"
-    for part, had, has in (("key", was.key, now.key), ("sum", was.sums, now.sums)):
-        if had != has:
-            before, after = (", ".join(map(field_text, fields)) or "none" for fields in (had, has))
-            yield f"{part} {before} → {after}"
+    if was.key != now.key:
+        yield f"key {_listed(was.key)} → {_listed(now.key)}"
+    added = added_measures(was, now)
+    for kind in MEASURE_KINDS:
+        had = [measure.field for measure in was.measures if measure.kind == kind]
+        if had != [measure.field for measure in now.measures if measure.kind == kind and measure not in added]:
+            yield f"{kind} {_listed(had)} → {_listed(one.field for one in now.measures if one.kind == kind)}"
+    for measure in added:
+        yield (
+            f"{measure.kind} of {field_text(measure.field)} is added: it is null in closed windows, and marked as "
+            "partial in open ones"
+        )
+
+
+def _listed(fields: Iterable[Field]) -> str:
+    return ", ".join(map(field_text, fields)) or "none"
 
 
 def _settings(was: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:

@@ -14,7 +14,7 @@ AGGREGATE = Aggregate("a", (Field("k", "string"),), (Field("i", "int"), Field("d
 
 def test_a_partial_of_another_version_is_refused() -> None:
     with pytest.raises(UnknownVersionError):
-        partials.decode(b"\x02" + bytes(7), AGGREGATE)
+        partials.decode(b"\x03" + bytes(7), AGGREGATE)
 
 
 def test_partials_of_version_1_can_be_read_forever() -> None:

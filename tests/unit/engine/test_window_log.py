@@ -23,6 +23,7 @@ from surecount.engine.spec import Aggregate, EventTime, Field, Spec
 from surecount.engine.store import UnknownVersionError
 from surecount.engine.window_log import Merged, WindowLog
 from tests.support.examples import examples
+from tests.support.window_logs import MemoryStore
 
 SPEC = Spec(
     (
@@ -35,24 +36,6 @@ SPEC = Spec(
     max_value_bytes=1 << 20,
     buckets=3,
 )
-
-
-class MemoryStore(dict[str, bytes]):
-    """One bucket's state."""
-
-    manifest: bytes | None = None
-
-    def read_manifest(self) -> bytes | None:
-        return self.manifest
-
-    def write_manifest(self, data: bytes) -> None:
-        self.manifest = data
-
-    read_segment = dict.__getitem__
-    write_segment = dict.__setitem__
-
-    def remove_segment(self, name: str) -> None:
-        del self[name]
 
 
 class Buckets:
@@ -323,6 +306,6 @@ def test_no_record_is_lost_when_windows_change(before: list[dict[str, Any]], aft
 
 def test_a_log_of_another_version_is_refused() -> None:
     store = MemoryStore()
-    store.manifest = b'{"v":2}'
+    store.manifest = b'{"v":3}'
     with pytest.raises(UnknownVersionError):
         WindowLog(SPEC, store).close(1)

@@ -21,7 +21,10 @@ RELEASED = kept("interface.json")
 INTERNAL = tomllib.loads((KEPT / "internal.toml").read_text())
 """By module, the names that were removed or changed with the old readers of records and the old recount."""
 
-MOVED_FIELDS: dict[str, tuple[str, ...]] = {"surecount.view.tables": ("surecount.view.entries",)}
+MOVED_FIELDS: dict[str, tuple[str, ...]] = {
+    "surecount.engine.window_log": ("surecount.engine.window_manifest",),
+    "surecount.view.tables": ("surecount.view.entries",),
+}
 """The modules that now write JSON fields of a released module."""
 
 

@@ -1,0 +1,158 @@
+"""Measures that add up: ``sum``, ``avg`` and ``distinct``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import ClassVar
+
+import numpy as np
+import pyarrow as pa
+
+from surecount.engine import decimals, numbers
+from surecount.engine.arrow_columns import WIDE, decimal128_words, to_list
+from surecount.engine.measures.base import Grouped, Measure, Merge, listing
+from surecount.engine.numbers import Int64s
+from surecount.engine.spec import MeasureKind
+
+
+class Sum(Measure):
+    """An exact sum. Nulls add nothing.
+
+    In partials it is int64 or, if *wide*, binary: an integer of any size (:func:`surecount.engine.numbers.to_bytes`).
+    Sums of decimals are integers at their scale. Sums of doubles are integers in units of 2**-1074.
+    """
+
+    kind: ClassVar[MeasureKind] = "sum"
+
+    def type(self, *, is_wide: bool) -> pa.DataType:
+        return pa.binary() if is_wide else pa.int64()
+
+    def merge(self, column: pa.Array) -> Merge:
+        if column.type == pa.binary():
+            return Merge({"rows": listing(len(column))}, lambda grouped: _sum_rows(column, grouped["rows"]))
+        limbs = _limbs(column)
+        return Merge(
+            {str(at): (pa.array(limb), "sum") for at, limb in limbs.items()},
+            lambda grouped: _join({at: grouped[str(at)] for at in limbs}, is_wide=column.type == pa.float64()),
+        )
+
+    def finish(self, column: pa.Array) -> list[str]:
+        totals = integers(column)
+        match self.field.type:
+            case "decimal":
+                return [f'"{decimals.decimal_text(total, self.field.scale)}"' for total in totals]
+            case "float":
+                return [*map(numbers.float_json, totals)]
+        return [*map(str, totals)]
+
+    def empty(self, rows: int) -> pa.Array:
+        return pa.array(np.zeros(rows, np.int64))
+
+    def widened(self, column: pa.Array) -> pa.Array:
+        return _binary(to_list(column))
+
+
+class Average(Sum):
+    """An exact sum and the number of values, as a struct. Readers divide."""
+
+    kind = "avg"
+
+    def type(self, *, is_wide: bool) -> pa.DataType:
+        return pa.struct([("sum", super().type(is_wide=is_wide)), ("count", pa.int64())])
+
+    def lift(self, fields: Mapping[str, pa.Array], _time_ms: Int64s) -> pa.Array:
+        values = fields[self.field.column]
+        return _counted(values, _ones(values))
+
+    def merge(self, column: pa.Array) -> Merge:
+        totals, counts = column.flatten()
+        adding = super().merge(totals)
+
+        def added(grouped: Grouped) -> pa.Array:
+            return _counted(adding.result(grouped), grouped["count"])
+
+        return Merge({**adding.inputs, "count": (counts, "sum")}, added)
+
+    def finish(self, column: pa.Array) -> list[str]:
+        totals, counts = column.flatten()
+        rows = zip(super().finish(totals), to_list(counts), strict=True)
+        return [f'{{"sum":{total},"count":{count}}}' if count else "null" for total, count in rows]
+
+    def empty(self, rows: int) -> pa.Array:
+        zeros = super().empty(rows)
+        return _counted(zeros, zeros)
+
+    def widened(self, column: pa.Array) -> pa.Array:
+        totals, counts = column.flatten()
+        return _counted(super().widened(totals), counts)
+
+
+class Distinct(Sum):
+    """The number of different values.
+
+    The values travel beside the partials (:mod:`surecount.engine.distinct_values`). Its column counts them with their
+    repetitions, until the window log replaces that by the number of values that are new to the window.
+    """
+
+    kind = "distinct"
+
+    def lift(self, fields: Mapping[str, pa.Array], _time_ms: Int64s) -> pa.Array:
+        return _ones(fields[self.field.column])
+
+    def finish(self, column: pa.Array) -> list[str]:
+        return [*map(str, to_list(column))]
+
+
+def _ones(values: pa.Array) -> pa.Array:
+    """Return 1 for each value, and 0 for each null."""
+    if not values.null_count:
+        return pa.array(np.ones(len(values), np.int64))
+    return values.is_valid().cast(pa.int64())
+
+
+def _counted(totals: pa.Array, counts: pa.Array) -> pa.Array:
+    return pa.StructArray.from_arrays([totals, counts], ["sum", "count"])
+
+
+def integers(column: pa.Array | pa.ChunkedArray) -> list[int]:
+    """Return a column of sums as Python integers."""
+    values = to_list(column)
+    return [*map(numbers.from_bytes, values)] if column.type == pa.binary() else values
+
+
+def _limbs(column: pa.Array) -> dict[int, Int64s]:
+    """Split numbers into limbs whose sums cannot overflow. The limb at position p counts ``2**(32 * p)`` times."""
+    if column.null_count:
+        column = column.fill_null(pa.scalar(0, column.type))
+    if column.type == WIDE:
+        return dict(enumerate(numbers.decimal128_limbs(decimal128_words(column))))
+    values = column.to_numpy()
+    if column.type == pa.float64():
+        return numbers.float_limbs(values)
+    return dict(enumerate([values] if numbers.int64_sum_is_safe(values, len(values)) else numbers.limbs(values)))
+
+
+def _join(limbs: dict[int, pa.Array], *, is_wide: bool) -> pa.Array:
+    """Combine the sums of limbs: int64 if all totals fit and the sum is not always wide."""
+    if len(limbs) == 1 and not is_wide:
+        return limbs[0]
+    lowest = min(limbs)
+    totals = sum(limb.to_numpy().astype(object) << 32 * (at - lowest) for at, limb in limbs.items()) << 32 * lowest
+    return _binary(totals.tolist()) if is_wide else _narrowest(totals.tolist())
+
+
+def _narrowest(totals: list[int]) -> pa.Array:
+    try:
+        return pa.array(totals, pa.int64())
+    except (OverflowError, pa.ArrowInvalid):
+        return _binary(totals)
+
+
+def _sum_rows(column: pa.Array, rows: pa.Array) -> pa.Array:
+    """Return the sum of a column of wide integers for each list of rows."""
+    units = integers(column)
+    return _binary([sum(units[row] for row in group) for group in rows.to_pylist()])
+
+
+def _binary(values: Sequence[int]) -> pa.Array:
+    return pa.array([numbers.to_bytes(value) for value in values], pa.binary())
