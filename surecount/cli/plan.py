@@ -11,7 +11,7 @@ from rich.text import Text
 
 from surecount.cli.console import Trimmed
 from surecount.config import Pipeline, format_duration
-from surecount.config.describe import condition_text, field_text, place_text, time_text
+from surecount.config.describe import condition_text, field_text, place_text, time_text, window_text
 
 
 def plan(pipeline: Pipeline) -> dict[str, Any]:
@@ -41,7 +41,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
                 "key": [*map(field_text, aggregate.key)],
                 "count": True,
                 "sum": [*map(field_text, aggregate.sums)],
-                "window": format_duration(aggregate.window_ms),
+                "window": window_text(aggregate.window),
             }
             for aggregate in spec.aggregates
         ],
@@ -76,7 +76,7 @@ def _deduplicates(pipeline: Pipeline) -> dict[str, str]:
 
 def warnings(pipeline: Pipeline) -> list[str]:
     """Warn if ingest rejects records whose window is still open."""
-    longest = max(aggregate.window for aggregate in pipeline.aggregate)
+    longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
     if not pipeline.has_ingest or pipeline.source.horizon >= longest:
         return []
     return [

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from pydantic import Field
+from pydantic import Field, PrivateAttr
 
 from surecount.config.base import Model
 from surecount.config.conditions import Condition
 from surecount.config.fields import KeyField, SumField, ValueField, key_field, sum_field
 from surecount.config.names import AggregateName, FieldPath
-from surecount.config.units import duration
+from surecount.config.windows import Anchor, WindowLength, ZoneName, window_of
 from surecount.engine import spec as specs
 
 __all__ = ["Aggregate", "SumField"]
@@ -22,7 +22,7 @@ _NUMBERS = ("int", "decimal", "float")
 class Aggregate(Model):
     """Count records and measure fields, per key and tumbling window."""
 
-    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:])
+    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor")
 
     name: AggregateName
     """Name of the aggregate in results. State is kept under it, so a renamed aggregate starts from nothing."""
@@ -42,8 +42,27 @@ class Aggregate(Model):
     """Fields whose value with the greatest event time is wanted, named as for `min`."""
     distinct: list[FieldPath | ValueField] = Field(default_factory=list)
     """Fields whose different values are counted. A string names a field as it is declared elsewhere, or else text."""
-    window: duration("1 s", "30 d")  # type: ignore[valid-type]
-    """Length of the tumbling windows. Longer windows keep more keys in state."""
+    window: WindowLength
+    """Length of the tumbling windows: `"1 min"`, or by the calendar `"1 day"`, `"1 week"`, `"1 month"`, `"1 quarter"`,
+    `"1 year"` and multiples. Longer windows keep more keys in state."""
+    zone: ZoneName | None = None
+    """The time zone whose calendar and clock the windows follow, such as `Europe/Berlin`. Without it, UTC."""
+    anchor: Anchor | None = None
+    """A local time at which a window starts, such as `2026-01-15T00:00`. A month without that day takes its last."""
+
+    # Not a setting: the run ledger keeps them.
+    _rules: tuple[specs.ZoneRules, ...] = PrivateAttr(())
+
+    @property
+    def windows(self) -> specs.Window:
+        """Its windows, as the engine's plain value."""
+        return window_of(self.window, self.zone, self.anchor, self._rules)
+
+    def with_rules(self, rules: tuple[specs.ZoneRules, ...]) -> Aggregate:
+        """A copy whose zone follows these rules, and not the installed tzdata."""
+        copy = self.model_copy()
+        copy._rules = rules
+        return copy
 
     def spec(self, declared: Mapping[specs.Place, specs.Field] | None = None) -> specs.Aggregate:
         """The aggregate as the engine's plain values.
@@ -56,7 +75,9 @@ class Aggregate(Model):
         known = {**(declared or {}), **{field.place: field for field in own}}
         where = tuple(condition.spec(known.get(condition.place)) for condition in self.where)
         key, sums = tuple(map(key_field, self.key)), tuple(map(sum_field, self.sum))
-        return specs.Aggregate(self.name, key, sums, self.window, where, others)
+        window = self.windows
+        calendar = None if window == specs.Window(window.length_ms) else window
+        return specs.Aggregate(self.name, key, sums, window.length_ms, where, others, calendar)
 
     @property
     def fields(self) -> tuple[specs.Field, ...]:

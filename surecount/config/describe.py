@@ -1,11 +1,12 @@
-"""Describe fields, event times and conditions in words, for the plans of ``check`` and ``upgrade``."""
+"""Describe fields, event times, windows and conditions in words, for the plans of ``check`` and ``upgrade``."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from surecount.config.units import format_duration
 from surecount.engine import decimals
-from surecount.engine.spec import Condition, EventTime, Field, Place
+from surecount.engine.spec import Condition, EventTime, Field, Place, Window
 
 
 def place_text(place: Place) -> str:
@@ -33,6 +34,11 @@ def time_text(time: EventTime) -> str:
         return "Kafka's timestamp"
     form = f"as {time.format!r}" if time.format else f"in {time.unit}"
     return f"{place_text(time.field.place)} {form}" + (f", in {time.zone} if it has no offset" if time.zone else "")
+
+
+def window_text(window: Window) -> str:
+    """Describe windows: ``1 min``, or ``1 month in Europe/Berlin``."""
+    return window.text or format_duration(window.length_ms)
 
 
 def condition_text(condition: Condition) -> str:

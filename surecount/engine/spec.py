@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from dataclasses import field as dataclass_field
 from functools import cached_property
 from typing import Literal, get_args
 
@@ -25,6 +26,7 @@ MeasureKind = Literal["sum", "min", "max", "avg", "latest", "distinct"]
 MEASURE_KINDS: tuple[MeasureKind, ...] = get_args(MeasureKind)
 """The kinds of measures, in the order of results."""
 MAX_DIGITS = 38
+DAY_MS = 86_400_000
 MAIN_PATHWAY = "main"
 """The pathway of a pipeline that names none."""
 
@@ -145,10 +147,66 @@ Check = Condition
 
 
 @dataclass(frozen=True)
+class ZoneRules:
+    """The TZif file of a zone in one ``version`` of tzdata. It applies from ``since_ms`` on; None means always."""
+
+    version: str
+    tzif: bytes = dataclass_field(repr=False)
+    since_ms: int | None = None
+
+
+@dataclass(frozen=True)
+class Zone:
+    """A time zone. Each of its ``rules`` replaces those before it. Only names count when zones are compared."""
+
+    name: str
+    rules: tuple[ZoneRules, ...] = dataclass_field(compare=False)
+
+
+@dataclass(frozen=True)
 class Window:
-    """Tumbling windows of a fixed length. One of them begins at the start of 1970, UTC."""
+    """Tumbling windows on the clock of a ``zone``, or of UTC. ``text`` describes them as the pipeline file does.
+
+    Without ``months``, a window is due every ``length_ms`` on that clock, one of them ``anchor_ms`` after the start of
+    1970. With ``months``, one is due ``anchor_ms`` after the start of month ``anchor_month`` of 1970 (0 is January),
+    and ``length_ms`` is only an upper limit.
+    """
 
     length_ms: int
+    months: int = 0
+    anchor_ms: int = 0
+    anchor_month: int = 0
+    zone: Zone | None = None
+    text: str = dataclass_field(default="", compare=False)
+
+    @property
+    def is_fixed(self) -> bool:
+        """Whether every window lasts exactly ``length_ms``."""
+        return not self.months and self.zone is None
+
+    @property
+    def longest_ms(self) -> int:
+        """An upper limit for the length of a window. Since 1970, no clock was set back by more than 7 hours."""
+        return self.length_ms + (min(self.length_ms, 7 * 3_600_000) if self.zone else 0)
+
+    @property
+    def zone_name(self) -> str:
+        """The name of the zone."""
+        return self.zone.name if self.zone else "UTC"
+
+    @property
+    def rules(self) -> tuple[ZoneRules, ...]:
+        """The rules of the zone; none for UTC."""
+        return self.zone.rules if self.zone else ()
+
+    @property
+    def identity(self) -> int | str:
+        """A JSON value that tells these windows from others, also from those before a change of rules."""
+        if self == Window(self.length_ms):
+            return self.length_ms
+        changes = (f"{rules.version}@{rules.since_ms}" for rules in self.rules[1:])
+        parts = (self.length_ms, self.months, self.anchor_ms, self.anchor_month, self.zone_name, *changes)
+        return " ".join(map(str, parts))
 
 
 @dataclass(frozen=True)
@@ -179,7 +237,8 @@ class Format:
 class Aggregate:
     """A count and measures per key, in tumbling windows of ``window_ms``, of records that meet ``where``.
 
-    ``others`` are its measures besides ``sums``. Ask :attr:`measures` for all.
+    ``others`` are its measures besides ``sums``. Ask :attr:`measures` for all. ``calendar`` replaces ``window_ms`` if
+    the windows have months, a zone or an anchor. Ask :attr:`window`.
     """
 
     name: str
@@ -188,11 +247,12 @@ class Aggregate:
     window_ms: int
     where: tuple[Condition, ...] = ()
     others: tuple[Measure, ...] = ()
+    calendar: Window | None = None
 
     @cached_property
     def window(self) -> Window:
         """Its windows."""
-        return Window(self.window_ms)
+        return self.calendar or Window(self.window_ms)
 
     @cached_property
     def measures(self) -> tuple[Measure, ...]:

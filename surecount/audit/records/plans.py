@@ -10,6 +10,7 @@ import pyarrow as pa
 
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.values import type_of
+from surecount.engine.spec import Window
 
 if TYPE_CHECKING:
     from surecount.engine.spec import Field, Spec
@@ -27,12 +28,18 @@ class AggregatePlan:
     sums: tuple[Field, ...]
     number: int = 0
     filters: bool = False
+    calendar: Window | None = None
+
+    @property
+    def window(self) -> Window:
+        """The description of its windows."""
+        return self.calendar or Window(self.window_ms)
 
     @property
     def shape(self) -> list[Any]:
         """What results show of the aggregate: name, window, and the names and types of keys and sums."""
         fields = [[field.name, field.type, field.scale] for field in (*self.keys, *self.sums)]
-        return [self.name, self.window_ms, len(self.keys), fields]
+        return [self.name, self.window.identity, len(self.keys), fields]
 
     def column(self, judged: Judged, field: Field) -> list[Any]:
         """The values of a field, for the records that count in the aggregate."""
@@ -47,6 +54,6 @@ class AggregatePlan:
 def plan(spec: Spec) -> tuple[AggregatePlan, ...]:
     """The aggregates of a pipeline, in the order of its file."""
     return tuple(
-        AggregatePlan(one.name, one.window_ms, one.key, one.sums, number, bool(spec.filters))
+        AggregatePlan(one.name, one.window_ms, one.key, one.sums, number, bool(spec.filters), one.calendar)
         for number, one in enumerate(spec.aggregates)
     )

@@ -43,7 +43,7 @@ def parse_rfc3339(text: str) -> int | None:
 
 
 def format_rfc3339(ms: int) -> str:
-    """Format ``ms`` (since 1970, not negative) as a UTC time. Milliseconds are left out if they are 0."""
+    """Format ``ms`` (since 1970) as a UTC time. Milliseconds are left out if they are 0."""
     days, rest = divmod(ms, DAY_MS)
     seconds, millis = divmod(rest, 1_000)
     fraction = f".{millis:03}" if millis else ""
@@ -65,7 +65,7 @@ def _days(date: str) -> int | None:
 
 @lru_cache(maxsize=4096)
 def _date(days: int) -> str:
-    year = 1970 + days // 366
+    year = 1970 + min(days // 366, days // 365)
     while days_before(year + 1) <= days:
         year += 1
     rest = days - days_before(year)

@@ -14,7 +14,7 @@ def test_every_setting_is_described() -> None:
 
 def test_a_setting_has_its_range_and_its_default_as_in_a_file() -> None:
     found = {f"{table.heading} {one.name}": (one.kind, one.default) for table in tables() for one in table.settings}
-    assert found["[[aggregate]] window"] == ("duration, 1 s to 30 d", None)
+    assert found["[[aggregate]] window"] == ("duration, 1 s to 30 d, or 1 day to 1 year", None)
     assert found["[[aggregate]] key"] == ("array of string or table", None)
     assert found["[[aggregate.sum]] type"] == ("`int` or `decimal` or `float`", '"int"')
     assert found["[source] out_of_orderness"][1] == '"5 s"'

@@ -4,10 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from surecount.config.windows import window_of
 from surecount.view.answers import Answers
 from surecount.view.queries import BadQueryError, parse
 from surecount.view.records import format_ms
 from surecount.view.windows import Windows, leaves_span
+from tests.support.calendar_model import ms
 from tests.support.filled_view import fill, result, shop
 
 
@@ -71,3 +73,22 @@ def test_a_moved_bound_divides_the_records_as_the_bound_divides_their_windows(le
 def test_a_month_has_its_own_length():
     assert not leaves_span("month", "2028-02-01T00:00:00.000Z", "2028-03-01T00:00:00.000Z")
     assert leaves_span("month", "2026-02-01T00:00:00.000Z", "2026-03-01T00:00:00.001Z")
+
+
+@pytest.mark.parametrize(
+    ("window", "zone", "fitting", "others"),
+    [
+        (("1 h",), "Europe/Berlin", "hour day week month year", "minute"),
+        (("1 h",), "Asia/Kolkata", "", "hour day year"),
+        (("15 min",), "Asia/Kathmandu", "hour day", "minute"),
+        (("1 h",), "Australia/Lord_Howe", "year", "day month"),
+        (("1 day", "Europe/Berlin"), "Europe/Paris", "day week month", "hour"),
+        (("1 day", "Europe/London"), "UTC", "year", "day month"),
+        (("1 month", "Europe/Berlin"), "Europe/Berlin", "month year", "day week"),
+        (("1 month", None, "2026-01-15"), "UTC", "", "month year"),
+    ],
+)
+def test_windows_fit_the_spans_of_some_zones(window, zone, fitting, others):
+    windows = Windows(0, window_of(*window))
+    for unit in (*fitting.split(), *others.split()):
+        assert windows.fits(unit, zone, ms("2026-01-01T12:00Z"), ms("2026-12-30T00:00Z")) == (unit in fitting.split())
