@@ -45,7 +45,7 @@ def parse(data: dict[str, Any], origin: str, *, stored: bool = False) -> Pipelin
 
 
 # In an error's location, pydantic also names the branch of a union. These prefixes tell branches from settings.
-_TABLES = ("KeyField", "SumField", "ValueField", "EventTimeField")
+_TABLES = ("KeyField", "SumField", "ValueField", "InputField", "EventTimeField")
 _UNION_BRANCHES = (*_TABLES, "constrained-", "function-", "list[", "literal[", "union[")
 _TYPE_ERRORS = ("string_type", "list_type", "model_type", "int_type")
 

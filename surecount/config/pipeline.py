@@ -365,6 +365,7 @@ class Pipeline(Model):
             lenient=self.source.lenient,
             schemas=self.source.schemas,
             horizon_ms=self.source.horizon,
+            transform=self.source.transform_spec(),
         )
 
     def aggregate_spec(self) -> specs.Spec:
@@ -378,7 +379,13 @@ class Pipeline(Model):
             return spec
         aggregates = tuple(map(_of_clean_records, spec.aggregates))
         time = replace(spec.event_time, at=_in_clean_records(spec.event_time.at))
-        return replace(spec, aggregates=aggregates, event_time=time, event_id=(), checks=(), where=())
+        spec = replace(spec, aggregates=aggregates, event_time=time, event_id=(), checks=())
+        if spec.transform is None:
+            return replace(spec, where=())
+        # A clean record may still have events that are filtered.
+        inputs = tuple(replace(one, field=_moved(one.field)) for one in spec.transform.inputs)
+        where = tuple(replace(condition, field=_moved(condition.field)) for condition in spec.where)
+        return replace(spec, where=where, transform=replace(spec.transform, inputs=inputs))
 
     @property
     def watermark_patience(self) -> int:
@@ -400,11 +407,12 @@ def _in_clean_records(place: specs.Place | None) -> specs.Place | None:
     return specs.Place("header", (f"{PREFIX}{place.kind}",)) if place and is_origin else place
 
 
-def _of_clean_records(aggregate: specs.Aggregate) -> specs.Aggregate:
-    def moved(field: specs.Field) -> specs.Field:
-        return replace(field, at=_in_clean_records(field.at))
+def _moved(field: specs.Field) -> specs.Field:
+    return replace(field, at=_in_clean_records(field.at))
 
-    where = tuple(replace(condition, field=moved(condition.field)) for condition in aggregate.where)
-    others = tuple(replace(measure, field=moved(measure.field)) for measure in aggregate.others)
-    key, sums = tuple(map(moved, aggregate.key)), tuple(map(moved, aggregate.sums))
+
+def _of_clean_records(aggregate: specs.Aggregate) -> specs.Aggregate:
+    where = tuple(replace(condition, field=_moved(condition.field)) for condition in aggregate.where)
+    others = tuple(replace(measure, field=_moved(measure.field)) for measure in aggregate.others)
+    key, sums = tuple(map(_moved, aggregate.key)), tuple(map(_moved, aggregate.sums))
     return replace(aggregate, key=key, sums=sums, where=where, others=others)

@@ -64,7 +64,9 @@ def _models() -> Iterator[type[Model]]:
 def _visit(model: type[Model], heading: str, found: dict[type[Model], Table]) -> None:
     if model in found:
         return
-    texts, schema = _texts(model), model.model_json_schema()["properties"]
+    whole = model.model_json_schema()
+    # A model that contains itself is among the definitions.
+    texts, schema = _texts(model), whole.get("properties") or whole["$defs"][model.__name__]["properties"]
     fields = {name: info for name, info in model.model_fields.items() if name in texts}
     settings = [
         Setting(name, _kind(info, schema[name]), _default(model, name, info), texts[name])

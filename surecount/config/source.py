@@ -13,6 +13,7 @@ from surecount.config.names import FieldPath, ImportPath, PathwayName, TopicName
 from surecount.config.schemas import Registry, with_content
 from surecount.config.security import Clients
 from surecount.config.topic_patterns import TopicPattern
+from surecount.config.transform import InputField, inputs
 from surecount.config.units import duration, size_between
 from surecount.engine import spec as specs
 from surecount.registry.schemas import TYPES, Schema
@@ -50,7 +51,7 @@ class Pathway(Clients):
 class Source(Model):
     """Which topics to read, and how to interpret their records."""
 
-    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES)
+    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields")
 
     topics: list[TopicName] = Field(default_factory=list)
     """The topics to read, on the pipeline's own cluster. Set this, `topic_pattern` or both, or else pathways."""
@@ -73,6 +74,10 @@ class Source(Model):
     """The schemas that `schema_text` refers to, by name. Default: the files that a `.proto` file imports."""
     decode: ImportPath | None = None
     """Your own function for other formats, as `module:function`, in a module beside the pipeline file."""
+    transform: ImportPath | None = None
+    """Your own function from an Arrow table of records to a table of events, as `module:function`."""
+    fields: list[FieldPath | InputField] = Field(default_factory=list)
+    """The fields that `transform` gets as columns. A string names a field that holds text."""
     lenient: bool = False
     """Whether to take any spelling that means exactly one value of a field's type, such as `"40"` or `40.0` for 40."""
     event_time: EventTimeField | Literal["kafka"] = "kafka"
@@ -154,6 +159,24 @@ class Source(Model):
             return specs.Format(self.format, registry=self.registry.spec())
         schema = Schema(self.format, self.schema_text or "", tuple(self.schema_imports.items()))
         return specs.Format(self.format, schema=schema, message=self.schema_message)
+
+    @model_validator(mode="after")
+    def _transform_has_fields(self) -> Self:
+        if self.fields and self.transform is None:
+            raise ValueError("fields lists what source.transform reads, but there is no transform")
+        if self.transform is not None and not inputs(self.fields, "fields"):
+            raise ValueError('list what the transform reads in source.fields, such as fields = ["ad_id"]')
+        return self
+
+    @property
+    def functions(self) -> dict[str, str]:
+        """The import paths of the user's functions, by setting."""
+        paths = {"source.decode": self.decode, "source.transform": self.transform}
+        return {setting: path for setting, path in paths.items() if path is not None}
+
+    def transform_spec(self) -> specs.Transform | None:
+        """The transform as the engine's plain value."""
+        return None if self.transform is None else specs.Transform(self.transform, inputs(self.fields, "fields"))
 
     @property
     def checks(self) -> tuple[Check, ...]:

@@ -7,7 +7,7 @@ neither Flink nor pydantic. docs/records.md says what each setting means.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from dataclasses import field as dataclass_field
 from functools import cached_property
 from typing import Literal, get_args
@@ -29,6 +29,9 @@ MAX_DIGITS = 38
 DAY_MS = 86_400_000
 MAIN_PATHWAY = "main"
 """The pathway of a pipeline that names none."""
+
+RECORD_COLUMN = "_record"
+"""The column of a transform's tables that says which record a row comes from."""
 
 MAX_EVENT_TIME_MS = 253_370_764_799_999
 """The last millisecond of the year 9998, UTC. So the end of a window still has a four-digit year."""
@@ -234,6 +237,36 @@ class Format:
 
 
 @dataclass(frozen=True)
+class Input:
+    """A column of the table that a transform gets.
+
+    If it ``is_array``, the items have the type of ``field``, or are objects of which ``each`` is read.
+    """
+
+    field: Field
+    is_array: bool = False
+    each: tuple[Input, ...] = ()
+
+    @property
+    def found(self) -> Field:
+        """The field that a format has to find."""
+        return replace(self.field, type="any", scale=0, rounding=None) if self.is_array else self.field
+
+
+@dataclass(frozen=True)
+class Transform:
+    """The user's function at ``package.module:name`` that makes events of records, and what it reads of them."""
+
+    function: str
+    inputs: tuple[Input, ...]
+
+    @property
+    def reads_arrays(self) -> bool:
+        """Whether it needs whole arrays, which formats give only in documents."""
+        return any(one.is_array for one in self.inputs)
+
+
+@dataclass(frozen=True)
 class Aggregate:
     """A count and measures per key, in tumbling windows of ``window_ms``, of records that meet ``where``.
 
@@ -292,6 +325,7 @@ class Spec:
     - ``max_copy_bytes``, ``max_result_bytes``: the size limits of clean records and of results, if they need checking.
     - ``schemas``: the format, if it is one with schemas. To read values, ask :attr:`format`.
     - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
+    - ``transform``: makes events of records. All rules about fields then apply to these events.
     """
 
     aggregates: tuple[Aggregate, ...]
@@ -308,6 +342,7 @@ class Spec:
     max_result_bytes: int | None = None
     schemas: Format | None = None
     horizon_ms: int = 3_600_000
+    transform: Transform | None = None
 
     @property
     def format(self) -> Format:
@@ -357,7 +392,8 @@ class Spec:
     @cached_property
     def used(self) -> tuple[Field, ...]:
         """Each field that the pipeline names, once."""
-        return tuple(dict.fromkeys((*self.fields, *self.optional, *(one.field for one in self.filters))))
+        inputs = [one.found for one in self.transform.inputs] if self.transform else []
+        return tuple(dict.fromkeys((*self.fields, *self.optional, *(one.field for one in self.filters), *inputs)))
 
     @cached_property
     def narrow(self) -> frozenset[str]:
