@@ -1,4 +1,4 @@
-"""Records that a job rejected because it failed on them, through a bug or an exception in a user's function.
+"""Records that a job rejected because it failed on them, through a bug, a user's function or a missing schema.
 
 The audit accepts these rejects even if it finds the records valid, and names them in notes.
 """
@@ -8,7 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from surecount.audit.outputs.rejects import Reject
-from surecount.audit.records.reasons import DECODE_FAILED, GIVEN_UP, INTERNAL_ERROR, OUT_OF_MEMORY, RECORD_TOO_LARGE
+from surecount.audit.records.reasons import (
+    DECODE_FAILED,
+    GIVEN_UP,
+    INTERNAL_ERROR,
+    INVALID_SCHEMA,
+    OUT_OF_MEMORY,
+    RECORD_TOO_LARGE,
+    TRANSFORM_FAILED,
+    UNKNOWN_SCHEMA,
+)
 
 RecordId = tuple[str, int, int]
 """Topic, partition and offset of an input record."""
@@ -20,6 +29,11 @@ _WHY = {
     "`surecount rejects list --reason internal_error` shows which, "
     "`surecount rejects replay --reason internal_error` sends them again after an upgrade",
     DECODE_FAILED: "but the audit judges them otherwise; source.decode must always return the same for a record",
+    TRANSFORM_FAILED: "but the audit judges them otherwise; source.transform must always return the same for a record",
+    UNKNOWN_SCHEMA: "but the registry knows their schemas now; "
+    "`surecount rejects replay --reason unknown_schema` sends them again",
+    INVALID_SCHEMA: "but the audit judges them otherwise; if their schemas are complete now, "
+    "`surecount rejects replay --reason invalid_schema` sends them again",
     OUT_OF_MEMORY: "because each needs more memory than performance.worker_memory allows; raise it, then run "
     "`surecount rejects replay --reason out_of_memory`",
 }

@@ -7,15 +7,14 @@ the cost of a record depends neither on its layout nor on its neighbours.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
 from surecount.audit.records.conditions import met
-from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.reasons import RejectedError
-from surecount.audit.records.rules import MISSING, Envelope, Reader, Slot
+from surecount.audit.records.rules import MISSING, Envelope, Parts, Reader, Slot
 from surecount.audit.records.values import Column
 from surecount.audit.records.wide_ints import Ints, Mask
 
@@ -23,14 +22,21 @@ if TYPE_CHECKING:
     from surecount.engine.spec import Condition, Field
 
 
+class Parser(Protocol):
+    """Takes columns from JSON texts, or from the documents of another format."""
+
+    def read(self, values: Sequence[Any]) -> tuple[dict[Parts, list[Any]], Mask]:
+        """Returns a column for each path, and whether each record is doubtful."""
+
+
 def judge(
     reader: Reader,
-    parser: JsonPaths,
-    values: Sequence[bytes | None],
+    parser: Parser,
+    values: Sequence[Any],
     timestamps_ms: Ints,
     envelopes: Sequence[Envelope],
 ) -> tuple[Judged, list[int]]:
-    """Judge JSON records. Returns the verdicts, and the numbers of the records that have none yet."""
+    """Judge records. Returns the verdicts, and the numbers of the records that have none yet."""
     spec, batch = reader.spec, _Batch(reader, parser, values, envelopes)
     doubtful = batch.doubtful
 
@@ -66,9 +72,7 @@ def judge(
 class _Batch:
     """Parsed records with their envelopes. Those that are ``doubtful`` may break a rule."""
 
-    def __init__(
-        self, reader: Reader, parser: JsonPaths, values: Sequence[bytes | None], envelopes: Sequence[Envelope]
-    ) -> None:
+    def __init__(self, reader: Reader, parser: Parser, values: Sequence[Any], envelopes: Sequence[Envelope]) -> None:
         self._at_path, self.doubtful = parser.read(values)
         if reader.envelope_places:
             self.doubtful |= np.array(list(map(reader.is_unreadable, envelopes)), bool)

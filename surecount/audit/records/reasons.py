@@ -8,6 +8,11 @@ EMPTY = "empty"
 INVALID_UTF8 = "invalid_utf8"
 NOT_JSON = "not_json"
 NESTING_TOO_DEEP = "nesting_too_deep"
+NOT_WIRE_FORMAT = "not_wire_format"
+UNKNOWN_SCHEMA = "unknown_schema"
+INVALID_SCHEMA = "invalid_schema"
+NOT_AVRO = "not_avro"
+NOT_PROTOBUF = "not_protobuf"
 NOT_AN_OBJECT = "not_an_object"
 DUPLICATE_FIELD = "duplicate_field"
 MISSING_FIELD = "missing_field"
@@ -25,11 +30,14 @@ BELOW_MINIMUM = "below_minimum"
 ABOVE_MAXIMUM = "above_maximum"
 NOT_ALLOWED = "not_allowed"
 DECODE_FAILED = "decode_failed"
+TRANSFORM_FAILED = "transform_failed"
 INTERNAL_ERROR = "internal_error"
 OUT_OF_MEMORY = "out_of_memory"
 RECORD_TOO_LARGE = "record_too_large"
 
-GIVEN_UP = frozenset({INTERNAL_ERROR, DECODE_FAILED, OUT_OF_MEMORY, RECORD_TOO_LARGE})
+GIVEN_UP = frozenset(
+    {INTERNAL_ERROR, DECODE_FAILED, TRANSFORM_FAILED, OUT_OF_MEMORY, RECORD_TOO_LARGE, UNKNOWN_SCHEMA, INVALID_SCHEMA}
+)
 """Reasons for records that a job could not process. The audit may find such records valid."""
 
 

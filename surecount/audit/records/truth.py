@@ -1,15 +1,13 @@
 """Judge input records: the values of each accepted record, or that it is filtered, or why it must be rejected.
 
-JSON goes through ``fast_json`` first. What that leaves, and all that a user's function decodes, is judged by ``rules``.
+Values go through ``fast_json`` first. What that leaves, and all that a user's function decodes, is judged by ``rules``.
 """
 
 from __future__ import annotations
 
-import importlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from threading import current_thread, main_thread
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
@@ -18,30 +16,35 @@ from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged, Verdict
 from surecount.audit.records.plans import AggregatePlan, Key, plan  # noqa: F401  # programs import them from here
 from surecount.audit.records.reasons import RejectedError
-from surecount.audit.records.rules import FILTERED, NO_ENVELOPE, Envelope, Reader, Row
+from surecount.audit.records.rules import FILTERED, NO_ENVELOPE, Envelope, Reader
+from surecount.audit.records.schema_formats import DocumentPaths, SchemaFormat
+from surecount.audit.records.user_code import call_user_code, load, retried
+from surecount.audit.records.wanted import Wanted
 from surecount.audit.records.wide_ints import int64
-from surecount.errors import SurecountError
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
     from surecount.engine.spec import Spec
 
-_T = TypeVar("_T")
-_FAILED = object()
-"""Stands for a record that the user's function could not decode."""
+Document = Mapping[str, object] | str
+"""What a value stands for, or the reason code of its reject."""
 
 
 class Truth:
-    """Judges the records of one pipeline, independently of its jobs. Kafka timestamps are in ms."""
+    """Judges the records of one pipeline, independently of its jobs. Kafka timestamps are in ms.
+
+    While a schema registry is down, or a user's function raises Retry, its methods wait, and then raise NoAnswerError.
+    """
 
     def __init__(self, pipeline: Pipeline, *, spec: Spec | None = None) -> None:
         """``spec`` is the spec of the job that read the records; by default that of the aggregate job."""
         self.spec = spec = spec or pipeline.aggregate_spec()
         self.plans = plan(spec)
-        self._decode = None if spec.decode is None else _load(spec.decode)
+        self._decode = None if spec.decode is None else load(spec.decode)
         self._by_batch = getattr(self._decode, "surecount_batch", False) is True
         self._reader = Reader(spec, dotted=self._by_batch)
         self._parser = JsonPaths(self._reader.paths, spec.max_value_bytes, lenient=spec.lenient)
+        self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, Wanted.of(spec, spec.used))
         self.fields = self._reader.kept
         """The fields whose values a verdict has."""
         self.reads_envelopes = bool(self._reader.envelope_places)
@@ -72,29 +75,47 @@ class Truth:
     def _judge_contents(
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope]
     ) -> Judged:
-        if self._decode is None:
+        if self._decode is None and self._schemas is None:
             judged, rest = fast_json.judge(self._reader, self._parser, values, int64(timestamps_ms), envelopes)
             for row in rest:
                 judged.put(row, self.judge_strictly(values[row], timestamps_ms[row], envelopes[row]))
             return judged
-        judged = Judged(len(values), len(self.spec.aggregates), self.fields)
-        rows = []
-        for row, value in enumerate(values):
-            if (verdict := self._judge_size(value, envelopes[row])) is None:
-                rows.append(row)
-            else:
-                judged.put(row, verdict)
-        sized = [values[row] for row in rows]
-        records = self._decode_batch(sized) if self._by_batch else map(self._decode_one, sized)
-        for row, record in zip(rows, records, strict=True):
-            judged.put(row, self._judge_decoded(record, timestamps_ms[row], envelopes[row]))
+        by_size = list(map(self._judge_size, values, envelopes))
+        sized = [value or b"" for value, verdict in zip(values, by_size, strict=True) if verdict is None]
+        read = iter(self._contents(sized))
+        contents = [None if verdict else next(read) for verdict in by_size]
+        if self._schemas is None:
+            judged, rest = Judged(len(values), len(self.spec.aggregates), self.fields), [*range(len(values))]
+        else:
+            parser = self._parser if self._schemas.is_json else DocumentPaths(self._reader.paths)
+            readable = [None if isinstance(content, str) else content for content in contents]
+            judged, rest = fast_json.judge(self._reader, parser, readable, int64(timestamps_ms), envelopes)
+        for row in rest:
+            verdict = by_size[row] or self._judge(self._document(contents[row]), timestamps_ms[row], envelopes[row])
+            judged.put(row, verdict)
         return judged
 
     def judge_strictly(self, value: bytes | None, timestamp_ms: int, envelope: Envelope = NO_ENVELOPE) -> Verdict:
-        """Judge one JSON record by the reference reader alone."""
+        """Judge one record by the reference reader alone."""
+        return self._judge_size(value, envelope) or self._judge(
+            self.documents([value or b""])[0], timestamp_ms, envelope
+        )
+
+    def documents(self, values: Sequence[bytes]) -> list[Document]:
+        """Read values that pass the rules about size. Avro and Protobuf documents lack parts that no field needs."""
+        return list(map(self._document, self._contents(values)))
+
+    def _contents(self, values: Sequence[bytes]) -> Sequence[Document | bytes]:
+        """The document of each value, or its JSON text."""
+        if (schemas := self._schemas) is not None:
+            return retried(lambda: schemas.contents(values))
+        if self._decode is None:
+            return values
+        return self._decode_batch([*values]) if self._by_batch else list(map(self._decode_one, values))
+
+    def _document(self, content: Any) -> Document:
         try:
-            reader = self._reader
-            return self._judge_size(value, envelope) or reader.read(reader.parse(value or b""), timestamp_ms, envelope)
+            return self._reader.parse(content) if isinstance(content, bytes) else content
         except RejectedError as rejected:
             return rejected.reason
 
@@ -105,62 +126,47 @@ class Truth:
             return reasons.VALUE_TOO_LARGE
         return reasons.RECORD_TOO_LARGE if self._reader.is_unreadable(envelope) else None
 
-    def _decode_one(self, value: bytes | None) -> object:
+    def _decode_one(self, value: bytes) -> Document:
         decode = self._decode
         assert decode is not None
         try:
-            return _call_user_code(lambda: decode(value))
-        except RejectedError:
-            return _FAILED
+            return call_user_code(
+                lambda: record if isinstance(record := decode(value), Mapping) else reasons.NOT_AN_OBJECT
+            )
+        except RejectedError as rejected:
+            return rejected.reason
 
-    def _decode_batch(self, values: list[bytes | None]) -> list[object]:
+    def _decode_batch(self, values: list[bytes]) -> list[Document]:
         """Decode values with the user's batch function. A batch that fails is halved until failing values are alone."""
         if not values:
             return []
         decode = self._decode
         assert decode is not None
 
-        def records() -> list[object] | None:
+        def records() -> list[Document] | None:
             table = decode(pa.array(values, pa.binary()))
             if not isinstance(table, pa.Table | pa.RecordBatch) or table.num_rows != len(values):
                 return None
             return [_nest(record) for record in table.to_pylist()]
 
         with suppress(RejectedError):
-            if (decoded := _call_user_code(records)) is not None:
+            if (decoded := call_user_code(records)) is not None:
                 return decoded
         if len(values) == 1:
-            return [_FAILED]
+            return [reasons.DECODE_FAILED]
         half = len(values) // 2
         return self._decode_batch(values[:half]) + self._decode_batch(values[half:])
 
-    def _judge_decoded(self, record: object, timestamp_ms: int, envelope: Envelope) -> Verdict:
-        def row() -> Row:
-            if not isinstance(record, Mapping):
-                raise RejectedError(reasons.DECODE_FAILED if record is _FAILED else reasons.NOT_AN_OBJECT)
-            return self._reader.read(record, timestamp_ms, envelope)
-
+    def _judge(self, document: Document, timestamp_ms: int, envelope: Envelope) -> Verdict:
+        if isinstance(document, str):
+            return document
         try:
+            if self._decode is None:
+                return self._reader.read(document, timestamp_ms, envelope)
             # A user's decode function may return its own mapping type, whose methods may raise, too.
-            return _call_user_code(row, RejectedError)
+            return call_user_code(lambda: self._reader.read(document, timestamp_ms, envelope), RejectedError)
         except RejectedError as rejected:
             return rejected.reason
-
-
-def _call_user_code(call: Callable[[], _T], *expected: type[Exception]) -> _T:
-    """Call a user's code, and reject the record if it raises.
-
-    ``expected`` exceptions pass through. All others become RejectedError, even SystemExit. Only a KeyboardInterrupt in
-    the main thread ends the program, as the operator pressed Ctrl+C.
-    """
-    try:
-        return call()
-    except expected:
-        raise
-    except BaseException as error:
-        if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
-            raise
-        raise RejectedError(reasons.DECODE_FAILED) from error
 
 
 def _nest(flat: Mapping[str, object]) -> Mapping[str, object]:
@@ -176,17 +182,3 @@ def _nest(flat: Mapping[str, object]) -> Mapping[str, object]:
             level = level[part]
         level[name] = flat[path]
     return record
-
-
-def _load(path: str) -> Callable[[Any], object]:
-    module_name, _, name = path.partition(":")
-    try:
-        function = getattr(importlib.import_module(module_name), name)
-    except (ImportError, AttributeError) as error:
-        raise SurecountError(
-            f"source.decode = {path!r} cannot be loaded: {error}",
-            "keep its module beside the pipeline file: the audit also needs it for records of earlier runs",
-        ) from error
-    if not callable(function):
-        raise SurecountError(f"source.decode = {path!r} is {function!r}; it must be a function")
-    return function  # type: ignore[no-any-return]

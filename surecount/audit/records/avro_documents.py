@@ -1,0 +1,229 @@
+"""Read Avro values as documents, with the schema parser and the decoder of Apache's ``avro`` package.
+
+Its DatumReader has no limit on depth, and matches schemas again for each value. So a schema is compiled to functions.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from io import BytesIO
+from typing import Any
+from uuid import UUID
+
+import avro.constants
+import avro.errors
+import avro.io
+import avro.name
+import avro.schema
+
+from surecount.audit.records.wanted import (
+    MAX_DECIMAL_BYTES,
+    MAX_DEPTH,
+    MAX_SCALE,
+    NOTHING,
+    NS,
+    MalformedError,
+    Wanted,
+    base64_of,
+    decimal_of,
+)
+from surecount.registry.schemas import InvalidSchemaError, Schema
+
+_FREE_VALUES = 10_000
+_INT = range(-(1 << 31), 1 << 31)
+_TIMESTAMPS = {"timestamp-millis": NS["ms"], "timestamp-micros": NS["us"], "timestamp-nanos": NS["ns"]}
+_LOGICAL = "logical"
+
+
+class _Input(avro.io.BinaryDecoder):
+    """One value. ``depth`` is the number of open records, arrays and maps; ``values`` is how many more it may have."""
+
+    def __init__(self, body: bytes) -> None:
+        self.stream = BytesIO(body)
+        super().__init__(self.stream)
+        self.depth, self.values = 0, _FREE_VALUES + 2 * len(body) - 1
+
+    def open(self, values: int) -> None:
+        self.depth += 1
+        self.values -= values
+        if self.depth > MAX_DEPTH or self.values < 0:
+            raise MalformedError
+
+    def entries(self) -> Iterator[int]:
+        """Open an array or a map, and yield the number of each of its entries."""
+        self.open(0)
+        done = 0
+        while count := self.read_long():
+            if count < 0:
+                count = -count
+                self.read_long()
+            self.values -= count
+            if self.values < 0:
+                raise MalformedError
+            yield from range(done, done + count)
+            done += count
+        self.depth -= 1
+
+    def index(self, count: int) -> int:
+        if not 0 <= (index := self.read_long()) < count:
+            raise MalformedError
+        return index
+
+    def read_int(self) -> int:
+        if (number := self.read_long()) not in _INT:
+            raise MalformedError
+        return number
+
+    def read_boolean(self) -> bool:
+        if (byte := self.read(1)[0]) > 1:
+            raise MalformedError
+        return byte == 1
+
+
+_Read = Callable[[_Input], Any]
+_PLAIN: dict[str, _Read] = {
+    "null": _Input.read_null,
+    "boolean": _Input.read_boolean,
+    "int": _Input.read_int,
+    "long": _Input.read_long,
+    "float": _Input.read_float,
+    "double": _Input.read_double,
+    "string": _Input.read_utf8,
+}
+
+
+class AvroDocuments:
+    """Reads the values of one schema. Raises InvalidSchemaError."""
+
+    def __init__(self, schema: Schema, wanted: Wanted) -> None:
+        self._records: dict[tuple[str, Wanted], _Read] = {}
+        try:
+            self._read = self._compile(_parsed(schema), wanted)
+        except (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError) as error:
+            raise InvalidSchemaError(f"it is not an Avro schema: {error}") from error
+
+    def __call__(self, body: bytes) -> object:
+        """Return the wanted parts of a value, after checking all of it. Raises MalformedError."""
+        source = _Input(body)
+        try:
+            document = self._read(source)
+        except (avro.errors.AvroException, UnicodeDecodeError) as error:
+            raise MalformedError from error
+        if source.stream.tell() != len(body):
+            raise MalformedError
+        return document
+
+    def _compile(self, schema: Any, wanted: Wanted) -> _Read:
+        match schema.type:
+            case "record" | "error":
+                return self._records.get((schema.fullname, wanted)) or self._record(schema, wanted)
+            case "array":
+                return self._array(schema.items, wanted)
+            case "map":
+                return self._map(schema.values, wanted)
+            case "union":
+                branches = [self._compile(branch, wanted) for branch in schema.schemas]
+                return lambda source: branches[source.index(len(branches))](source)
+            case "enum":
+                symbols = schema.symbols
+                return lambda source: symbols[source.index(len(symbols))]
+            case "bytes" | "fixed":
+                return _binary(schema)
+        return _primitive(schema, wanted)
+
+    def _record(self, schema: Any, wanted: Wanted) -> _Read:
+        fields: list[tuple[str, _Read]] = []
+
+        def read(source: _Input) -> dict[str, Any]:
+            source.open(len(fields))
+            record = {name: read_field(source) for name, read_field in fields}
+            source.depth -= 1
+            return {} if wanted is NOTHING else record
+
+        self._records[schema.fullname, wanted] = read  # before its fields, which may refer to it
+        fields += [(field.name, self._compile(field.type, wanted.at(field.name))) for field in schema.fields]
+        return read
+
+    def _parts(self, schema: Any, wanted: Wanted) -> tuple[dict[str | int, _Read], _Read]:
+        """The functions for single entries of an array or a map, and that for all others."""
+        single = {part: self._compile(schema, inner) for part, inner in wanted.children.items()}
+        return single, self._compile(schema, wanted.others)
+
+    def _array(self, schema: Any, wanted: Wanted) -> _Read:
+        (single, other), most = self._parts(schema, wanted), wanted.items
+
+        def read(source: _Input) -> list[Any]:
+            items = []
+            for number in source.entries():
+                item = single.get(number, other)(source)
+                if most is None or number < most:
+                    items.append(item)
+            return items
+
+        return read
+
+    def _map(self, schema: Any, wanted: Wanted) -> _Read:
+        single, other = self._parts(schema, wanted)
+
+        def read(source: _Input) -> dict[str, Any]:
+            members = {}
+            for _ in source.entries():
+                name = source.read_utf8()
+                member = single.get(name, other)(source)
+                if wanted.is_whole or name in single:
+                    members[name] = member
+            return members
+
+        return read
+
+
+def _primitive(schema: Any, wanted: Wanted) -> _Read:
+    read, logical = _PLAIN[schema.type], str(schema.get_prop(_LOGICAL))
+    if schema.type == "int" and logical == "date":
+        step, moment = NS["day"], wanted.moment("date")
+    elif schema.type == "long" and (name := logical.removeprefix("local-")) in _TIMESTAMPS:
+        step, moment = _TIMESTAMPS[name], wanted.moment("utc" if name == logical else "local")
+    else:
+        return read
+    return lambda source: moment(read(source) * step)
+
+
+def _binary(schema: Any) -> _Read:
+    size = schema.size if schema.type == "fixed" else None
+    logical, precision, scale = (schema.get_prop(name) for name in (_LOGICAL, "precision", "scale"))
+    scale = 0 if scale is None else scale
+
+    def read(source: _Input) -> bytes:
+        return source.read_bytes() if size is None else source.read(size)
+
+    def read_decimal(source: _Input) -> object:
+        if len(unscaled := read(source)) > MAX_DECIMAL_BYTES:
+            raise MalformedError
+        return decimal_of(unscaled, scale)
+
+    is_numbered = type(precision) is int and type(scale) is int
+    if logical == "decimal" and is_numbered and 0 <= scale <= precision and 1 <= precision <= MAX_SCALE:
+        return read_decimal
+    if logical == "uuid" and size == 16:
+        return lambda source: str(UUID(bytes=read(source)))
+    return lambda source: base64_of(read(source))
+
+
+def _parsed(schema: Schema) -> avro.schema.Schema:
+    names = avro.name.Names(validate_names=False)
+    for text in (*(text for _, text in schema.references), schema.text):
+        parsed = avro.schema.make_avsc_object(
+            json.loads(text, object_hook=_plainer), names, validate_enum_symbols=False, validate_names=False
+        )
+    return parsed
+
+
+def _plainer(members: dict[str, Any]) -> object:
+    """Hide from the parser what does not change the encoding, and what it knows less well than other libraries."""
+    members[_LOGICAL] = members.pop("logicalType", None)
+    for name in ("default", "order", "aliases", "doc"):
+        members.pop(name, None)
+    kind = members.get("type")
+    is_reference = isinstance(kind, str) and kind not in avro.constants.VALID_TYPES
+    return kind if "name" not in members and (is_reference or isinstance(kind, list | dict)) else members

@@ -1,0 +1,204 @@
+"""Read Protobuf values as documents, with Google's library."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.message import DecodeError, Message
+
+from surecount.audit.records.wanted import (
+    MAX_DECIMAL_BYTES,
+    MAX_DEPTH,
+    MAX_SCALE,
+    NOTHING,
+    NS,
+    MalformedError,
+    Wanted,
+    base64_of,
+    decimal_of,
+)
+from surecount.registry import protoc
+from surecount.registry.schemas import InvalidSchemaError, Schema
+
+_Convert = Callable[[Any], Any]
+_WRAPPERS = "google/protobuf/wrappers.proto"
+_VARINT_BYTES = 10
+
+
+class ProtobufDocuments:
+    """Reads the values of one schema. Raises InvalidSchemaError, and UnavailableError if protoc cannot run.
+
+    With a registry, each value names its message by indexes. Otherwise it is ``message``, or the file's first.
+    """
+
+    def __init__(self, schema: Schema, wanted: Wanted, message: str | None = None) -> None:
+        files = protoc.descriptors(schema)
+        self._pool, self._file, self._wanted = descriptor_pool.DescriptorPool(), files[-1], wanted
+        self._has_proto2 = any(file.syntax != "proto3" and "google/protobuf/" not in file.name for file in files)
+        self._objects: dict[tuple[str, Wanted], _Convert] = {}
+        self._by_indexes: dict[tuple[int, ...], Callable[[bytes], object]] = {}
+        try:
+            for file in files:
+                self._pool.Add(_without_extensions(file))
+            self._only = None if schema.id is not None else self._parser(self._name_of(message))
+        except (TypeError, LookupError, MalformedError) as error:
+            raise InvalidSchemaError(f"it has no such message, or cannot be loaded: {error}") from error
+
+    def __call__(self, body: bytes) -> object:
+        """Return the wanted parts of a value, after checking all of it. Raises MalformedError."""
+        if self._only is not None:
+            return self._only(body)
+        indexes, begin = ((0,), 1) if body[:1] == b"\0" else _indexes(body)
+        if indexes not in self._by_indexes:
+            self._by_indexes[indexes] = self._parser(self._name_at(indexes))
+        return self._by_indexes[indexes](body[begin:])
+
+    def _name_of(self, message: str | None) -> str:
+        if message is None:
+            return self._name_at((0,))
+        try:
+            return str(self._pool.FindMessageTypeByName(f"{self._file.package}.{message}".lstrip(".")).full_name)
+        except KeyError:
+            return message.lstrip(".")
+
+    def _name_at(self, indexes: tuple[int, ...]) -> str:
+        names, level = [self._file.package], self._file.message_type
+        for index in indexes:
+            messages = [message for message in level if not message.options.map_entry]
+            if index >= len(messages):
+                raise MalformedError
+            names.append(messages[index].name)
+            level = messages[index].nested_type
+        return ".".join(filter(None, names))
+
+    def _parser(self, name: str) -> Callable[[bytes], object]:
+        descriptor = self._pool.FindMessageTypeByName(name)
+        parse, convert = message_factory.GetMessageClass(descriptor).FromString, self._object(descriptor, self._wanted)
+
+        def read(body: bytes) -> object:
+            try:
+                message = parse(body)
+            except DecodeError as error:
+                raise MalformedError from error
+            if self._has_proto2:
+                _check_strings(message)
+            return convert(message)
+
+        return read
+
+    def _object(self, descriptor: Any, wanted: Wanted) -> _Convert:
+        if known := self._objects.get((descriptor.full_name, wanted)):
+            return known
+        fields: list[tuple[str, bool, _Convert]] = []
+        has = message_factory.GetMessageClass(descriptor).HasField
+
+        def convert(message: Any) -> dict[str, Any]:
+            return {
+                name: convert_field(getattr(message, name))
+                for name, may_lack, convert_field in fields
+                if not may_lack or has(message, name)
+            }
+
+        self._objects[descriptor.full_name, wanted] = convert  # before its fields, which may refer to it
+        needed = [field for field in descriptor.fields if wanted.at(field.name) is not NOTHING]
+        fields += [(field.name, field.has_presence, self._field(field, wanted.at(field.name))) for field in needed]
+        return convert
+
+    def _field(self, field: Any, wanted: Wanted) -> _Convert:
+        if field.label != FieldDescriptor.LABEL_REPEATED:
+            return self._value(field, wanted)
+        is_map, most = _is_map(field), wanted.items
+        of_entry = field.message_type.fields_by_name["value"] if is_map else field
+        single = {part: self._value(of_entry, inner) for part, inner in wanted.children.items()}
+        other = self._value(of_entry, wanted.others)
+
+        def members(entries: Any) -> dict[str, Any]:
+            keys = ((str(key).lower() if isinstance(key, bool) else str(key), key) for key in entries)
+            return {
+                name: single.get(name, other)(entries[key]) for name, key in keys if wanted.is_whole or name in single
+            }
+
+        return members if is_map else lambda items: [single.get(n, other)(item) for n, item in enumerate(items[:most])]
+
+    def _value(self, field: Any, wanted: Wanted) -> _Convert:
+        if field.enum_type is not None:
+            symbols = {value.number: value.name for value in reversed([*field.enum_type.values])}
+            return lambda number: symbols.get(number, number)
+        if (descriptor := field.message_type) is None:
+            return base64_of if field.type == FieldDescriptor.TYPE_BYTES else _as_is
+        names = descriptor.fields_by_name
+        if descriptor.file.name == _WRAPPERS:
+            inner = self._value(names["value"], wanted)
+            return lambda wrapper: inner(wrapper.value)
+        if descriptor.full_name == "google.protobuf.Timestamp" and {*names} == {"seconds", "nanos"}:
+            moment = wanted.moment("utc")
+            return lambda time: moment(time.seconds * NS["s"] + time.nanos)
+        as_object = self._object(descriptor, wanted)
+        if descriptor.full_name == "confluent.type.Decimal" and {"value", "scale"} <= {*names}:
+            return lambda number: (
+                decimal_of(number.value, number.scale)
+                if abs(number.scale) <= MAX_SCALE and len(number.value) <= MAX_DECIMAL_BYTES
+                else as_object(number)
+            )
+        return as_object
+
+
+def _as_is(value: object) -> object:
+    return value
+
+
+def _is_map(field: Any) -> bool:
+    return field.message_type is not None and bool(field.message_type.GetOptions().map_entry)
+
+
+def _indexes(body: bytes) -> tuple[tuple[int, ...], int]:
+    """The message indexes at the start of a body, and their length in bytes."""
+    at = 0
+
+    def number() -> int:
+        nonlocal at
+        zigzag = 0
+        for place, byte in enumerate(body[at : at + _VARINT_BYTES]):
+            zigzag |= (byte & 0x7F) << 7 * place
+            if byte < 0x80 and not zigzag & 1:
+                at += place + 1
+                return (zigzag & (1 << 64) - 1) >> 1
+            if byte < 0x80:
+                break
+        raise MalformedError
+
+    if (count := number()) > MAX_DEPTH:
+        raise MalformedError
+    return tuple(number() for _ in range(count)) or (0,), at
+
+
+def _check_strings(message: Any) -> None:
+    """The parser does not check the strings of proto2. It returns those that are not UTF-8 as bytes."""
+    for field, value in type(message).ListFields(message):
+        if _is_map(field):
+            if any(isinstance(key, bytes) for key in value):
+                raise MalformedError
+            field, items = field.message_type.fields_by_name["value"], value.values()
+        else:
+            items = value if field.label == FieldDescriptor.LABEL_REPEATED else (value,)
+        for item in items:
+            if isinstance(item, Message):
+                _check_strings(item)
+            elif isinstance(item, bytes) and field.type == FieldDescriptor.TYPE_STRING:
+                raise MalformedError
+
+
+def _without_extensions(file: Any) -> Any:
+    """A copy of a file's descriptor in which extensions are unknown fields."""
+    copy = descriptor_pb2.FileDescriptorProto()
+    copy.CopyFrom(file)
+    copy.ClearField("extension")
+    messages = [*copy.message_type]
+    while messages:
+        message = messages.pop()
+        message.ClearField("extension")
+        messages += message.nested_type
+    return copy

@@ -1,0 +1,120 @@
+"""Read values that have a schema: that of the value's id, or of the pipeline's schema file (docs/formats.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from decimal import Decimal
+from itertools import repeat
+from math import isfinite
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from surecount.audit.records import reasons, rules
+from surecount.audit.records.avro_documents import AvroDocuments
+from surecount.audit.records.protobuf_documents import ProtobufDocuments
+from surecount.audit.records.rules import MISSING, Parts
+from surecount.audit.records.wanted import EVERYTHING, MalformedError, Wanted
+from surecount.audit.records.wide_ints import Mask
+from surecount.registry.client import Client
+from surecount.registry.schemas import PREFIX_BYTES, InvalidSchemaError, Schema
+
+if TYPE_CHECKING:
+    from surecount.engine.spec import Format
+
+Content = dict[str, Any] | bytes | str
+"""The document of an Avro or Protobuf value, the JSON text of a JSON Schema value, or the reason of a reject."""
+
+_Read = Callable[[bytes], object]
+_MALFORMED = {"avro": reasons.NOT_AVRO, "protobuf": reasons.NOT_PROTOBUF}
+
+
+class SchemaFormat:
+    """Reads the ``wanted`` parts of values. Timestamps are texts unless these say otherwise."""
+
+    def __init__(self, format_: Format, wanted: Wanted = EVERYTHING) -> None:
+        self._format, self._wanted = format_, wanted
+        self._client = None if format_.registry is None else Client(format_.registry)
+        self._readers: dict[int | None, _Read | str] = {}
+        self.is_json = format_.kind == "json-schema"
+
+    def contents(self, values: Sequence[bytes]) -> list[Content]:
+        """Read values. Raises :class:`surecount.registry.schemas.UnavailableError` if the registry does not answer."""
+        if self._client is None:
+            assert self._format.schema is not None
+            return list(map(self._content, repeat(self._reader(self._format.schema)), values))
+        prefixes = [value[:PREFIX_BYTES] for value in values]
+        readers = self._by_prefix(self._client, {*prefixes})
+        return [
+            self._content(readers[head], value[PREFIX_BYTES:]) for head, value in zip(prefixes, values, strict=True)
+        ]
+
+    def _by_prefix(self, client: Client, prefixes: set[bytes]) -> dict[bytes, _Read | str]:
+        """The reader for the values with each prefix, or why they are rejected. Unknown ids may be known next time."""
+        ids = {head: int.from_bytes(head) for head in prefixes if len(head) == PREFIX_BYTES and head[0] == 0}
+        schemas = client.by_ids({*ids.values()})
+        readers: dict[bytes, _Read | str] = {}
+        for head in prefixes:
+            if head not in ids:
+                readers[head] = reasons.NOT_WIRE_FORMAT if head else reasons.EMPTY
+            elif (schema := schemas.get(ids[head])) is None:
+                readers[head] = reasons.UNKNOWN_SCHEMA
+            else:
+                readers[head] = self._reader(schema) if isinstance(schema, Schema) else reasons.INVALID_SCHEMA
+        return readers
+
+    def _reader(self, schema: Schema) -> _Read | str:
+        if schema.id not in self._readers:
+            try:
+                self._readers[schema.id] = self._compiled(schema)
+            except InvalidSchemaError:
+                self._readers[schema.id] = reasons.INVALID_SCHEMA
+        return self._readers[schema.id]
+
+    def _compiled(self, schema: Schema) -> _Read | str:
+        if schema.kind != self._format.kind:
+            return reasons.INVALID_SCHEMA
+        if schema.kind == "avro":
+            return AvroDocuments(schema, self._wanted)
+        return ProtobufDocuments(schema, self._wanted, self._format.message) if schema.kind == "protobuf" else bytes
+
+    def _content(self, read: _Read | str, body: bytes) -> Content:
+        if isinstance(read, str):
+            return read
+        try:
+            content = read(body)
+        except MalformedError:
+            return _MALFORMED[self._format.kind]
+        return content if isinstance(content, dict | bytes) else reasons.NOT_AN_OBJECT
+
+
+class DocumentPaths:
+    """Takes the values at some paths of documents as columns, as ``JsonPaths`` does of JSON texts."""
+
+    def __init__(self, paths: Collection[Parts]) -> None:
+        self._paths = paths
+
+    def read(self, values: Sequence[dict[str, Any] | None]) -> tuple[dict[Parts, list[Any]], Mask]:
+        """Returns a column for each path, and whether each document is None."""
+        found: dict[Parts, list[Any]] = {(): [*values]}
+        for path in self._paths:
+            for length in range(1, len(path) + 1):
+                if path[:length] not in found:
+                    found[path[:length]] = _children(found[path[: length - 1]], path[length - 1])
+        return {path: _as_parsed(found[path]) for path in self._paths}, np.array([v is None for v in values], bool)
+
+
+def _children(parents: list[Any], part: str | int) -> list[Any]:
+    if isinstance(part, str) and {*map(type, parents)} == {dict}:
+        return [parent.get(part) for parent in parents]
+    return [None if child is MISSING else child for child in map(rules.child, parents, repeat(part))]
+
+
+def _as_parsed(column: list[Any]) -> list[Any]:
+    """Replace finite floats and decimals by their text, as the JSON parser does."""
+    if {float, Decimal}.isdisjoint(map(type, column)):
+        return column
+    return [
+        str(value).encode() if type(value) is Decimal or (type(value) is float and isfinite(value)) else value
+        for value in column
+    ]

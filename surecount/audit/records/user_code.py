@@ -1,0 +1,78 @@
+"""Call a user's function, and wait while it or the schema registry says that something is down."""
+
+from __future__ import annotations
+
+import importlib
+import time
+from collections.abc import Callable
+from threading import current_thread, main_thread
+from typing import Any, TypeVar
+
+from surecount.audit.records import reasons
+from surecount.audit.records.reasons import RejectedError
+from surecount.errors import Retry, SurecountError
+from surecount.foreign_text import visible
+from surecount.kafka.reader import NoAnswerError
+
+_T = TypeVar("_T")
+
+PATIENCE_S = 20.0
+_FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 2.0
+
+
+def retried(call: Callable[[], _T]) -> _T:
+    """Call until it does not raise Retry. After ``PATIENCE_S``, raises NoAnswerError: an outage is no verdict."""
+    deadline, pause_s = time.monotonic() + PATIENCE_S, _FIRST_PAUSE_S
+    while True:
+        try:
+            return call()
+        except Retry as error:
+            if time.monotonic() >= deadline:
+                raise _gave_up(error) from error
+        time.sleep(pause_s)
+        pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
+
+
+def _gave_up(error: Retry) -> NoAnswerError:
+    if isinstance(error, SurecountError):
+        return NoAnswerError(f"the audit cannot decode records: {error.message}", error.hint)
+    return NoAnswerError(
+        f"the audit cannot decode records: your function still raises Retry: {visible(str(error)[:300])}",
+        "audit again when what the function needs is back",
+    )
+
+
+def call_user_code(call: Callable[[], _T], *expected: type[Exception], reason: str = reasons.DECODE_FAILED) -> _T:
+    """Call a user's code, and reject the record for ``reason`` if it raises. It is called again after Retry.
+
+    ``expected`` exceptions pass through. All others become RejectedError, even SystemExit. Only a KeyboardInterrupt in
+    the main thread ends the program, as the operator pressed Ctrl+C.
+    """
+    passing: tuple[type[Exception], ...] = (Retry, *expected)
+
+    def guarded() -> _T:
+        try:
+            return call()
+        except passing:
+            raise
+        except BaseException as error:
+            if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+                raise
+            raise RejectedError(reason) from error
+
+    return retried(guarded)
+
+
+def load(path: str, setting: str = "source.decode") -> Callable[[Any], object]:
+    """Import the function ``module:name`` that a setting names. Raises SurecountError."""
+    module_name, _, name = path.partition(":")
+    try:
+        function = getattr(importlib.import_module(module_name), name)
+    except (ImportError, AttributeError) as error:
+        raise SurecountError(
+            f"{setting} = {path!r} cannot be loaded: {error}",
+            "keep its module beside the pipeline file: the audit also needs it for records of earlier runs",
+        ) from error
+    if not callable(function):
+        raise SurecountError(f"{setting} = {path!r} is {function!r}; it must be a function")
+    return function  # type: ignore[no-any-return]
