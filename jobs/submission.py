@@ -16,6 +16,7 @@ from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
 from surecount.config import JobKind, Pipeline, load, parse
+from surecount.config.kept_rules import following
 from surecount.errors import SurecountError
 from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
 from surecount.udfs.worker import MEMORY
@@ -44,7 +45,7 @@ def run(
     ``bundles`` returns the bundle of each Python operator by name. ``settings`` are Flink settings of this job alone.
     """
     arguments = _arguments(description)
-    pipeline = load(arguments.pipeline)
+    pipeline = following(load(arguments.pipeline), arguments.zones)
     name = arguments.name or default_name(pipeline, kind, arguments.pathway)
     if pipeline.performance.replace_internals:
         plan_without_beam()
@@ -192,6 +193,11 @@ def _arguments(description: str | None) -> argparse.Namespace:
         "--earlier", type=_pipelines, default=os.environ.get("SURECOUNT_EARLIER", []), metavar="FILE",
         help="a JSON list of the settings of the runs that the snapshot descends from, the oldest first; "
         "the default is $SURECOUNT_EARLIER",
+    )  # fmt: skip
+    parser.add_argument(
+        "--zones", type=lambda path: json.loads(Path(path).read_bytes()), default=os.environ.get("SURECOUNT_ZONES", {}),
+        metavar="FILE", help="follow the time zone rules that a run has in the ledger, and not the installed tzdata; "
+        "the default is $SURECOUNT_ZONES",
     )  # fmt: skip
     parser.add_argument(
         "--await-savepoint", action="store_true",

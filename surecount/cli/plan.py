@@ -12,6 +12,7 @@ from rich.text import Text
 from surecount.cli.console import Trimmed
 from surecount.config import Pipeline, format_duration
 from surecount.config.describe import condition_text, field_text, place_text, time_text, window_text
+from surecount.kafka.settings import KAFKA_RETENTION_MS
 
 
 def plan(pipeline: Pipeline) -> dict[str, Any]:
@@ -42,6 +43,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
                 "count": True,
                 "sum": [*map(field_text, aggregate.sums)],
                 "window": window_text(aggregate.window),
+                **({"tzdata": rules[-1].version} if (rules := aggregate.window.rules) else {}),
             }
             for aggregate in spec.aggregates
         ],
@@ -61,7 +63,21 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
             "memory": f"up to {pipeline.performance.batch_records:,} records at a time are held in Python and the JVM",
             "fixed": f"{pipeline.state.buckets} buckets and max parallelism {pipeline.state.max_parallelism} "
             "cannot change while state is kept",
+            **_retention(pipeline),
         },
+    }
+
+
+def _retention(pipeline: Pipeline) -> dict[str, str]:
+    """Not a warning: the topics may keep their records for longer than the default."""
+    longest = max((aggregate.windows for aggregate in pipeline.aggregate), key=lambda window: window.length_ms)
+    if longest.length_ms + pipeline.source.out_of_orderness <= KAFKA_RETENTION_MS:
+        return {}
+    return {
+        "retention": f"a window of {window_text(longest)} outlives Kafka's default retention "
+        f"({format_duration(KAFKA_RETENTION_MS)}): its result is exact, but deleted records cannot be recounted. Keep "
+        "`surecount audit --follow` running, which proves it without them, or raise retention.ms; `surecount doctor` "
+        "checks your topics"
     }
 
 
@@ -127,4 +143,5 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
 def _counts(aggregate: dict[str, Any]) -> str:
     what = ", ".join(["count", *(f"sum of {field}" for field in aggregate["sum"])])
     per = f"{', '.join(aggregate['key'])} and " if aggregate["key"] else ""
-    return "\n".join([f"{what} per {per}{aggregate['window']}", *(f"where {one}" for one in aggregate["where"])])
+    rules = f" (tzdata {aggregate['tzdata']})" if "tzdata" in aggregate else ""
+    return "\n".join([f"{what} per {per}{aggregate['window']}{rules}", *(f"where {one}" for one in aggregate["where"])])

@@ -350,6 +350,9 @@ class Pipeline(Model):
         """The spec for workers of the job that reads the raw topics."""
         time = self.source.event_time
         event_time = specs.EventTime() if time == "kafka" else time.spec()
+        # By other rules than the windows', a local time near midnight would count in the wrong day.
+        if event_time.zone and (same := [one for one in self.aggregate if one.zone == event_time.zone]):
+            event_time = replace(event_time, rules=same[0].windows.rules)
         of_source = {field.place: field for field in (*self.source.id_fields, event_time.field) if field}
         declared = {field.place: field for aggregate in self.aggregate for field in aggregate.declared} | of_source
         return specs.Spec(

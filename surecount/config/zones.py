@@ -10,6 +10,9 @@ from zoneinfo import ZoneInfo
 
 from surecount.engine.spec import ZoneRules
 
+Rules = tuple[ZoneRules, ...]
+"""The rules that a zone follows one after the other."""
+
 
 def tzdata_version() -> str:
     """IANA's name for the installed release, such as ``2025b``."""

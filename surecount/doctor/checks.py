@@ -12,6 +12,7 @@ from surecount.doctor import (
     storage_rules,
     topic_ids,
     view_rules,
+    window_rules,
 )
 from surecount.doctor.findings import Check
 
@@ -110,6 +111,20 @@ CHECKS: tuple[Check, ...] = (
         "raise the topic's retention.ms now, and let the job catch up; the next start names records that are already "
         "deleted",
         reading_rules.unread_records,
+    ),
+    Check(
+        "window_retention",
+        "`retention.ms` of raw topics, against the longest window",
+        "a month outlives Kafka's default retention of 7 days; its result is exact, but cannot be recounted afterwards",
+        "keep `surecount audit PIPELINE --follow` running, or raise retention.ms",
+        window_rules.retention,
+    ),
+    Check(
+        "time_zones",
+        "the time zone rules of the aggregate job, against the installed tzdata",
+        "a job keeps the rules that it was started with, also if a country has changed them since",
+        "`surecount upgrade PIPELINE` applies the new rules to the windows after the open ones",
+        window_rules.time_zones,
     ),
     Check(
         "same_topics",

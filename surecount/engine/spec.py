@@ -105,6 +105,7 @@ class EventTime:
     """The field that holds a record's event time. Without a ``path``, it is Kafka's timestamp.
 
     ``format`` has ``strptime`` codes, and replaces ``unit``. ``zone`` is the IANA zone of times without an offset.
+    It follows ``rules``, those of windows in the same zone; without any, the machine's.
     """
 
     path: str | None = None
@@ -112,6 +113,7 @@ class EventTime:
     zone: str | None = None
     format: str | None = None
     at: Place | None = None
+    rules: tuple[ZoneRules, ...] = dataclass_field(default=(), compare=False)
 
     @property
     def is_text(self) -> bool:

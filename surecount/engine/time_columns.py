@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from functools import cache
+from collections.abc import Callable
+from functools import cache, partial
 
 import numpy as np
 import numpy.typing as npt
@@ -33,7 +34,9 @@ def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]
     if time.zone is None:
         ok &= has_offset
     elif (is_local := ok & ~has_offset).any():
-        seconds[is_local] -= _zone_offsets_s(seconds[is_local], time.zone)
+        seconds[is_local] -= _zone_offsets_s(
+            seconds[is_local], partial(zone_offset_s, zone=time.zone, rules=time.rules)
+        )
     if "z" in parts:
         seconds -= parts["z"]
     return seconds * 1000 + parts.get("f", 0), ok
@@ -136,12 +139,12 @@ def _second_of_day(parts: Parts, ok: Bools) -> Int32s:
     return hour * 3600 + minute * 60 + second
 
 
-def _zone_offsets_s(local_s: Int64s, zone: str, spans_s: tuple[int, ...] = (DAY_S, 900, 1)) -> Int64s:
+def _zone_offsets_s(local_s: Int64s, zone: Callable[[int], int], spans_s: tuple[int, ...] = (DAY_S, 900, 1)) -> Int64s:
     """Return a zone's offset at local times. The zone is asked about each day, and more finely where clocks change."""
     span_s = spans_s[0]
     spans = pa.array(local_s // span_s).dictionary_encode()
     starts = (spans.dictionary.to_numpy() * span_s).tolist()
-    first, last = (np.array([zone_offset_s(start + at, zone) for start in starts]) for at in (0, span_s - 1))
+    first, last = (np.array([zone(start + at) for start in starts]) for at in (0, span_s - 1))
     span = spans.indices.to_numpy()
     found: Int64s = first[span]
     if (first != last).any():

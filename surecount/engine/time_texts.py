@@ -11,11 +11,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from functools import cache
+from io import BytesIO
 from zoneinfo import ZoneInfo
 
 from surecount.engine import reasons, times
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import EventTime
+from surecount.engine.spec import EventTime, ZoneRules
 
 DAY_S = 86_400
 _EPOCH = datetime(1970, 1, 1)
@@ -93,7 +94,7 @@ def to_ms(text: str, time: EventTime) -> int:
         kind = "an ISO 8601 time; a format reads other texts" if time.format is None else f"a time as {time.format!r}"
         raise RejectedError(reasons.EVENT_TIME_OUT_OF_RANGE, f"{text[:60]!r} is not {kind}")
     try:
-        return _ms({code: part for code, part in match.groupdict().items() if part is not None}, time.zone)
+        return _ms({code: part for code, part in match.groupdict().items() if part is not None}, time)
     except ValueError as error:
         raise RejectedError(reasons.EVENT_TIME_OUT_OF_RANGE, f"{text[:60]!r}: {error}") from error
 
@@ -109,7 +110,7 @@ def setting_for(text: str) -> str | None:
     return None
 
 
-def _ms(parts: Mapping[str, str], zone: str | None) -> int:
+def _ms(parts: Mapping[str, str], time: EventTime) -> int:
     """Return the time of the parts of a text, by code; raises ValueError."""
     numbers = {code: int(parts[code]) for code in _DIGITS if code in parts and code != "f"}
     numbers |= {code: WORDS[code].index(parts[code].lower()) for code in WORDS if code in parts}
@@ -121,10 +122,10 @@ def _ms(parts: Mapping[str, str], zone: str | None) -> int:
     local_s = _days(numbers) * DAY_S + hour * 3600 + minute * 60 + second
     if "z" in parts or "Z" in parts:
         offset_s = _stated_offset_s(parts.get("z", "Z"))
-    elif zone is None:
+    elif time.zone is None:
         raise ValueError('it has no offset; a zone accepts it, such as zone = "UTC"')
     else:
-        offset_s = zone_offset_s(local_s, zone)
+        offset_s = zone_offset_s(local_s, time.zone, time.rules)
     return (local_s - offset_s) * 1000 + int(parts.get("f", "")[:3].ljust(3, "0"))
 
 
@@ -152,8 +153,24 @@ def _stated_offset_s(text: str) -> int:
     return (hours * 3600 + minutes * 60) * (-1 if text[0] == "-" else 1)
 
 
-def zone_offset_s(local_s: int, zone: str) -> int:
-    """Return a zone's offset at a local time, in seconds. Where clocks change, it is the offset before the change."""
+def zone_offset_s(local_s: int, zone: str, rules: tuple[ZoneRules, ...] = ()) -> int:
+    """Return a zone's offset at a local time, in seconds. Where clocks change, it is the offset before the change.
+
+    Without ``rules``, those of this machine apply.
+    """
+    for edition in reversed(rules):
+        offset_s = _offset_s(_zone_of(edition.tzif), local_s)
+        if edition.since_ms is None or (local_s - offset_s) * 1000 >= edition.since_ms:
+            return offset_s
+    return _offset_s(ZoneInfo(zone), local_s)
+
+
+@cache
+def _zone_of(tzif: bytes) -> ZoneInfo:
+    return ZoneInfo.from_file(BytesIO(tzif))
+
+
+def _offset_s(zone: ZoneInfo, local_s: int) -> int:
     # Earlier times are before 1970 in any zone, and the year 0 is beyond datetime.
-    offset = ZoneInfo(zone).utcoffset(_EPOCH + timedelta(seconds=max(local_s, -2 * DAY_S)))
+    offset = zone.utcoffset(_EPOCH + timedelta(seconds=max(local_s, -2 * DAY_S)))
     return int(offset.total_seconds()) if offset else 0

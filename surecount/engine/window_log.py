@@ -213,7 +213,7 @@ class WindowLog:
     def _is_incomplete(self, window: OpenWindow, manifest: Manifest) -> bool:
         """Return whether the window was open when its aggregate was removed, added, or got another window."""
         aggregate = self._spec.by_name.get(window.aggregate)
-        if aggregate is None or window.end != window_bounds.end(aggregate.window, window.start):
+        if aggregate is None or not window_bounds.is_window(aggregate.window, window.start, window.end):
             return True
         return window.start <= manifest.started.get(window.aggregate, _NOT_TOLD)[1]
 

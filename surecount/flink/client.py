@@ -12,6 +12,7 @@ from typing import Any
 import yaml
 
 from surecount import __version__
+from surecount.config.zones import tzdata_version
 from surecount.errors import SurecountError
 
 
@@ -22,6 +23,7 @@ def versions(environment: dict[str, str]) -> dict[str, str]:
         "surecount": __version__,
         "python": platform.python_version(),
         **{name: metadata.version(name) for name in ("apache-flink", "apache-beam", "pyarrow", "numpy")},
+        "tzdata": tzdata_version(),
         "jars": " ".join(jars),
     }
 

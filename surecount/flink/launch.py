@@ -52,7 +52,7 @@ class WaitingClient:
     def can_submit(self, run: Run) -> bool:
         """Whether it still waits, and has built the job that ``run`` describes."""
         built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "recovery_number", "topic_ids")
-        is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, "limits"))
+        is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, "limits", "zones"))
         return is_same and run.snapshot is not None and self.process.poll() is None
 
     def submit(self, run: Run) -> tuple[int, str]:
@@ -184,7 +184,10 @@ def _variables(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]
     # Environment variables, because the code of an earlier run would refuse an unknown argument.
     file = folder / "earlier runs.json"
     file.write_text(f"[{','.join(settings_for(before.pipeline()) for before in earlier)}]", encoding="utf-8")
+    zones = folder / "zone rules.json"
+    zones.write_text(json.dumps(run.zones), encoding="utf-8")
     return {
+        "SURECOUNT_ZONES": str(zones),
         "SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids),
         "SURECOUNT_EARLIER": str(file),
         "SURECOUNT_LIMITS": json.dumps(run.limits),

@@ -32,6 +32,7 @@ from typing import Any
 from uuid import uuid4
 
 from surecount.config import Kafka, Pathway, Pipeline, parse
+from surecount.config.kept_rules import KeptRules, following
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
 from surecount.versions import version_of
@@ -94,6 +95,7 @@ class Run:
     - ``recovery_number``: counts recoveries of the topics from a backup before this run. Stored as ``generation``.
     - ``limits``: the largest record in bytes of each output topic that allows less than the job could use. Not stored
       if it is empty, so that earlier versions can read the run.
+    - ``zones``: the rules of each aggregate's time zone, with their versions of tzdata. Not stored if it is empty.
 
     Added from later events:
 
@@ -125,6 +127,7 @@ class Run:
     refused: str | None = None
     version: int = field(default=VERSION, repr=False)
     limits: dict[str, int] = field(default_factory=dict)
+    zones: KeptRules = field(default_factory=dict, repr=False)
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
         """The pipeline of this run, with the ``properties`` and ``security`` of the ``present`` pipeline.
@@ -138,7 +141,7 @@ class Run:
             found = {pathway.name: _clients(pathway) for pathway in present.source.pathway}
             for pathway in config["source"]["pathway"]:
                 pathway |= found.get(pathway["name"], {})
-        return parse(config, f"the ledger's run {self.number}", stored=True)
+        return following(parse(config, f"the ledger's run {self.number}", stored=True), self.zones)
 
 
 class Ledger:
@@ -191,8 +194,9 @@ class Ledger:
         taken = any(name.startswith(f"{run.number:06}-run-") for name in self._folder.files())
         content = asdict(run)
         content["generation"] = content.pop("recovery_number")
-        if not run.limits:
-            del content["limits"]
+        for name in ("limits", "zones"):
+            if not content[name]:
+                del content[name]
         if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
 

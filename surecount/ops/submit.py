@@ -9,8 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from surecount.config import Job, Pipeline
+from surecount.config.kept_rules import KeptRules, kept
 from surecount.errors import SurecountError
-from surecount.flink import job_jars
+from surecount.flink import job_jars, zone_rules
 from surecount.flink.accepted import check_accepted
 from surecount.flink.client import versions
 from surecount.flink.code import check_decode, functions_of, hash_of_code, package, unzip_code, zip_code
@@ -85,7 +86,7 @@ def submit(
     with _shipped_code(start.pipeline, pipeline_file, start.code) as shipped:
         jars = job_jars.choose(flink, environment, None if start.code is None else shipped)
         settings = job_settings.to_add(flink.settings(), environment)
-        run = unsubmitted or _record(start, origin, ledger, newest(runs), shipped, jars, on_step)
+        run = unsubmitted or _record(start, origin, ledger, runs, shipped, jars, on_step)
         if run.recovery_number:
             _commit_offsets(start.job, origin)
         on_step(Step.SUBMITTING.of(job.name))
@@ -186,13 +187,13 @@ def _record(
     start: _Start,
     origin: Snapshot | None,
     ledger: Ledger,
-    last: Run | None,
+    runs: Sequence[Run],
     shipped: Path,
     jars: JobJars,
     on_step: OnStep,
 ) -> Run:
     """Add the next run, its code and its jars to the ledger. Without it, the job's snapshots could not be restored."""
-    pipeline, job = start.pipeline, start.job
+    pipeline, job, last = start.pipeline, start.job, newest(runs)
     number = last.number + 1 if last else 1
     run = Run(
         number=number,
@@ -211,6 +212,7 @@ def _record(
         topic_ids=ids_of_topics(job) or (origin.run.topic_ids if origin else {}),
         output_ids=topics.ids_of(pipeline.kafka, job.outputs),
         limits=limits_of(pipeline, job),
+        zones=_zones(pipeline, job, runs, is_rollback=start.code is not None),
         begins=first_offsets(job),
         recovery_number=origin.recovery_number if origin else last.recovery_number if last else 0,
     )
@@ -219,6 +221,10 @@ def _record(
     on_step(Step.RECORDING.of(job.name))
     ledger.add(run)
     return run
+
+
+def _zones(pipeline: Pipeline, job: Job, runs: Sequence[Run], *, is_rollback: bool = False) -> KeptRules:
+    return {} if job.is_relay else kept(zone_rules.for_run(pipeline, runs, None if is_rollback else now_ms()))
 
 
 def _commit_offsets(job: Job, origin: Snapshot | None) -> None:
@@ -249,6 +255,7 @@ def build_successor(
         expected = replace(
             last, job_id=ledger.job_id(last.number + 1), parallelism=parallelism, bounded=False,
             config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped), limits=limits_of(pipeline, job),
+            zones=_zones(pipeline, job, runs),
         )  # fmt: skip
         with build_ahead(
             pipeline, flink, job_jars.choose(flink, environment).environment, job, expected, shipped.parent,

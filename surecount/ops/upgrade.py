@@ -14,7 +14,7 @@ from surecount.flink.client import versions
 from surecount.flink.code import check_decode, functions_of, hash_of_code, package
 from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.flink.run_ledger import Run, TakenError
+from surecount.flink.run_ledger import Run, TakenError, now_ms
 from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.ops.life import Life, noted
 from surecount.ops.upgrade_plan import Downtime, Plan, plan
@@ -58,7 +58,7 @@ class Upgrade:
                     f"the ledger does not know job {running[job].id}", "surecount did not start it on this cluster"
                 )
             downtime = self._downtime(running[job], run) if run else None
-            found.append(plan(self.pipeline, job, run, code_hash, now, parallelism, downtime, runs))
+            found.append(plan(self.pipeline, job, run, code_hash, now, parallelism, downtime, runs, now_ms()))
         return found
 
     def run(

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from surecount.config import Job, Pipeline, format_duration
-from surecount.config.describe import condition_text, field_text
+from surecount.config import Job, Pipeline
+from surecount.config.describe import condition_text, field_text, window_text
 from surecount.engine.aggregate_changes import added_measures
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
+from surecount.flink import zone_rules
 from surecount.flink.job_jars import SHIPPED, hashes
 from surecount.flink.run_ledger import Run, config_of
 from surecount.ops.restore_rules import Refusal, refused_successor
@@ -63,13 +64,18 @@ def plan(
     parallelism: int | None = None,
     downtime: Downtime | None = None,
     runs: Sequence[Run] = (),
+    now_ms: int | None = None,
 ) -> Plan:
-    """Plan the upgrade of a job from ``run``, one of its ``runs``. ``parallelism`` defaults to that of ``run``."""
+    """Plan the upgrade of a job from ``run``, one of its ``runs``. ``parallelism`` defaults to that of ``run``.
+
+    With ``now_ms``, the plan also says from when new time zone rules apply.
+    """
     if run is None:
         return Plan(job, None, ("the job is new",))
     was = run.pipeline()
     changes = (
         *_aggregates(was, pipeline),
+        *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
         *_settings(config_of(was), config_of(pipeline)),
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
@@ -94,8 +100,8 @@ def _aggregates(was: Pipeline, now: Pipeline) -> Iterator[str]:
 
 
 def _aggregate(was: Aggregate, now: Aggregate) -> Iterator[str]:
-    if was.window_ms != now.window_ms:
-        windows = f"{format_duration(was.window_ms)} → {format_duration(now.window_ms)}"
+    if was.window != now.window:
+        windows = f"{window_text(was.window)} → {window_text(now.window)}"
         yield f"window {windows}; open windows keep their bounds"
     if was.where != now.where:
         before, after = (" and ".join(map(condition_text, one.where)) or "not set" for one in (was, now))

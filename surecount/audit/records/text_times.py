@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import lru_cache
+from io import BytesIO
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
@@ -73,7 +74,8 @@ class TextTimes:
             _UNITS[setting.unit] if has_unit else _pattern(setting.format or ""), re.ASCII
         ).fullmatch
         self._usual = _USUAL[setting.unit] if has_unit else None
-        self._zone = None if setting.zone is None else ZoneInfo(setting.zone)
+        editions = [(rules.since_ms or NEVER, ZoneInfo.from_file(BytesIO(rules.tzif))) for rules in setting.rules]
+        self._zone = None if setting.zone is None else editions or [(NEVER, ZoneInfo(setting.zone))]
 
     def read(self, text: str) -> int:
         """Convert one text."""
@@ -177,8 +179,15 @@ def _offset_s(text: str) -> int | None:
     return None if hours > 23 or minutes > 59 else int(f"{text[0]}1") * (hours * 3_600 + minutes * 60)
 
 
-def _ahead_s(zone: ZoneInfo, local_s: int) -> int:
-    """How far a zone is ahead of UTC at a local time. Around a change of clocks, this is the offset before it."""
+def _ahead_s(zone: Sequence[tuple[int, ZoneInfo]], local_s: int) -> int:
+    """How far a zone is ahead of UTC at a local time. Around a change of clocks, this is the offset before it.
+
+    The zone is a list of rules, each with the time in ms from which it applies.
+    """
     # Earlier times are rejected whatever the offset is, and the year 0 is none for Python.
-    offset = zone.utcoffset(_EPOCH + timedelta(seconds=min(max(local_s, -(10**6)), _LAST_LOCAL_S)))
-    return int((offset or timedelta()).total_seconds())
+    local, ahead_s = _EPOCH + timedelta(seconds=min(max(local_s, -(10**6)), _LAST_LOCAL_S)), 0
+    for since_ms, rules in zone:
+        by_these = int((rules.utcoffset(local) or timedelta()).total_seconds())
+        if since_ms <= (local_s - by_these) * 1_000:
+            ahead_s = by_these
+    return ahead_s

@@ -1,7 +1,10 @@
 """The windows of the job and of the audit, against known dates and against ``zoneinfo``."""
 
+import json
+import os
 import random
 from datetime import datetime, timedelta
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -129,3 +132,13 @@ def test_job_and_audit_agree_where_new_rules_take_over(rule):
         same = starts == window_bounds.starts(window_of(length, "Europe/Berlin"), times)
         assert same[times < since].all()
         assert length == "1 h" or not same.all()
+
+
+@pytest.mark.skipif(not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA names no folder")
+def test_arroyos_month_is_thirty_days():
+    folder = Path(os.environ["SURECOUNT_REAL_DATA"], "arroyo")
+    times = np.array([ms(json.loads(line)["timestamp"]) for line in (folder / "cars.json").read_text().splitlines()])
+    theirs = json.loads((folder / "month_loose_watermark.json").read_text())
+    for length, start in (("30 days", theirs["month"]), ("1 month", "2023-09-01T00:00")):
+        for starts in (window_bounds.starts(window_of(length), times), audited(window_of(length)).start_of(times)):
+            assert starts.tolist() == [ms(f"{start}Z")] * theirs["count"]
