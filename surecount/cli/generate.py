@@ -37,7 +37,7 @@ def generate(
 ) -> None:
     """Send generated events, and print their expected results.
 
-    Missing source topics are created. The expected results are the count and sums of each full window.
+    Missing source topics are created. The expected results are the count and measures of each full window.
     """
     loaded = config.load(pipeline)
     options = Options(

@@ -83,13 +83,15 @@ class Sample:
 def _path(layout: Layout, role: str) -> str:
     """Return the place of the first field with a role that can be spoiled, or an empty text if there is none.
 
-    Roles are ``key`` (any required field, a key if possible), ``time``, ``sum``, ``exact`` (a decimal that is not
-    rounded), ``header``, ``kafka key``, or a type for the first key or sum of this type.
+    Roles are ``key`` (any required field, a key if possible), ``time``, ``sum`` (a measured number), ``exact`` (a
+    decimal that is not rounded), ``header``, ``kafka key``, or a type for the first key or sum of this type.
     """
     data, shape = layout.plan.spec, layout.plan.shapes[0]
     # Other aggregates may want only some events of this shape.
     sure = [one for one in shape.wanted_by if not one.where or one.where == shape.made_for]
-    sums = [field for aggregate in sure for field in aggregate.sums]
+    amounts = {*layout.plan.factors, *layout.plan.varied}
+    measured = [field for aggregate in sure for field in aggregate.measured if spot(field) in amounts]
+    sums = [field for field in measured if field.type not in ("string", "bool")]
     keys = [field for aggregate in sure for field in aggregate.key]
     required = [field for field in (*keys, *data.needs(sure)[0]) if not field.optional and field.type != "any"]
     fields = {

@@ -7,6 +7,7 @@ window, from 1. If events have several shapes, the rounds take them in turn.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -14,8 +15,9 @@ from functools import cached_property
 import numpy as np
 
 from surecount.config import Pipeline, format_duration
-from surecount.engine import spec
+from surecount.engine import spec, window_bounds
 from surecount.errors import SurecountError
+from surecount.generator import windows
 from surecount.generator.domain import Domain, Routes, domains
 from surecount.generator.field_types import FLOAT_STEP, Value, reading, spot
 from surecount.generator.options import Options
@@ -26,6 +28,7 @@ __all__ = ["FLOAT_STEP", "Ints", "Plan", "in_unit", "plan"]
 
 _CARDINALITY = 10
 _TURNS = 60
+_DISTINCT_TURNS = 3_000
 
 
 @dataclass(frozen=True)
@@ -35,7 +38,8 @@ class Plan:
     Times are in ms since 1970. ``digits`` has a pair (stride, values) for each key field except the first one of the
     first aggregate: the field has value number ``key // stride % values``. ``domains`` are the values that pass the
     checks. Fields are named by their place (:func:`surecount.generator.field_types.spot`). ``notes`` tells the user
-    about changed or surprising options.
+    about changed or surprising options. ``bounds`` are those of the first aggregate's windows, from ``start_ms`` on,
+    unless they are the multiples of ``window_ms``.
     """
 
     spec: spec.Spec
@@ -49,6 +53,7 @@ class Plan:
     domains: dict[str, Domain]
     notes: tuple[str, ...]
     shapes: tuple[Shape, ...] = ()
+    bounds: Ints | None = dataclasses.field(default=None, compare=False)
 
     @cached_property
     def is_even(self) -> bool:
@@ -59,12 +64,15 @@ class Plan:
             for field in fields
         )
         readings = {(spot(field), reading(field)) for field in fields}
-        return not self.spec.filters and all(plain) and len(readings) == len(self.domains)
+        only_sums = not any(aggregate.others for aggregate in self.spec.aggregates)
+        return only_sums and not self.spec.filters and all(plain) and len(readings) == len(self.domains)
 
-    @property
+    @cached_property
     def period(self) -> int:
         """The number of rounds after which their values repeat. It is short if each round has to be read."""
-        return self.per_window if self.is_even else min(self.per_window, _TURNS * len(self.shapes))
+        kinds = {measure.kind for aggregate in self.spec.aggregates for measure in aggregate.others}
+        turns = _DISTINCT_TURNS if "distinct" in kinds else _TURNS
+        return self.per_window if self.is_even else min(self.per_window, turns * len(self.shapes))
 
     def rounds(self, index: Ints) -> Ints:
         """Return the round of each event, below :attr:`period`."""
@@ -84,10 +92,20 @@ class Plan:
         """The event time and the unique ids. They differ from event to event, and meet all conditions."""
         return frozenset(_steady(self.spec, self.domains))
 
-    @property
+    @cached_property
     def window_ms(self) -> int:
-        """The window length of the first aggregate."""
-        return self.spec.aggregates[0].window_ms
+        """The window length of the first aggregate; if its windows differ, that of the longest one with events."""
+        return self.spec.aggregates[0].window_ms if self.bounds is None else int(np.diff(self.bounds).max())
+
+    def start_of(self, window: int) -> int:
+        """Return the start of a window of the first aggregate. They are numbered from 0."""
+        return self.start_ms + window * self.window_ms if self.bounds is None else int(self.bounds[window])
+
+    def window_at(self, ms: int) -> int:
+        """Return the number of the window that contains a time."""
+        if self.bounds is None:
+            return (ms - self.start_ms) // self.window_ms
+        return int(np.searchsorted(self.bounds, ms, side="right")) - 1
 
     @property
     def events_per_window(self) -> int:
@@ -96,8 +114,11 @@ class Plan:
 
     def times(self, index: Ints) -> Ints:
         """Return event times: evenly spaced, with the first event of each window at the window's start."""
-        windows, number = np.divmod(index, self.events_per_window)
-        return self.start_ms + windows * self.window_ms + number * self.window_ms // self.events_per_window
+        window, number = np.divmod(index, self.events_per_window)
+        if self.bounds is None:
+            return self.start_ms + window * self.window_ms + number * self.window_ms // self.events_per_window
+        starts = self.bounds[window]
+        return starts + number * (self.bounds[window + 1] - starts) // self.events_per_window
 
     @property
     def end_ms(self) -> int:
@@ -124,6 +145,13 @@ class Plan:
         """A factor for the amounts of each summed field, so that no two fields have the same sums."""
         paths = dict.fromkeys(spot(field) for aggregate in self.spec.aggregates for field in aggregate.sums)
         return {path: number for number, path in enumerate(paths, start=1)}
+
+    @cached_property
+    def varied(self) -> dict[str, int]:
+        """A factor for each field of other measures than sums, unless its values are those of a key, time or id."""
+        names = dict.fromkeys(spot(one.field) for aggregate in self.spec.aggregates for one in aggregate.others)
+        free = (name for name in names if not self.follows_key(name) and name not in self.steady)
+        return {name: self.factors.get(name, n) for n, name in enumerate(free, start=len(self.factors) + 1)}
 
     @cached_property
     def ids(self) -> tuple[str, ...]:
@@ -162,9 +190,13 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
             f"{per_window * keys:,} events in a window of {format_duration(window)} are too many",
             "give fewer --keys or a lower --rate",
         )
-    span = -(-options.events * window // (per_window * keys))
-    start = _start(options, window, span, now_ms, notes)
-    check_windows(data.event_time, start, start + span, window)
+    leading, in_window = data.aggregates[0], per_window * keys
+    start = _start(options, leading, -(-options.events // in_window), now_ms, notes)
+    # One window more, since the event after the last one has a time, too.
+    bounds = None if windows.is_regular(leading) else windows.listed(leading, start, options.events // in_window + 1)
+    span = _span(options.events, in_window, window, bounds)
+    _check_past(options, start, span, now_ms)
+    check_windows(data.event_time, start, start + span, leading, bounds)
     if options.disorder_ms and options.disorder_ms >= pipeline.source.out_of_orderness:
         notes.append(
             f"--disorder {format_duration(options.disorder_ms)} is not below source.out_of_orderness = "
@@ -184,6 +216,7 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
         domains=passing,
         notes=tuple(notes),
         shapes=kinds,
+        bounds=bounds,
     )
     _check_values(run)
     if pipeline.has_ingest:
@@ -298,7 +331,7 @@ def _check_values(run: Plan) -> None:
     filtered = {spot(condition.field) for condition in run.spec.filters}
     for name, factor in run.factors.items():
         domain = run.domains[name]
-        if name not in filtered and not domain.absent:
+        if name not in filtered and name not in run.varied and not domain.absent:
             made = range(factor, factor * run.period + 1, factor)
             unlisted = domain.allowed is not None and any(value not in domain for value in made)
             step = domain.type.step
@@ -362,28 +395,39 @@ def _per_window(rate: float, keys: int, window_ms: int, notes: list[str]) -> int
     return per_window
 
 
-def _start(options: Options, window_ms: int, span_ms: int, now_ms: int, notes: list[str]) -> int:
+def _start(options: Options, aggregate: spec.Aggregate, filled: int, now_ms: int, notes: list[str]) -> int:
+    """Return the first event time. At full speed, the ``filled`` windows are by default the last that are over."""
+    start = window_bounds.start(aggregate.window, now_ms if options.start_ms is None else options.start_ms)
     if options.start_ms is None:
-        start = now_ms // window_ms * window_ms
-        if options.rate is None:
-            start -= -(-span_ms // window_ms) * window_ms
+        start = windows.earlier(aggregate, start, filled if options.rate is None else 0)
         if start < 0:
+            span = format_duration(filled * aggregate.window_ms)
             raise SurecountError(
-                f"{options.events:,} events would span {format_duration(span_ms)}, and begin before 1970",
+                f"{options.events:,} events would span {span}, and begin before 1970",
                 "give more --keys or fewer --events",
             )
-        return start
-    start = options.start_ms // window_ms * window_ms
-    if start != options.start_ms:
+    elif start < 0:
+        raise SurecountError("the window of --start begins before 1970", "give a later --start")
+    elif start != options.start_ms:
         notes.append(f"starts {format_duration(options.start_ms - start)} before --start, at the start of a window")
-    end = start if options.rate is not None else start + span_ms
+    return start
+
+
+def _span(events: int, in_window: int, window_ms: int, bounds: Ints | None) -> int:
+    """Return the time that the events take."""
+    if bounds is None:
+        return -(-events * window_ms // in_window)
+    return int(bounds[-2] - bounds[0]) - (-(events % in_window) * int(bounds[-1] - bounds[-2]) // in_window)
+
+
+def _check_past(options: Options, start_ms: int, span_ms: int, now_ms: int) -> None:
+    end = start_ms if options.rate is not None else start_ms + span_ms
     if end > now_ms:
         raise SurecountError(
             f"--start and {options.events:,} events over {format_duration(span_ms)} would end "
             f"{format_duration(end - now_ms)} in the future, where event times are rejected",
             "give an earlier --start, more --keys or fewer --events",
         )
-    return start
 
 
 def _digits(data: spec.Spec, keys: int, passing: Mapping[str, Domain], routes: Routes) -> dict[str, tuple[int, int]]:

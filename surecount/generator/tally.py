@@ -6,16 +6,17 @@ conditions on the former, and its round those on the latter. Keys and rounds are
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
 from surecount.engine import spec
 from surecount.errors import SurecountError
-from surecount.generator.field_types import NULL, UnusableError, Value, spot, type_of
+from surecount.generator.field_types import FLOAT_STEP, NULL, UnusableError, Value, spot, type_of
 from surecount.generator.plan import Ints, Plan
 from surecount.generator.values import of_keys, of_rounds
 
@@ -23,12 +24,20 @@ Mask = NDArray[np.bool_]
 Key = tuple[Value | None, ...]
 
 
+class Group(NamedTuple):
+    """The events of one shape that a key of an aggregate gets: these ``rounds`` of the shape, for these key numbers."""
+
+    events: Events
+    rounds: frozenset[int]
+    numbers: list[int]
+
+
 class Tally:
     """The events of a window of the first aggregate. Raise SurecountError if the pipeline would reject one."""
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._shapes = [_Events(plan, number) for number in range(len(plan.shapes))]
+        self._shapes = [Events(plan, number) for number in range(len(plan.shapes))]
         self._wanted = {
             aggregate.name: [events.wanted(aggregate) for events in self._shapes] for aggregate in plan.spec.aggregates
         }
@@ -65,12 +74,34 @@ class Tally:
                 found[key] = [total + times * amount for total, amount in zip(before, amounts, strict=True)]
         return found
 
+    def groups(self, aggregate: spec.Aggregate) -> dict[Key, list[Group]]:
+        """Return the events of each key."""
+        found: dict[Key, list[Group]] = defaultdict(list)
+        for events, (keys, rounds) in zip(self._shapes, self._wanted[aggregate.name], strict=True):
+            if not keys.any() or not rounds.any():
+                continue
+            columns = [events.read(field) or [None] * len(keys) for field in aggregate.key]
+            numbers: dict[Key, list[int]] = defaultdict(list)
+            for number in np.flatnonzero(keys).tolist():
+                numbers[tuple(column[number] for column in columns)].append(number)
+            turns = frozenset(np.flatnonzero(rounds).tolist())
+            for key, of_key in numbers.items():
+                found[key].append(Group(events, turns, of_key))
+        return found
 
-class _Events:
+    def is_inexact(self, field: spec.Field) -> bool:
+        """Whether a float has values whose sums may be rounded."""
+        shapes = (events for events in self._shapes if field.type == "float" and events.needs(field))
+        return any(value and Fraction(value) % Fraction(FLOAT_STEP) for one in shapes for value in one.read(field))
+
+
+class Events:
     """The texts of one shape, for each key number or each of its rounds. ``weights`` says how often a round occurs."""
 
     def __init__(self, plan: Plan, number: int) -> None:
         self._plan, self._shape = plan, plan.shapes[number]
+        self.number = number
+        self._read: dict[spec.Field, list[Value | None]] = {}
         rounds = np.arange(number, plan.period, len(plan.shapes))
         self.weights = plan.per_window // plan.period + (rounds < plan.per_window % plan.period)
         self._texts = {
@@ -81,8 +112,17 @@ class _Events:
             if name not in plan.steady
         }
 
+    def needs(self, field: spec.Field) -> bool:
+        """Whether an aggregate that may want these events measures a field."""
+        return any(field in aggregate.measured for aggregate in self._shape.wanted_by)
+
     def read(self, field: spec.Field) -> list[Value | None]:
         """Return a field's values by key number or by round; none if the shape lacks it."""
+        if field not in self._read:
+            self._read[field] = self._values(field)
+        return self._read[field]
+
+    def _values(self, field: spec.Field) -> list[Value | None]:
         texts = self._texts.get(spot(field), [])
         lenient = self._plan.spec.lenient or field.place.kind != "value"
         try:

@@ -13,7 +13,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from surecount.config import format_duration
-from surecount.engine import spec
+from surecount.config.describe import window_text
+from surecount.engine import spec, window_bounds
 from surecount.errors import SurecountError
 
 Ints = NDArray[np.int64]
@@ -78,19 +79,25 @@ def precision_ms(time: spec.EventTime) -> int:
     return next((ms for some, ms in _PRECISIONS if not codes(time) & set(some)), 1)
 
 
-def check_windows(time: spec.EventTime, start_ms: int, end_ms: int, window_ms: int) -> None:
-    """Raise SurecountError if a written time of this span could be read as one in another window."""
+def check_windows(
+    time: spec.EventTime, start_ms: int, end_ms: int, aggregate: spec.Aggregate, bounds: Ints | None
+) -> None:
+    """Raise SurecountError if a written time of this span could be read as one in another window.
+
+    ``bounds`` are those of the aggregate's windows, unless they are the multiples of their length.
+    """
     step = precision_ms(time)
     zone = _forms(time)[0][1] if time.format else UTC
     days = [*range(start_ms - DAY_MS, end_ms + 2 * DAY_MS, DAY_MS)] if zone is not UTC else []
-    if window_ms % step or any(_offset_ms(ms, zone) % step for ms in days):
+    is_cut = aggregate.window_ms % step if bounds is None else (bounds % step).any()
+    if is_cut or any(_offset_ms(ms, zone) % step for ms in days):
         unit = "whole seconds" if step == 1_000 else f"steps of {format_duration(step)}"
         raise SurecountError(
-            f"event times in {unit} do not fit windows of {format_duration(window_ms)}",
+            f"event times in {unit} do not fit windows of {window_text(aggregate.window)}",
             f"use windows of {unit}, or a more precise event time",
         )
     for at, back in _set_back(zone, days):
-        if start_ms < at + back and at < end_ms and (at - back) // window_ms != (at + back - 1) // window_ms:
+        if start_ms < at + back and at < end_ms and window_bounds.start(aggregate.window, at + back - 1) > at - back:
             raise SurecountError(
                 f"clocks in {time.zone} are set back at {_local(at, UTC):%Y-%m-%dT%H:%MZ}, and the format has no "
                 "offset: some generated times would be read as earlier ones",

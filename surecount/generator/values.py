@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+from functools import cache
+from itertools import count
 
 from surecount.generator.domain import Domain
 from surecount.generator.field_types import NULL, UnusableError, Value
@@ -23,7 +25,7 @@ def of_keys(plan: Plan, domain: Domain, name: str, numbers: Ints, *, nullable: b
 
 
 def of_rounds(plan: Plan, shape: Shape, name: str, rounds: Ints) -> list[str]:
-    """Return the JSON texts of a sum, or of a field of conditions. A nullable one is null in one round of three."""
+    """Return the JSON texts of a measured field, or one of conditions. A nullable one is null in one round of three."""
     domain = shape.domains[name]
     some = domain.some()
     texts = []
@@ -31,12 +33,34 @@ def of_rounds(plan: Plan, shape: Shape, name: str, rounds: Ints) -> list[str]:
         turn = number // len(plan.shapes)
         if name in shape.nullable and turn % 3 == 1:
             texts.append(NULL)
+        elif name in plan.varied:
+            texts.append(_varied(plan, domain, some, plan.varied[name], turn))
         elif name in plan.factors:
             amount = (number + 1) * plan.factors[name] * domain.type.step
             texts.append(_amount(domain, amount if amount in domain else some[turn % len(some)], turn))
         else:
             texts.append(domain.text(some[turn % len(some)]))
     return texts
+
+
+def _varied(plan: Plan, domain: Domain, some: list[Value], factor: int, turn: int) -> str:
+    """Return a value in no order, so that least, greatest and latest differ.
+
+    The last third of a window repeats the values of the first. So a late event may have a new value, or a known one.
+    """
+    turns = -(-plan.period // len(plan.shapes))
+    values = turns - turns // 3
+    number = (turn * _stride(values) + values // 2) % values
+    if not domain.limit:
+        return domain.text(domain.numbered([number], values)[0])
+    amount = (number + 1) * factor * domain.type.step
+    return _amount(domain, amount if amount in domain else some[number % len(some)], turn)
+
+
+@cache
+def _stride(values: int) -> int:
+    """Return a large step that visits each of so many values once."""
+    return next(step for step in count(values * 3 // 5) if math.gcd(step, values) == 1)
 
 
 def _amount(domain: Domain, value: Value, turn: int) -> str:
