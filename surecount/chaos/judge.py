@@ -10,7 +10,9 @@ Rules for the final records, each with the kind of its violations:
    right, its sums (``wrong_sum``). A full window that ends later may have less, but not more. An aggregate has
    ``Answer.keys`` keys: those that are in most of its full windows. Any other key is ``surplus``. If there are fewer,
    each key that a closed window lacks is ``lost``. Answers with unknown amounts are skipped. If an answer names
-   its keys, these are the expected ones, each with its own count and sums.
+   its keys, these are the expected ones, each with its own count and sums. If the count is right, so are the other
+   measures (``wrong_measure``). A distinct count may lack a value for each record that is marked as a lower bound.
+   Corrections have this mark if they come after the horizon, and only then (``lower_bound``).
 2. A window has at most one result (``doubled``).
 3. There are as many rejects of each reason as expected (``rejected``), and the books have as many filtered records
    for each aggregate (``filtered``).
@@ -32,13 +34,15 @@ Rule for both:
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import TypeGuard
 
 from surecount.audit import Amount
+from surecount.chaos import measures
 from surecount.chaos.seen import Expected, Output, Record, Verdict, Violation
 from surecount.chaos.windows import Number, UnreadableError, Window, WindowReader, rfc3339
+from surecount.config.describe import window_text
 from surecount.generator.answers import Amounts, Answer
 from surecount.kafka.partition import TopicPartition
 
@@ -58,10 +62,10 @@ def judge(
     """Check all rules; ``live`` must be in the order of arrival, ``final`` may be in any order.
 
     ``filtered`` is this account of the books, by aggregate.
-    Raise ValueError if two answers have the same aggregate and window length.
+    Raise ValueError if two answers have the same aggregate, window length and start.
     """
     found = _Violations()
-    reader = _Reader(expected.answers, found)
+    reader = _Reader(expected, found)
     ordered = sorted(final, key=lambda record: (record.output, record.topic_partition, record.offset))
     read: list[_Read] = [(record, reader.read(record)) for record in ordered]
     windows = list(filter(_is_part, read))
@@ -107,6 +111,10 @@ def _judge_windows(expected: Expected, windows: Iterable[_Part], found: _Violati
             name = _name(expected.answers[window.answer], window.key, window.start)
             found.add("doubled", f"{name}: expected one result, found {_at(first)} and {_at(record)}")
         before.append(part)
+        if expected.spec and window.measures:
+            answer = expected.answers[window.answer]
+            for text in measures.wrong_marks(expected.spec.by_name[answer.aggregate], expected.spec.horizon_ms, window):
+                found.add("lower_bound", f"{_name(answer, window.key, window.start)} in {_at(record)}: {text}")
     for index, answer in enumerate(expected.answers):
         if not answer.unknown:
             _judge_amounts(answer, expected.closed_ms, parts[index], found)
@@ -119,7 +127,8 @@ def _judge_amounts(
     often = Counter(key for start in starts for key in windows.get(start, ()))
     usual = sorted(often, key=lambda key: (-often[key], key))[: answer.keys]
     keys = {key.encode(): amounts for key, amounts in answer.by_key.items()}
-    keys = keys or dict.fromkeys(usual, Amounts(answer.count, answer.sums))
+    measured = {key.encode(): of_key for key, of_key in answer.measures.items()}
+    keys = keys or dict.fromkeys(measured or usual, Amounts(answer.count, answer.sums))
     for start in starts:
         closed = start + answer.window_ms <= closed_ms
         there = windows.get(start, {})
@@ -128,6 +137,10 @@ def _judge_amounts(
             if kind := _violation(whole, parts, closed):
                 text = " + ".join(f"{_amount(answer, part)} in {_at(record)}" for record, part in parts) or "nothing"
                 found.add(kind, f"{_name(answer, key, start)}: expected {Amount(*whole)}, found {text}")
+            elif key in measured and sum(part.records for _, part in parts) == whole.records:
+                for text in measures.differences(measured[key], [part for _, part in parts]):
+                    where = ", ".join(_at(record) for record, _ in parts)
+                    found.add("wrong_measure", f"{_name(answer, key, start)}: {text}, in {where}")
         for key in sorted(there.keys() - set(keys)):
             where = ", ".join(_at(record) for record, _ in there[key])
             name = _name(answer, key, start)
@@ -177,6 +190,16 @@ def _judge_filtered(expected: Mapping[str, int], booked: Mapping[str, int], foun
         if booked.get(name, 0) != expected.get(name, 0):
             numbers = f"expected {expected.get(name, 0):,}, found {booked.get(name, 0):,}"
             found.add("filtered", f"filtered records of {name}: {numbers}")
+
+
+def unjudged(expected: Expected) -> Iterator[str]:
+    """Say for which aggregates no window is compared with an answer, and why."""
+    for aggregate in expected.spec.aggregates if expected.spec else ():
+        answers = [answer for answer in expected.answers if answer.aggregate == aggregate.name]
+        if any(one.windows and one.start_ms + one.window_ms <= expected.closed_ms for one in answers):
+            continue
+        why = answers[0].unknown or f"no window of {window_text(aggregate.window)} began and closed during the run"
+        yield f"{aggregate.name} is not judged: {why}; only the audit has checked its books"
 
 
 def comparable(live: Sequence[Record], earlier: int, final: Iterable[Record]) -> list[Record]:
@@ -237,8 +260,8 @@ def _judge_order(answers: Sequence[Answer], windows: Iterable[_Part], found: _Vi
 class _Reader:
     """Parse records and check rule 9."""
 
-    def __init__(self, answers: Sequence[Answer], found: _Violations) -> None:
-        self._windows = WindowReader(answers)
+    def __init__(self, expected: Expected, found: _Violations) -> None:
+        self._windows = WindowReader(expected.answers, expected.spec.aggregates if expected.spec else ())
         self._found = found
 
     def read(self, record: Record) -> Window | None:

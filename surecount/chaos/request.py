@@ -10,7 +10,9 @@ from pathlib import Path
 
 from surecount.chaos.schedule import Fault
 from surecount.chaos.seen import TimelineEvent
-from surecount.config import Pipeline, format_duration
+from surecount.config import Pipeline
+from surecount.config.describe import window_text
+from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.generator.answers import expected
 from surecount.generator.options import Options
@@ -93,18 +95,33 @@ def check(pipeline: Pipeline, request: Request) -> None:
         )
     now_ms = time.time_ns() // 1_000_000
     options = load_options(pipeline, request, now_ms)
-    planned = plan(pipeline, replace(options, spool="" if request.spool else None), now_ms)
+    planned = plan(of_load(pipeline, request), replace(options, spool="" if request.spool else None), now_ms)
     expected(planned)
-    shortest_ms = shortest_window_ms(pipeline)
-    needed_ms = planned.hold_ms + 3 * shortest_ms
+    needed_ms = planned.hold_ms + 3 * shortest_window_ms(pipeline)
     if request.minutes * 60_000 < needed_ms:
         raise SurecountError(
             f"--minutes {request.minutes:g} is too short to judge a window: the shortest is "
-            f"{format_duration(shortest_ms)}",
-            f"give --minutes {needed_ms / 60_000 + 1:.0f} or more",
+            f"{window_text(_shortest(pipeline).window)}",
+            f"give --minutes {needed_ms / 60_000 + 1:.0f} or more, or try a copy of the file with windows of seconds",
         )
+
+
+def of_load(pipeline: Pipeline, request: Request) -> Pipeline:
+    """Return the pipeline as the generator gets it.
+
+    It fills the windows of the first aggregate, and holds late events back for one of them. If that is too long for the
+    run, the aggregate with the shortest windows comes first.
+    """
+    if pipeline.spec().aggregates[0].window_ms + 3 * shortest_window_ms(pipeline) < request.minutes * 60_000:
+        return pipeline
+    name = _shortest(pipeline).name
+    return pipeline.model_copy(update={"aggregate": sorted(pipeline.aggregate, key=lambda one: one.name != name)})
 
 
 def shortest_window_ms(pipeline: Pipeline) -> int:
     """Return the length of the shortest windows."""
-    return min(aggregate.window_ms for aggregate in pipeline.spec().aggregates)
+    return _shortest(pipeline).window_ms
+
+
+def _shortest(pipeline: Pipeline) -> Aggregate:
+    return min(pipeline.spec().aggregates, key=lambda aggregate: aggregate.window_ms)

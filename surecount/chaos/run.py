@@ -16,9 +16,9 @@ from surecount import config
 from surecount.audit import Difference, Report, audit
 from surecount.audit.books.report import joined
 from surecount.chaos.inject import Injector
-from surecount.chaos.judge import comparable, judge
+from surecount.chaos.judge import comparable, judge, unjudged
 from surecount.chaos.load import Load
-from surecount.chaos.request import Listener, Request, check, load_options, shortest_window_ms
+from surecount.chaos.request import Listener, Request, check, load_options, of_load, shortest_window_ms
 from surecount.chaos.schedule import TRANSACTION_TIMEOUT_S, schedule
 from surecount.chaos.seen import Account, Expected, Verdict
 from surecount.chaos.spool_process import SpoolProcess
@@ -160,7 +160,7 @@ class _Run:
         self._life.start(pipeline.jobs, parallelism=1)
         began_ms = _now_ms()
         options = load_options(pipeline, self._request, began_ms)
-        planned = plan(pipeline, options, began_ms)
+        planned = plan(of_load(pipeline, self._request), options, began_ms)
         with Watcher(pipeline, self._flink, self._listener.happened) as watcher:
             try:
                 return self._run_and_judge(watcher, options, planned, began_ms)
@@ -173,7 +173,8 @@ class _Run:
         pipeline = self._pipeline
         with ExitStack() as running:
             spool = running.enter_context(self._spool()) if self._request.spool else None
-            load = running.enter_context(Load(pipeline, replace(options, spool=spool.address if spool else None)))
+            options = replace(options, spool=spool.address if spool else None)
+            load = running.enter_context(Load(of_load(pipeline, self._request), options))
             self._inject_faults(watcher, load, spool, self._max_age_ms(began_ms, planned))
             # Windows that end before this have closed. Later ones lack the late events that were not sent any more.
             closed_ms = watcher.newest_end_ms - planned.hold_ms
@@ -188,7 +189,11 @@ class _Run:
         watcher.check()
         self._listener.step("judging")
         answers = expected(planned).answers
-        output = Expected(answers, closed_ms, dict(sent.rejected), planned.out_of_orderness_ms, dict(sent.filtered))
+        output = Expected(
+            answers, closed_ms, dict(sent.rejected), planned.out_of_orderness_ms, dict(sent.filtered), planned.spec
+        )
+        for note in unjudged(output):
+            watcher.add_event("note", note)
         filtered = {one.aggregate: one.filtered for one in books.books}
         live = comparable(watcher.live, earlier, final)
         return self._account(began_ms, watcher, sent, books, judge(output, live, final, filtered))

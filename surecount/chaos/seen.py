@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from surecount.audit import Report
+from surecount.engine.spec import Spec
 from surecount.generator.answers import Answer
 from surecount.kafka.partition import TopicPartition
 
@@ -33,10 +34,10 @@ class Record:
 class Expected:
     """The expected output.
 
-    ``answers`` has the count and sums of each window, over its result and corrections. Windows that end by
+    ``answers`` has the count and measures of each window, over its result and corrections. Windows that end by
     ``closed_ms``, in ms since 1970, must be complete. ``rejected`` is the number of rejects by reason. No result may
     come earlier than ``out_of_orderness_ms`` after its window's end. ``filtered`` is the number of filtered records by
-    aggregate.
+    aggregate. ``spec`` is needed for other measures than sums, and for windows with a zone or an anchor.
     """
 
     answers: tuple[Answer, ...]
@@ -44,6 +45,7 @@ class Expected:
     rejected: dict[str, int]
     out_of_orderness_ms: int
     filtered: dict[str, int] = field(default_factory=dict)
+    spec: Spec | None = None
 
 
 @dataclass(frozen=True)

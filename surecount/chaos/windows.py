@@ -5,20 +5,23 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from functools import lru_cache
+from types import MappingProxyType
 from typing import Any, Literal, NamedTuple
 
 import orjson
 
 from surecount.audit.records import times
+from surecount.engine import window_bounds
+from surecount.engine.spec import Aggregate, Field
 from surecount.generator.answers import Answer
+from surecount.generator.field_types import type_of
 
 Number = int | Decimal | float
 
 _RESULT = ("aggregate", "key", "start", "end", "count", "sum")
-_FIELDS = {"results": _RESULT, "corrections": (*_RESULT, "late_by_ms")}
 _STRING = re.compile(r'"(?:[^"\\]|\\.)*"')
 _WHITE_SPACE = re.compile(r"[ \t\n\r]")
 _DECIMAL = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.([0-9]+))?")
@@ -33,7 +36,9 @@ class Window(NamedTuple):
     """A parsed result or correction.
 
     ``answer`` is the index of the answer for its aggregate. ``key`` is the key as JSON. ``start`` and ``end`` are in ms
-    since 1970. ``sums`` are in the answer's order, or empty if the answer has unknown amounts.
+    since 1970. ``sums`` are in the answer's order, or empty if the answer has unknown amounts. ``measures`` has
+    the other measures by kind and field, with ``latest_time`` in ms since 1970. ``lower_bound`` has fields of
+    ``distinct``.
     """
 
     answer: int
@@ -42,43 +47,124 @@ class Window(NamedTuple):
     end: int
     records: int
     sums: tuple[Number, ...]
+    measures: Mapping[str, Mapping[str, Any]] = MappingProxyType({})
+    lower_bound: tuple[str, ...] = ()
+    late_by_ms: int = 0
 
 
 class WindowReader:
     """Parse results and corrections of the aggregates that have an answer.
 
-    Raise ValueError if two answers have the same aggregate and window length.
+    ``aggregates`` describe windows and measures. One that is not among them has only sums, and the windows of its
+    answers. Raise ValueError if two answers have the same aggregate, window length and start.
     """
 
-    def __init__(self, answers: Sequence[Answer]) -> None:
+    def __init__(self, answers: Sequence[Answer], aggregates: Sequence[Aggregate] = ()) -> None:
         self._answers = answers
-        self._indexes = {(answer.aggregate, answer.window_ms): index for index, answer in enumerate(answers)}
+        self._aggregates = {aggregate.name: aggregate for aggregate in aggregates}
+        self._members = {aggregate.name: _members(aggregate) for aggregate in aggregates}
         self._keys: dict[bytes, bytes] = {}
-        if len(self._indexes) < len(answers):
-            raise ValueError("two answers have the same aggregate and window length")
+        self._index = lru_cache(maxsize=4096)(self._find)
+        if len({(answer.aggregate, answer.window_ms, answer.start_ms) for answer in answers}) < len(answers):
+            raise ValueError("two answers have the same aggregate, window length and start")
 
     def read(self, output: Literal["results", "corrections"], value: bytes) -> Window:
         """Parse the value of a record; raise UnreadableError if its format is wrong."""
         record = _load(value)
-        fields = _FIELDS[output]
-        if output == "results" and isinstance(record, dict) and record.get("partial") is True:
-            fields = (*fields, "partial")
-        if not isinstance(record, dict) or tuple(record) != fields:
+        if not isinstance(record, dict):
+            raise UnreadableError(f"not an object with the fields {', '.join(_RESULT)}")
+        name = record.get("aggregate")
+        members = self._members.get(name, {}) if isinstance(name, str) else {}
+        fields = (*_RESULT, *members)
+        if output == "corrections":
+            fields += ("lower_bound", "late_by_ms") if "lower_bound" in record else ("late_by_ms",)
+        elif record.get("partial") is True:
+            fields += ("partial",)
+        if tuple(record) != fields:
             raise UnreadableError(f"not an object with the fields {', '.join(fields)}")
         start, end = _time(record["start"]), _time(record["end"])
-        name, count, late_by = record["aggregate"], record["count"], record.get("late_by_ms", 0)
-        index = self._indexes.get((name, end - start)) if isinstance(name, str) else None
-        if index is None:
-            raise UnreadableError("unknown aggregate or window length")
-        answer = self._answers[index]
-        if start % answer.window_ms:
-            raise UnreadableError("start is not the start of a window")
+        count, late_by = record["count"], record.get("late_by_ms", 0)
+        index = self._index(name if isinstance(name, str) else "", start, end)
         if type(count) is not int or count < 1:
             raise UnreadableError("count is not a positive integer")
         if type(late_by) is not int or late_by < 0:
             raise UnreadableError("late_by_ms is not an integer of 0 or more")
         key = _key(record["key"])
-        return Window(index, self._keys.setdefault(key, key), start, end, count, _sums(record["sum"], answer))
+        sums = _sums(record["sum"], self._answers[index])
+        window = Window(index, self._keys.setdefault(key, key), start, end, count, sums)
+        if not members and "lower_bound" not in record:
+            return window
+        measures = {kind: _measures(kind, of_kind, record, window) for kind, of_kind in members.items()}
+        lower_bound = _lower_bound(record, members.get("distinct", ()))
+        return window._replace(measures=measures, lower_bound=lower_bound, late_by_ms=late_by)
+
+    def _find(self, name: str, start: int, end: int) -> int:
+        """Return the index of the answer whose time span has a window, or else of the aggregate's first one."""
+        aggregate = self._aggregates.get(name)
+        own = {
+            index: answer
+            for index, answer in enumerate(self._answers)
+            if answer.aggregate == name and (aggregate is not None or answer.window_ms == end - start)
+        }
+        if not own or (aggregate is not None and window_bounds.end(aggregate.window, start) != end):
+            raise UnreadableError("unknown aggregate or window length")
+        if start % (end - start) if aggregate is None else window_bounds.start(aggregate.window, start) != start:
+            raise UnreadableError("start is not the start of a window")
+        return next((index for index, answer in own.items() if answer.start_ms <= start < answer.end_ms), min(own))
+
+
+def _members(aggregate: Aggregate) -> dict[str, list[Field]]:
+    """Return the members of a result that follow ``sum``, each with its fields."""
+    members: dict[str, list[Field]] = {}
+    for measure in aggregate.others:
+        for kind in ("latest", "latest_time") if measure.kind == "latest" else (measure.kind,):
+            members.setdefault(kind, []).append(measure.field)
+    return members
+
+
+def _measures(kind: str, fields: Sequence[Field], record: Mapping[str, Any], window: Window) -> dict[str, Any]:
+    given, names = record[kind], [field.name for field in fields]
+    if not isinstance(given, dict) or [*given] != names:
+        raise UnreadableError(f"{kind} is not an object with the fields {', '.join(names)}, in this order")
+    if kind == "latest_time" and any((given[name] is None) != (record["latest"][name] is None) for name in names):
+        raise UnreadableError("only one of latest and latest_time is null")
+    return {field.name: _measure(kind, field, given[field.name], window) for field in fields}
+
+
+def _measure(kind: str, field: Field, value: Any, window: Window) -> Any:
+    what, fewest = f"{kind} of {field.name}", 0 if field.optional else 1
+    if kind == "distinct":
+        if type(value) is not int or not 0 <= value <= window.records:
+            raise UnreadableError(f"{what} is not an integer from 0 to count")
+        return value
+    if value is None:
+        if fewest:
+            raise UnreadableError(f"{what} is null, though the field is required")
+        return None
+    if kind == "latest_time":
+        if (ms := _parsed(value) if isinstance(value, str) else None) is None or not window.start <= ms < window.end:
+            raise UnreadableError(f"{what} is not a time within the window")
+        return ms
+    if kind == "avg":
+        is_pair = isinstance(value, dict) and [*value] == ["sum", "count"] and type(value["count"]) is int
+        if not is_pair or not (fewest * window.records or 1) <= value["count"] <= window.records:
+            raise UnreadableError(f"{what} is not an object with a sum, and the count of its values")
+        return {"sum": _number(what, type_of(field).total(0), value["sum"]), "count": value["count"]}
+    if field.type not in ("string", "bool"):
+        return _number(what, type_of(field).total(0), value)
+    if type(value) is not (str if field.type == "string" else bool):
+        raise UnreadableError(f"{what} is not a {field.type}")
+    return value
+
+
+def _lower_bound(record: Mapping[str, Any], fields: Sequence[Field]) -> tuple[str, ...]:
+    if "lower_bound" not in record:
+        return ()
+    given = record["lower_bound"]
+    names = given["distinct"] if isinstance(given, dict) and [*given] == ["distinct"] else None
+    if not isinstance(names, list) or not names or names != [field.name for field in fields if field.name in names]:
+        raise UnreadableError("lower_bound does not list fields of distinct")
+    return tuple(names)
 
 
 @lru_cache(maxsize=4096)
@@ -148,7 +234,7 @@ def _sums(value: object, answer: Answer) -> tuple[Number, ...]:
         return ()
     if tuple(value) != tuple(answer.sums):
         raise UnreadableError(f"the fields of sum are not {', '.join(answer.sums) or 'none'}, in this order")
-    return tuple([_sum(path, total, value[path]) for path, total in answer.sums.items()])
+    return tuple([_number(f"the sum of {path}", total, value[path]) for path, total in answer.sums.items()])
 
 
 def _is_number(value: object) -> bool:
@@ -157,8 +243,8 @@ def _is_number(value: object) -> bool:
     return type(value) is int or (type(value) is float and math.isfinite(value))
 
 
-def _sum(path: str, total: Number, value: object) -> Number:
-    """Parse a sum, which must have the type and the scale of the answer's ``total``."""
+def _number(what: str, total: Number, value: object) -> Number:
+    """Parse a number, which must have the type and the scale of ``total``."""
     if isinstance(total, float):
         if isinstance(value, int | float) and _is_number(value):
             return _double(value)
@@ -170,7 +256,7 @@ def _sum(path: str, total: Number, value: object) -> Number:
                 return number
     elif type(value) is int:
         return value
-    raise UnreadableError(f"the sum of {path} is not written as {type(total).__name__}, such as {total}")
+    raise UnreadableError(f"{what} is not written as {type(total).__name__}, such as {total}")
 
 
 def _double(value: float) -> Number:

@@ -41,7 +41,7 @@ def test_any_sums_and_keys_are_read_exactly(n: int, tax: Decimal, heat: float, w
     record = {**RESULT, "key": {"who": who}, "sum": {"n": n, "tax": f"{tax:f}", "heat": heat}}
     window = READER.read("results", written(record))
     assert json.loads(window.key) == {"who": who}
-    assert window[2:] == (START, START + 60_000, 3, (n, tax, heat))
+    assert window[2:6] == (START, START + 60_000, 3, (n, tax, heat))
 
 
 def test_a_correction_also_says_how_late_it_is() -> None:
