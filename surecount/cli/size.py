@@ -29,6 +29,9 @@ def size(
     replicas: Annotated[int, typer.Option(min=1, help="Keep this many replicas of each topic.")] = 3,
     slots: Annotated[int, typer.Option(min=1, help="Give each TaskManager up to this many slots.")] = 2,
     as_json: AsJson = False,
+    values: Annotated[
+        int | None, typer.Option(min=1, help="Expect this many distinct values in a window, over all its keys.")
+    ] = None,
 ) -> None:
     """Estimate the slots, memory, disk and network that a pipeline needs.
 
@@ -40,7 +43,8 @@ def size(
         raise SurecountError(f"--retention: {error}") from error
     if not math.isfinite(rate):
         raise SurecountError(f"--rate {rate}: not a rate", "write 1000 for a thousand records a second")
-    found = estimate(config.load(pipeline), Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots))
+    load = Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots, values)
+    found = estimate(config.load(pipeline), load)
     if as_json:
         print_json(dataclasses.asdict(found))
     else:

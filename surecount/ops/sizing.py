@@ -11,8 +11,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from surecount.config import Job, Pipeline
-from surecount.engine.spec import Aggregate, Field
+from surecount.config import Job, Pipeline, format_duration
+from surecount.config.describe import window_text
+from surecount.engine.spec import Aggregate
+from surecount.ops import measure_sizes
 
 MIB = 1 << 20
 
@@ -29,6 +31,10 @@ PARTIAL_S = 3.8e-6
 """For each key and window in a batch: 5,000,000 records over 1,000,000 keys."""
 AGGREGATE_S = 0.5e-6
 """For each aggregate after the first: 5,000,000 records by three keys."""
+MEASURE_S = 0.05e-6
+"""For each min, max, avg and latest: batches of 100,000 records over 1,000 keys, outside of Flink."""
+DISTINCT_S = 0.6e-6
+"""For each distinct count, measured in the same way."""
 INGEST_S = 8.2e-6
 """In the ingest job: 5,500,000 records, of which 10 % are duplicates."""
 _MEASURED_BYTES = 60
@@ -46,6 +52,8 @@ ID_MEMORY_BYTES = 15
 """Memory for an event id: 13.5 B with its digest, and an eighth for the slice that the horizon is about to pass."""
 ID_STATE_BYTES = 34
 """State for an event id and its digest: 20 B, and 70 % for runs that RocksDB has not compacted away yet."""
+DISTINCT_WORKER_BYTES = 88 * MIB
+"""Memory for sets of distinct values, whatever their size: 48 MiB of recent segments, and 40 MiB to merge or count."""
 # Limits in the jobs' code: docs/limits.md, decisions 0018 and 0031.
 _MAX_BATCH = 16 * MIB
 _BUNDLE = 48 * MIB
@@ -68,8 +76,6 @@ _RECORD_OVERHEAD = 20
 """Offset, timestamp and lengths of a record in a Kafka batch."""
 _ORIGIN_HEADERS = 170
 """The headers that ingest adds to a record."""
-_WIDE_SUM = 140
-"""A sum of floats in state: an integer in units of 2**-1074."""
 _COMPACTED = 256 << 10
 """What the log of a window may grow by in a bucket before it is merged."""
 _KEPT_CHECKPOINTS = 4
@@ -85,6 +91,7 @@ class Load:
     - ``value_bytes``, ``key_bytes``: the mean size of a record's value, and of a text in an aggregate's key.
     - ``retention_ms``, ``replicas``: of all topics.
     - ``slots``: slots of a TaskManager.
+    - ``values``: for each ``distinct``, the different values of all keys in a window; None for one in each record.
     """
 
     rate: float
@@ -94,6 +101,7 @@ class Load:
     retention_ms: int = 7 * 86_400_000
     replicas: int = 3
     slots: int = 2
+    values: int | None = None
 
 
 @dataclass(frozen=True)
@@ -147,19 +155,39 @@ def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
     # How many different keys are expected among the records of a batch.
     distinct = load.keys * -math.expm1(-batch / load.keys)
     aggregates = len(pipeline.aggregate)
-    return RECORD_S + size + AGGREGATE_S * (aggregates - 1) + PARTIAL_S * aggregates * distinct / batch
+    others = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
+    measuring = sum(DISTINCT_S if measure.kind == "distinct" else MEASURE_S for measure in others)
+    return RECORD_S + size + measuring + AGGREGATE_S * (aggregates - 1) + PARTIAL_S * aggregates * distinct / batch
 
 
 def state_bytes(pipeline: Pipeline, load: Load) -> int:
-    """Return the most that the state of open windows takes."""
+    """Return the most that the state of open windows takes, without distinct values."""
     total = 0.0
-    for aggregate in pipeline.aggregate:
-        spec = aggregate.spec()
-        open_windows = 1 + math.ceil(pipeline.source.out_of_orderness / aggregate.window)
+    for aggregate in pipeline.spec().aggregates:
         # Beside each merged segment of a bucket, as much again is appended before the next merge.
-        rows = 2 * _keys(load, spec) * _row_bytes(spec, load.key_bytes)
-        total += open_windows * (rows + _COMPACTED * pipeline.state.buckets)
+        rows = 2 * _keys(load, aggregate) * measure_sizes.row_bytes(aggregate, load.key_bytes)
+        total += _windows(aggregate, pipeline.source.out_of_orderness) * (rows + _COMPACTED * pipeline.state.buckets)
     return round(total)
+
+
+def distinct_bytes(pipeline: Pipeline, load: Load) -> int:
+    """Return the most that the sets of distinct values take: those of open windows, and those within the horizon."""
+    total = 0.0
+    for aggregate in _with_distinct(pipeline):
+        kept = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
+        records = load.rate * aggregate.window.longest_ms / 1000
+        fields = sum(measure.kind == "distinct" for measure in aggregate.others)
+        total += kept * fields * measure_sizes.set_bytes(records, load.values, pipeline.state.buckets)
+    return round(total)
+
+
+def _with_distinct(pipeline: Pipeline) -> list[Aggregate]:
+    return [one for one in pipeline.spec().aggregates if any(measure.kind == "distinct" for measure in one.others)]
+
+
+def _windows(aggregate: Aggregate, behind_ms: int) -> int:
+    """Return how many windows are in state at most, if each is kept for so long after its end."""
+    return 1 + math.ceil(behind_ms / aggregate.window_ms)
 
 
 def ids(pipeline: Pipeline, load: Load) -> int:
@@ -181,12 +209,6 @@ def _keys(load: Load, aggregate: Aggregate) -> float:
     if not aggregate.key:
         return 1
     return min(load.keys, max(1.0, load.rate * aggregate.window_ms / 1000))
-
-
-def _row_bytes(aggregate: Aggregate, key_bytes: int) -> int:
-    """Return the size of a key with its count and sums in state (surecount/engine/partials.py)."""
-    keys = sum(4 + key_bytes if field.type == "string" else 8 for field in aggregate.key)
-    return keys + 8 + sum(_WIDE_SUM if field.type == "float" else 8 for field in aggregate.sums)
 
 
 @dataclass(frozen=True)
@@ -236,7 +258,9 @@ def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Mem
     keeps_values = pipeline.source.decode is None
     heap = _READ_AHEAD + 2 * _MAX_BATCH + _SINK_BUFFER + (_WHOLE_VALUES if keeps_values else 0)
     of_ids = ID_MEMORY_BYTES * ids(pipeline, load) / parallelism.get(pipeline.ingest_job, 1)
-    worker = max(_LEAST_WORKER, round(WORKER_SPARE * (WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + of_ids)))
+    of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else 0
+    parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + of_ids + of_sets
+    worker = max(_LEAST_WORKER, round(WORKER_SPARE * parts))
     total_heap = _FRAMEWORK + round(load.slots * heap * _G1_SPARE)
     direct = _FRAMEWORK + load.slots * _DIRECT
     rocksdb, workers = load.slots * _ROCKSDB, load.slots * worker
@@ -248,9 +272,12 @@ def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Mem
 
 
 def _disk(pipeline: Pipeline, load: Load) -> Iterator[Need]:
-    state = state_bytes(pipeline, load) + ID_STATE_BYTES * ids(pipeline, load)
+    sets = distinct_bytes(pipeline, load)
+    state = state_bytes(pipeline, load) + sets + ID_STATE_BYTES * ids(pipeline, load)
     why = "keys, windows and buckets" + (", and event ids" if pipeline.has_ingest else "")
     yield Need("disk", "state, on all TaskManagers", state, "B", why)
+    if sets:
+        yield Need("disk", "of which distinct values", sets, "B", "of open windows, and within the horizon")
     yield Need("disk", "checkpoints", _KEPT_CHECKPOINTS * state, "B", "three kept, one being written")
     kept = load.retention_ms / 1000 * load.replicas
     for topic, rate in _written(pipeline, load).items():
@@ -269,24 +296,21 @@ def _written(pipeline: Pipeline, load: Load) -> dict[str, float]:
         found[pipeline.topics.clean] = copied
     results = sum(
         _keys(load, spec) * result_bytes(spec, load.key_bytes) * 1000 / spec.window_ms
-        for spec in (aggregate.spec() for aggregate in pipeline.aggregate)
+        for spec in pipeline.spec().aggregates
     )
     return found | {pipeline.topics.results: results}
 
 
 def result_bytes(aggregate: Aggregate, key_bytes: int) -> int:
     """Return the size of a result in Kafka, with its key (docs/records.md)."""
-
-    def example(field: Field) -> str | int:
-        return "x" * key_bytes if field.type == "string" else 10**9
-
     time = "2026-01-31T23:59:00Z"
     key = {
         "aggregate": aggregate.name,
-        "key": {field.name: example(field) for field in aggregate.key},
+        "key": {field.name: measure_sizes.example(field, key_bytes) for field in aggregate.key},
         "start": time,
     }
     value = key | {"end": time, "count": 10**4, "sum": {field.name: 10**9 for field in aggregate.sums}}
+    value |= measure_sizes.examples(aggregate, key_bytes)
     return sum(len(json.dumps(part, separators=(",", ":"))) for part in (key, value)) + _RECORD_OVERHEAD
 
 
@@ -313,5 +337,13 @@ def _warnings(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> It
         yield f"state.max_parallelism is {pipeline.state.max_parallelism}, and a job needs parallelism {most}"
     if load.value_bytes > pipeline.source.max_value:
         yield f"source.max_value is {pipeline.source.max_value:,} bytes: most records would be rejected"
+    if load.values is None and (counting := _with_distinct(pipeline)):
+        yield f"{counting[0].name} counts distinct values: without --values, each record is taken to have a new one"
+    for aggregate in pipeline.spec().aggregates:
+        if aggregate.window.longest_ms > load.retention_ms:
+            yield (
+                f"windows of {aggregate.name} ({window_text(aggregate.window)}) outlast the retention of "
+                f"{format_duration(load.retention_ms)}: only `surecount audit --follow` can prove them"
+            )
     if pipeline.source.decode is not None:
         yield "source.decode is your own function: its time and memory are not included"

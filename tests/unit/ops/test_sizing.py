@@ -129,3 +129,36 @@ def test_a_total_has_one_key_and_results_have_the_names_of_fields() -> None:
     assert sizing.state_bytes(with_key(), LOAD) == sizing.state_bytes(with_key(), replace(LOAD, keys=1))
     named, plain = with_key({"path": ["a", "long", "path"], "name": "k"}), with_key("k")
     assert sizing.result_bytes(named.aggregate[0].spec(), 8) == sizing.result_bytes(plain.aggregate[0].spec(), 8)
+
+
+def metered(window: str, horizon: str = "1 h", **measures: Any) -> Pipeline:
+    source = {"topics": ["in"], "event_time": {"field": "ts"}, "horizon": horizon}
+    aggregate = {"name": "a", "key": ["key"], "window": window, **measures}
+    return config.parse({"name": "p", "source": source, "aggregate": [aggregate]}, "p.toml")
+
+
+@pytest.mark.parametrize("kind", ["min", "max", "avg", "latest", "distinct"])
+def test_each_measure_takes_time_state_and_room_in_results(kind: str) -> None:
+    bare, measuring = metered("1 min"), metered("1 min", **{kind: ["n"]})
+    before, after = needs(bare, LOAD), needs(measuring, LOAD)
+    assert all(after[what] > before[what] for what in ("state, on all TaskManagers", "p.results"))
+    times = [sizing.seconds_per_record(one, one.aggregate_job, LOAD) for one in (bare, measuring)]
+    assert times[0] < times[1]
+
+
+def test_distinct_values_take_disk_for_the_horizon_and_no_more_memory_as_they_grow() -> None:
+    hour, day = (metered("1 h", horizon, distinct=["user"]) for horizon in ("1 h", "1 d"))
+    few, many = (replace(LOAD, values=values) for values in (1_000_000, 10_000_000))
+    assert sizing.distinct_bytes(day, few) / sizing.distinct_bytes(hour, few) == pytest.approx(26 / 3)
+    assert sizing.distinct_bytes(hour, few) < sizing.distinct_bytes(hour, many) < sizing.distinct_bytes(hour, LOAD)
+    memory = [needs(one, load)["managed, Python"] for one, load in ((metered("1 h"), few), (hour, few), (hour, many))]
+    assert memory[0] < memory[1] == memory[2]
+    assert not estimate(hour, few).warnings
+    assert "without --values" in estimate(hour, LOAD).warnings[0]
+
+
+def test_a_month_has_few_results_and_outlasts_the_retention() -> None:
+    month = metered("1 month", zone="Europe/Berlin", sum=["n"])
+    assert needs(month, LOAD)["p.results"] < needs(metered("1 day", sum=["n"]), LOAD)["p.results"] / 27
+    [warning] = estimate(month, LOAD).warnings
+    assert warning.startswith("windows of a (1 month in Europe/Berlin) outlast the retention of 7 d")
