@@ -117,8 +117,10 @@ class Plan:
         window, number = np.divmod(index, self.events_per_window)
         if self.bounds is None:
             return self.start_ms + window * self.window_ms + number * self.window_ms // self.events_per_window
-        starts = self.bounds[window]
-        return starts + number * (self.bounds[window + 1] - starts) // self.events_per_window
+        starts: Ints = self.bounds[window]
+        lengths: Ints = self.bounds[window + 1] - starts
+        offsets: Ints = number * lengths // self.events_per_window
+        return starts + offsets
 
     @property
     def end_ms(self) -> int:
