@@ -125,18 +125,21 @@ class Recount:
 
         if any(len(verdict.uneven) for verdict in verdicts):
             details.append(self._read(cut, _Focus([np.sort(verdict.uneven) for verdict in verdicts]), left_out=failed))
+        unproven: list[str] = []
         for recount in details:
             recount.findings()  # the first reading has reported these
             judge(recount)
             confirmed = recount.findings()
             differences, count = [*confirmed.differences[:NAMED], *differences], count + confirmed.count
+            unproven += confirmed.notes
+        notes += [*self._unaccounted_notes(cut, books), *found.notes, *unproven, *self._ended_notes(books)]
         return Report(
             pipeline=self._pipeline.name,
             books=books,
             differences=tuple(differences),
             difference_count=count,
             rejected_by_reason=dict(sorted(accounts.reasons.items())),
-            notes=(*cut.notes, *notes, *self._unaccounted_notes(cut, books), *found.notes, *self._ended_notes(books)),
+            notes=(*cut.notes, *notes),
             seconds=seconds,
         )
 

@@ -88,7 +88,9 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         rules = spec, run.limits, pipeline.sink.max_record
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
-            found.append(ConfigVersion(pipeline, begin, run.limits))
+            # A recovery from a backup appends the outputs of earlier runs again.
+            is_copied = run.recovery_number != runs[-1].recovery_number or runs[-1].moved is not None
+            found.append(ConfigVersion(pipeline, begin, run.limits, started_ms=None if is_copied else run.started_ms))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules

@@ -112,8 +112,8 @@ class Accounts:
 
     def find(self, runs: Sequence[Run], outputs: Outputs, *, are_results: bool) -> None:
         """Add results or corrections."""
-        for index, written in outputs.written:
-            self._book(index, "results" if are_results else "corrections", written)
+        for written in outputs.written:
+            self._book(written.aggregate, "results" if are_results else "corrections", written.rows)
         end = 0
         for topic_partition, messages in runs:
             rows, end = slice(end, end + len(messages)), end + len(messages)
@@ -153,9 +153,8 @@ class Accounts:
             "before_cut": verdict.before_cut.total,
             "outputs_deleted": verdict.outputs_deleted.total,
         }
-        has_namesake = sum(other.name == plan.name for other in self._plans.all) > 1
         return Books(
-            aggregate=f"{plan.name} by {windows_of(plan)}" if has_namesake else plan.name,
+            aggregate=f"{plan.name} by {windows_of(plan)}" if self._plans.has_namesake(index) else plan.name,
             filtered=self._filtered[index],
             filters=any(self._plans.by_version[version][0][1].filters for version in versions),
             records_in=totals["accepted"].count + self._filtered[index] + rejects["expected"],
@@ -180,7 +179,7 @@ def _span(account: Account) -> Span | None:
 def amount_of(plan: AggregatePlan, total: Total) -> Amount:
     """A total as outputs would have it."""
     pairs = zip(measures_of(plan), total.sums, strict=True)
-    return Amount(total.count, {measure.field.name: measure.shown(value) for measure, value in pairs})
+    return Amount(total.count, {one.field.name: one.shown(value) for one, value in pairs if one.kind == "sum"})
 
 
 def name_window(plan: AggregatePlan, start: int, key: Key) -> dict[str, Any]:

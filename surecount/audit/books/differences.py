@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
 import orjson
@@ -56,12 +57,27 @@ class Amount:
 
 
 @dataclass(frozen=True)
+class Mismatch:
+    """A measure of a field, or one of its marks, in which a window differs. Values are spelled as in outputs."""
+
+    measure: str
+    field: str
+    expected: Any
+    found: Any
+
+    def __str__(self) -> str:
+        ours, theirs = (json.dumps(value, ensure_ascii=False) for value in (self.expected, self.found))
+        return f"{self.measure} of {self.field}: expected {ours}, found {theirs}"
+
+
+@dataclass(frozen=True)
 class Difference:
     """One finding of the audit.
 
     ``where`` is ``topic-partition@offset`` of an output or, for a reject, of the input record. For raw records,
     ``PATHWAY/`` comes first. A window is named by ``aggregate``, ``key`` and ``start`` (RFC 3339). For a window,
-    ``expected`` is its total in the input, ``found`` that of its results and corrections.
+    ``expected`` is its total in the input, ``found`` that of its results and corrections. ``measures`` names what
+    differs besides the count and the sums.
     """
 
     kind: Kind
@@ -72,6 +88,7 @@ class Difference:
     start: str = ""
     expected: Amount | None = None
     found: Amount | None = None
+    measures: tuple[Mismatch, ...] = ()
 
     def __str__(self) -> str:
         key = orjson.dumps(self.key).decode() if self.key is not None else ""
@@ -82,6 +99,7 @@ class Difference:
         """The JSON object, without empty fields."""
         amounts = {"expected": self.expected, "found": self.found}
         texts = {name: getattr(self, name) for name in ("kind", "where", "aggregate", "key", "start", "detail")}
+        texts["measures"] = list(map(asdict, self.measures))
         return {name: value for name, value in texts.items() if value} | {
             name: {"count": amount.count, "sum": dict(amount.sums)}
             for name, amount in amounts.items()

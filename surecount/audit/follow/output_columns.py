@@ -7,7 +7,8 @@ others, and says what is wrong with them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -17,7 +18,8 @@ import pyarrow.compute as pc
 import pyarrow.json
 
 from surecount.audit.follow.residual_table import Rows
-from surecount.audit.measures import SHORT_INT, ints, measures_of
+from surecount.audit.measures import SHORT_INT, Columns, ints
+from surecount.audit.outputs.layouts import Layout, layouts_of
 from surecount.audit.outputs.results import (
     KEY_FORMATS,
     MalformedError,
@@ -27,8 +29,9 @@ from surecount.audit.outputs.results import (
     window_start,
 )
 from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
-from surecount.audit.records.wide_ints import Ints
+from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
 
 MAX_COUNT = 1 << 50
@@ -39,13 +42,31 @@ _TIME = '"[0-9TZ:.-]+"'
 
 
 @dataclass
+class OutputGroup:
+    """Outputs of one aggregate that have the same ``measures``, which are known by their indexes.
+
+    - ``numbers``: those of their records
+    - ``is_partial``: whether each is marked as partial as a whole
+    - ``lower_bounds``, ``partial_measures``: for some measures, whether each output has this mark for it
+    """
+
+    aggregate: int
+    measures: Collection[int]
+    numbers: Ints
+    rows: Rows
+    late_by: Ints
+    is_partial: Mask
+    lower_bounds: Mapping[int, Mask] = field(default_factory=dict)
+    partial_measures: Mapping[int, Mask] = field(default_factory=dict)
+
+
+@dataclass
 class Outputs:
     """What some output records say. Records are known by their numbers, aggregates by their indexes.
 
     - ``aggregates``, ``starts``: for each record its aggregate and the start of its window in ms, or -1
     - ``clocks``: for each record the job's watermark when it was written, in ms, or -1
-    - ``written``: rows of outputs, each with their aggregate
-    - ``partial``: the results with the mark ``partial``
+    - ``written``: the outputs that keep to the contract
     - ``malformed``: what is wrong with records that break the contract
     - ``unknown``: names of aggregates that the pipeline does not have, one for each output
     """
@@ -53,8 +74,7 @@ class Outputs:
     aggregates: Ints
     starts: Ints
     clocks: Ints
-    written: list[tuple[int, Rows]] = field(default_factory=list)
-    partial: list[int] = field(default_factory=list)
+    written: list[OutputGroup] = field(default_factory=list)
     malformed: dict[int, str] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
 
@@ -64,7 +84,7 @@ class WindowReader:
 
     def __init__(self, plans: Sequence[AggregatePlan], *, are_late: bool = False) -> None:
         self._plans, self._are_late = plans, are_late
-        self._measures = list(map(measures_of, plans))
+        self._layouts = list(map(layouts_of, plans))
         strict = OutputReader(plans)
         self._read = strict.correction if are_late else strict.result
 
@@ -73,7 +93,7 @@ class WindowReader:
         outputs = Outputs(*np.full((3, len(values)), -1, np.int64))
         if len(values) >= _FEW:
             self._read_usual(keys, values, outputs)
-        others: dict[int, dict[int, WindowOutput]] = {}
+        others: dict[tuple[int, int], dict[int, WindowOutput]] = {}
         for row in np.flatnonzero(outputs.aggregates < 0).tolist():
             try:
                 output = self._read(keys[row], values[row])
@@ -82,26 +102,40 @@ class WindowReader:
             except UnknownAggregateError as error:
                 outputs.unknown.append(error.name)
             else:
-                others.setdefault(output.aggregate, {})[row] = output
-        for index, by_row in others.items():
-            outputs.partial += [row for row, output in by_row.items() if output.is_partial]
-            late_by = np.array([min(max(output.late_by_ms, 0), MAX_COUNT) for output in by_row.values()], np.int64)
-            self._put(outputs, index, np.array([*by_row]), self._rows(index, [*by_row.values()]), late_by)
+                others.setdefault((output.aggregate, output.layout), {})[row] = output
+        for (index, number), by_row in others.items():
+            self._put(outputs, self._written(index, self._layouts[index][number], by_row))
         return outputs
 
-    def _put(self, outputs: Outputs, index: int, numbers: Ints, rows: Rows, late_by: Ints) -> None:
-        outputs.aggregates[numbers], outputs.starts[numbers] = index, rows.starts
-        outputs.clocks[numbers] = windows_of(self._plans[index]).end_of(rows.starts) + np.clip(late_by, 0, MAX_COUNT)
-        outputs.written.append((index, rows))
+    def _put(self, outputs: Outputs, written: OutputGroup) -> None:
+        index, numbers, starts = written.aggregate, written.numbers, written.rows.starts
+        outputs.aggregates[numbers], outputs.starts[numbers] = index, starts
+        outputs.clocks[numbers] = windows_of(self._plans[index]).end_of(starts) + np.clip(written.late_by, 0, MAX_COUNT)
+        outputs.written.append(written)
 
-    def _rows(self, index: int, outputs: Sequence[WindowOutput]) -> Rows:
-        keys = enumerate(self._plans[index].keys)
-        return Rows(
+    def _written(self, index: int, layout: Layout, by_row: Mapping[int, WindowOutput]) -> OutputGroup:
+        outputs, keys = [*by_row.values()], enumerate(self._plans[index].keys)
+        values = zip(layout.measures.items(), zip(*(output.sums for output in outputs), strict=True), strict=True)
+        rows = Rows(
             np.array([output.start for output in outputs], np.int64),
             [pa.array([output.key[at] for output in outputs], type_of(key).arrow) for at, key in keys],
             np.array([min(output.records, MAX_COUNT) for output in outputs], np.int64),
-            [one.of_outputs([output.sums[at] for output in outputs]) for at, one in enumerate(self._measures[index])],
+            self._of_all(index, {at: measure.of_outputs(its) for (at, measure), its in values}),
         )
+        return OutputGroup(
+            index,
+            layout.measures,
+            np.array([*by_row]),
+            rows,
+            np.array([min(max(output.late_by_ms, 0), MAX_COUNT) for output in outputs], np.int64),
+            np.array([output.is_partial for output in outputs]),
+            _masks([output.lower_bounds for output in outputs]),
+            _masks([output.partial_measures for output in outputs]),
+        )
+
+    def _of_all(self, index: int, columns: Mapping[int, Columns]) -> list[Columns]:
+        """The columns of all measures of an aggregate, from those that a layout has."""
+        return [columns.get(at, {}) for at in range(len(self._plans[index].measures))]
 
     def _read_usual(self, keys: Sequence[bytes | None], values: Sequence[bytes | None], outputs: Outputs) -> None:
         try:
@@ -111,39 +145,51 @@ class WindowReader:
         # A record's key is the beginning of its value, and a brace.
         pairs = zip(keys, values, strict=True)
         repeats_key = np.array([bool(key and value and value.startswith(key[:-1])) for key, value in pairs])
-        for index, plan in enumerate(self._plans):
-            is_usual = repeats_key & (outputs.aggregates < 0)
-            for column, pattern in zip(texts, self._patterns(index), strict=True):
-                is_usual &= pc.match_substring_regex(column, pattern).fill_null(False).to_numpy(zero_copy_only=False)
-            if not len(numbers := np.flatnonzero(is_usual)):
-                continue
-            table = self._parse(index, b"\n".join([values[number] or b"" for number in numbers.tolist()]))
-            spans = pc.binary_join_element_wise(table["start"], table["end"], " ").dictionary_encode()
-            windows = windows_of(plan)
-            starts = [window_start(windows, *span.split()) for span in spans.dictionary.to_pylist()]
-            rows = Rows(
-                np.array([-1 if start is None else start for start in starts], np.int64)[spans.indices.to_numpy()],
-                [table["key"].field(at).cast(type_of(key).arrow) for at, key in enumerate(plan.keys)],
-                np.minimum(table["count"].to_numpy(), MAX_COUNT),
-                [measure.of_written(table["sum"].field(at)) for at, measure in enumerate(self._measures[index])],
-            )
-            late_by, is_window = ints(table["late_by_ms"]), rows.starts >= 0
-            self._put(outputs, index, numbers[is_window], rows.only(is_window), late_by[is_window])
+        for index, layouts in enumerate(self._layouts):
+            for layout in layouts:
+                is_usual = repeats_key & (outputs.aggregates < 0)
+                for column, pattern in zip(texts, self._patterns(index, layout), strict=True):
+                    is_usual &= np.asarray(pc.match_substring_regex(column, pattern).fill_null(False))
+                if len(numbers := np.flatnonzero(is_usual)):
+                    lines = b"\n".join([values[number] or b"" for number in numbers.tolist()])
+                    with suppress(ValueError):  # the strict reader will say which is wrong
+                        self._put(outputs, self._usual(index, layout, numbers, self._parse(index, layout, lines)))
 
-    def _patterns(self, index: int) -> tuple[str, str]:
-        """Regular expressions for the key and the value of an aggregate's usual outputs."""
+    def _usual(self, index: int, layout: Layout, numbers: Ints, table: Mapping[str, pa.Array]) -> OutputGroup:
+        plan = self._plans[index]
+        spans = pc.binary_join_element_wise(table["start"], table["end"], " ").dictionary_encode()
+        windows = windows_of(plan)
+        starts = [window_start(windows, *span.split()) for span in spans.dictionary.to_pylist()]
+        measures = {
+            at: measure.of_written(*(table[member.name].field(measure.field.name) for member in measure.members))
+            for at, measure in layout.measures.items()
+        }
+        rows = Rows(
+            np.array([NEVER if start is None else start for start in starts], np.int64)[spans.indices.to_numpy()],
+            [table["key"].field(at).cast(type_of(key).arrow) for at, key in enumerate(plan.keys)],
+            np.minimum(table["count"].to_numpy(), MAX_COUNT),
+            self._of_all(index, measures),
+        )
+        is_window = rows.starts != NEVER
+        numbers, late_by = numbers[is_window], ints(table["late_by_ms"])[is_window]
+        return OutputGroup(index, layout.measures, numbers, rows.only(is_window), late_by, np.zeros(len(numbers), bool))
+
+    def _patterns(self, index: int, layout: Layout) -> tuple[str, str]:
+        """Regular expressions for the key and the value of an aggregate's usual outputs. These have no marks."""
         plan = self._plans[index]
         key = _object((key.path, f"(?:null|{KEY_FORMATS[key.type].pattern})") for key in plan.keys)
-        sums = _object((measure.field.path, measure.pattern) for measure in self._measures[index])
         identity = [("aggregate", _literal(plan.name)), ("key", key), ("start", _TIME)]
-        rest = [("end", _TIME), ("count", "[1-9][0-9]{0,17}"), ("sum", sums)]
+        rest = [("end", _TIME), ("count", "[1-9][0-9]{0,17}")]
+        for name, members in layout.members.items():
+            rest.append((name, _object((path, member.pattern) for path, member in members.items())))
         late = [("late_by_ms", SHORT_INT)] if self._are_late else []
         return rf"\A{_object(identity)}\z", rf"\A{_object([*identity, *rest, *late])}\z"
 
-    def _parse(self, index: int, lines: bytes) -> dict[str, pa.Array]:
+    def _parse(self, index: int, layout: Layout, lines: bytes) -> dict[str, pa.Array]:
         key = pa.struct([(key.path, KEY_FORMATS[key.type].arrow) for key in self._plans[index].keys])
-        sums = pa.struct([(measure.field.path, measure.arrow) for measure in self._measures[index]])
-        types = {"key": key, "start": pa.string(), "end": pa.string(), "count": pa.int64(), "sum": sums}
+        types = {"key": key, "start": pa.string(), "end": pa.string(), "count": pa.int64()}
+        for name, members in layout.members.items():
+            types[name] = pa.struct([(path, member.arrow) for path, member in members.items()])
         schema = pa.schema({**types, "late_by_ms": pa.int64()})
         table = pyarrow.json.read_json(
             pa.BufferReader(lines),
@@ -151,6 +197,11 @@ class WindowReader:
             pyarrow.json.ParseOptions(schema, unexpected_field_behavior="ignore"),
         )
         return {name: table[name].combine_chunks() for name in schema.names}
+
+
+def _masks(marked: Sequence[tuple[int, ...]]) -> dict[int, Mask]:
+    """For each measure that an output has a mark for, whether each has."""
+    return {at: np.array([at in one for one in marked]) for at in set().union(*marked)}
 
 
 def _literal(text: str) -> str:

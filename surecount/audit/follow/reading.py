@@ -40,6 +40,8 @@ def read(
                 reader, clocks = written, recount.take_outputs(_batch(written), now_ms)
             for topic_partition, clock_ms in clocks.items():
                 reader.advance(topic_partition, clock_ms)
+            if reader is inputs and not inputs.done:
+                recount.pass_time(inputs.clock)
             on_batch(inputs.offsets_read + written.offsets_read, total)
     for topic_partition, (_, end) in (*sources.items(), *outputs.items()):
         recount.skip(topic_partition, end)  # the last offsets may be of transaction markers

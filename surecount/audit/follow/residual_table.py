@@ -5,7 +5,7 @@ A window in which both agree is even, and has no row. So the table grows with op
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any, Literal, NamedTuple
@@ -14,8 +14,10 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from surecount.audit.books.differences import Mismatch
 from surecount.audit.follow.share import hashes
-from surecount.audit.measures import Columns, Sum, ints, measures_of
+from surecount.audit.measures import Columns, Measure, ints, measures_of
+from surecount.audit.measures.value_sets import ValueSets, WindowSets
 from surecount.audit.offsets.retention import Reach
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.times import NEVER
@@ -55,8 +57,12 @@ class Rows(NamedTuple):
 
     def only(self, chosen: Mask) -> Rows:
         """The chosen rows."""
-        keys = [key.filter(pa.array(chosen)) for key in self.keys]
-        measures = [{name: column[chosen] for name, column in columns.items()} for columns in self.measures]
+        wanted = pa.array(chosen)
+        keys = [key.filter(wanted) for key in self.keys]
+        measures = [
+            {name: one.filter(wanted) if isinstance(one, pa.Array) else one[chosen] for name, one in columns.items()}
+            for columns in self.measures
+        ]
         return Rows(self.starts[chosen], keys, self.counts[chosen], measures)
 
 
@@ -68,7 +74,7 @@ class Total:
     sums: Sequence[int]
 
     @classmethod
-    def of(cls, measures: Sequence[Sum], counts: Ints, columns: Sequence[Columns]) -> Total:
+    def of(cls, measures: Sequence[Measure], counts: Ints, columns: Sequence[Columns]) -> Total:
         """All rows together."""
         return cls(sum(counts.tolist()), [one.total(its) for one, its in zip(measures, columns, strict=True)])
 
@@ -94,6 +100,8 @@ class Verdict:
     - ``before_cut``, ``outputs_deleted``: those whose difference deleted input, or deleted outputs, may explain
     - ``uneven``: the :func:`window_hashes` of those that differ
     - ``named``: the first of these by start and key, as ``(start, key, expected, found)``
+    - ``mismatches``: for each of those, the measures that differ besides sums, and whether nothing else does
+    - ``unproven``: by measure, those whose value may be right, but is not proven; ``unproven_windows`` counts all
     """
 
     open: Account
@@ -101,6 +109,9 @@ class Verdict:
     outputs_deleted: Account
     uneven: Any
     named: list[tuple[int, Key, Total, Total]] = field(default_factory=list)
+    mismatches: list[tuple[list[Mismatch], bool]] = field(default_factory=list)
+    unproven: dict[str, Account] = field(default_factory=dict)
+    unproven_windows: int = 0
 
 
 def window_hashes(starts: Ints, keys: Sequence[pa.Array]) -> Any:
@@ -117,12 +128,24 @@ class ResidualTable:
 
     A large table is kept in parts, by a hash of the keys. So merging needs little memory, which fits into a processor's
     cache.
+
+    ``withdrawn`` has the measures that the job has dropped, each with the last window start (ms) that this may concern.
     """
 
-    def __init__(self, plan: AggregatePlan, rows: pa.Table | None = None, forget: Forget = "safely") -> None:
+    def __init__(
+        self,
+        plan: AggregatePlan,
+        rows: pa.Table | None = None,
+        forget: Forget = "safely",
+        sets: ValueSets | None = None,
+        withdrawn: Mapping[int, int] = {},
+    ) -> None:
         self.windows, self.measures = windows_of(plan), measures_of(plan)
+        self.sets, self._withdrawn = sets or ValueSets(self.windows), withdrawn
+        self.has_sets = any(measure.needs_sets for measure in self.measures)
+        self._is_eager = forget == "eagerly"
         is_safe = all(measure.is_cancellable for measure in self.measures)
-        self._drops_even = forget == "eagerly" or (forget == "safely" and is_safe)
+        self._drops_even = self._is_eager or (forget == "safely" and is_safe)
         self._keys = [_START, *(f"key{index}" for index in range(len(plan.keys)))]
         types = [pa.int64(), *(type_of(key).arrow for key in plan.keys), *[pa.int64()] * 4]
         self._empty = pa.schema(zip([*self._keys, *_SIDES, _OUTPUTS, _SEEN], types, strict=True)).empty_table()
@@ -140,12 +163,19 @@ class ResidualTable:
 
     def expect(self, rows: Rows) -> None:
         """Add input records."""
-        self._add(rows, _EXPECTED, {})
+        sets, pairs = WindowSets(self.sets, rows.starts, rows.keys), zip(self.measures, rows.measures, strict=True)
+        self._add(rows._replace(measures=[its and one.expected(its, sets) for one, its in pairs]), _EXPECTED, {})
 
-    def find(self, rows: Rows, *, are_outputs: bool = True) -> None:
-        """Add outputs, or records that are in another account and so in no output."""
+    def find(self, rows: Rows) -> None:
+        """Add outputs."""
+        self._add(rows, _FOUND, {_OUTPUTS: np.full(len(rows.starts), 1)})
+
+    def give_up(self, rows: Rows) -> None:
+        """Add expected records that the job has failed on. They are in another account, and so in no output."""
+        sets, pairs = WindowSets(self.sets, rows.starts, rows.keys), zip(self.measures, rows.measures, strict=True)
+        rows = rows._replace(measures=[its and one.given_up(its, sets) for one, its in pairs])
         # A window with such a record is never compared as a single output.
-        self._add(rows, _FOUND, {_OUTPUTS: np.full(len(rows.starts), 1 if are_outputs else 2)})
+        self._add(rows, _FOUND, {_OUTPUTS: np.full(len(rows.starts), 2)})
 
     def _add(self, rows: Rows, side: str, more: Columns) -> None:
         columns = {**dict(zip(self._keys, [rows.starts, *rows.keys], strict=True)), side: rows.counts, **more}
@@ -194,7 +224,8 @@ class ResidualTable:
 
     def _merged(self, table: pa.Table) -> pa.Table:
         plain = {_EXPECTED: "sum", _FOUND: "sum", _OUTPUTS: "sum", _SEEN: "max"}
-        merges = {name: self.measures[int(name.split(":")[1])].merge for name in table.column_names if ":" in name}
+        parts = {name: name.split(":") for name in table.column_names if ":" in name}
+        merges = {name: self.measures[int(index)].merge(own) for name, (_, index, own) in parts.items()}
         merges |= plain
         grouped = table.group_by(self._keys, use_threads=False).aggregate([*merges.items()])
         merged = pa.table({name: grouped[f"{name}_{merge}"] for name, merge in merges.items()})
@@ -251,19 +282,54 @@ class ResidualTable:
         before_cut = may_lack_input & (lacking < 0)
         deleted = ~before_cut & may_lack_outputs & (may_lack_input | (lacking > 0))
         accounts = self._account(_chosen(rows, before_cut), _FOUND, _EXPECTED), self._account(_chosen(rows, deleted))
-        rows = _chosen(rows, ~(before_cut | deleted))
+        verdict, is_explained = Verdict(still_open, *accounts, np.zeros(0, np.uint64)), before_cut | deleted
+        if self.has_sets:
+            for batch in _chosen(rows, is_explained).to_batches():
+                WindowSets(self.sets, ints(batch[_START]), batch.select(self._keys[1:]).columns).doubt_windows()
+        rows = _chosen(rows, ~is_explained)
+        if len(rows) and not self._is_eager:  # what was dropped eagerly may be the proof
+            rows = self._without_unproven(rows, verdict)
         if not len(rows):
-            return Verdict(still_open, *accounts, np.zeros(0, np.uint64))
-        uneven = [
-            window_hashes(ints(batch[_START]), batch.select(self._keys[1:]).columns) for batch in rows.to_batches()
-        ]
-        verdict = Verdict(still_open, *accounts, np.concatenate(uneven))
+            return verdict
+        verdict.uneven = np.concatenate(
+            [window_hashes(ints(batch[_START]), batch.select(self._keys[1:]).columns) for batch in rows.to_batches()]
+        )
         for at in pc.sort_indices(rows, [(name, "ascending") for name in self._keys])[:NAMED].to_pylist():
             row = rows.slice(at, 1)
             start, *key = (row[name][0].as_py() for name in self._keys)
             key = [value.decode() if isinstance(value, bytes) else value for value in key]
             verdict.named.append((start, tuple(key), self._total(row, _EXPECTED), self._total(row, _FOUND)))
+            verdict.mismatches.append(self._mismatches(row))
         return verdict
+
+    def _may_agree(self, rows: pa.Table) -> list[Mask]:
+        """For each measure, whether each row may be right."""
+        starts, outputs = ints(rows[_START]), ints(rows[_OUTPUTS])
+        sides = zip(self.measures, self._side(rows, _EXPECTED), self._side(rows, _FOUND), strict=True)
+        return [
+            measure.may_agree(expected, found, outputs) | (starts <= self._withdrawn.get(index, NEVER))
+            for index, (measure, expected, found) in enumerate(sides)
+        ]
+
+    def _without_unproven(self, rows: pa.Table, verdict: Verdict) -> pa.Table:
+        """Move the uneven windows that may be right to the verdict."""
+        may_be_right = np.logical_and.reduce([ints(rows[_EXPECTED]) == ints(rows[_FOUND]), *self._may_agree(rows)])
+        if may_be_right.any():
+            unproven = _chosen(rows, may_be_right)
+            verdict.unproven_windows = len(unproven)
+            for measure, *sides in zip(self.measures, *(self._side(unproven, side) for side in _SIDES), strict=True):
+                if (lacks_proof := ~measure.agree(sides[0], sides[1], ints(unproven[_OUTPUTS]))).any():
+                    verdict.unproven[str(measure)] = self._account(_chosen(unproven, lacks_proof))
+        return _chosen(rows, ~may_be_right)
+
+    def _mismatches(self, row: pa.Table) -> tuple[list[Mismatch], bool]:
+        sides = zip(self.measures, self._side(row, _EXPECTED), self._side(row, _FOUND), strict=True)
+        found = [
+            measure.mismatches(expected, written)
+            for (measure, expected, written), may_agree in zip(sides, self._may_agree(row), strict=True)
+            if not may_agree[0]
+        ]
+        return [one for some in found for one in some], row[_EXPECTED] == row[_FOUND] and all(found)
 
     def _account(self, rows: pa.Table, more: str = _EXPECTED, less: str = _FOUND) -> Account:
         if not len(rows):

@@ -1,7 +1,7 @@
 """The recount of an aggregate job. Pure: records and state in, verdicts and state out.
 
 Whenever input and outputs are read up to the same checkpoint, they must agree in each closed window. That holds for
-late records and their corrections, too. So windows of the past need no state.
+late records and their corrections, too. So windows of the past need no state, except for their sets of distinct values.
 """
 
 from __future__ import annotations
@@ -16,24 +16,29 @@ from typing import TYPE_CHECKING
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.audit.books.accounts import Accounts, amount_of, name_window
+from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.differences import Difference, Differences
+from surecount.audit.books.verdicts import unproven_notes, window_differences
 from surecount.audit.follow.open_rejects import OpenRejects
 from surecount.audit.follow.output_columns import Outputs, WindowReader
-from surecount.audit.follow.residual_table import Forget, ResidualTable, Rows, Total, Verdict
+from surecount.audit.follow.residual_table import Forget, ResidualTable, Rows, Verdict
 from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import State
+from surecount.audit.follow.watermark import KnownWatermark
+from surecount.audit.measures.value_sets import PARTS, ValueSets
 from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions, Plans, spread_ms
 from surecount.audit.outputs.contents import envelope_of, header_ms, headers_of
 from surecount.audit.outputs.given_up import RecordId, given_up_notes
+from surecount.audit.outputs.marks import MarkRules
 from surecount.audit.outputs.rejects import Reject, content_under, is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
-from surecount.audit.records.event_times import is_kafka_time
+from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, is_kafka_time
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints
+from surecount.audit.windows import windows_of
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, partition_of, where
@@ -46,6 +51,8 @@ Clocks = Mapping[TopicPartition, int]
 
 # The clock of a TaskManager, which limits watermarks, may be ahead of ours by this.
 _CLOCKS_MS = 60_000
+KEPT_VALUES = 2_000_000
+"""A recount that forgets eagerly keeps the sets of old windows until it has so many values."""
 
 
 @dataclass(frozen=True)
@@ -81,7 +88,7 @@ class RunningRecount:
         self.versions = versions or [ConfigVersion(pipeline)]
         self._state = replace(state or State(), tables={})
         self._share, self._accounts, self._left_out = share, accounts, left_out
-        self._has_ledger, self._keeps_all = any(version.is_recorded for version in versions), forget == "never"
+        self._forget, self._keeps_all = forget, forget == "never"
         self._max_ahead_ms = pipeline.source.max_ahead
         self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
         self._version_at, self._plans = ConfigVersions(self.versions), Plans(self.versions)
@@ -91,10 +98,10 @@ class RunningRecount:
         self._identities = list(map(identity, self._plans.all))
         # Residuals of aggregates that no version has stay as they are.
         self._others = dict(state.tables) if state else {}
-        self._tables = [
-            ResidualTable(plan, self._others.pop(name, None), forget)
-            for plan, name in zip(self._plans.all, self._identities, strict=True)
-        ]
+        self._tables = list(map(self._table, range(len(self._identities))))
+        self._marks = MarkRules(self.versions, self._plans, has_ledger=any(one.is_recorded for one in versions))
+        self._source = self.versions[-1].pipeline.source
+        self._watermark = KnownWatermark(self.versions[-1].pipeline, self._state.watermarks)
         self.rejects = OpenRejects(self._state, share, keeps_all=self._keeps_all)
         self._readers = {
             self._topics.results: WindowReader(self._plans.all),
@@ -103,12 +110,30 @@ class RunningRecount:
         self._found = Differences()
         self._given_up: list[tuple[str, str, str | None]] = []
         self._unknown: Counter[str] = Counter()
+        self._unproven: list[str] = []
+
+    def _table(self, index: int) -> ResidualTable:
+        plan, name = self._plans.all[index], self._identities[index]
+        stored = {part: self._others.pop(f"{name} {part}") for part in PARTS if f"{name} {part}" in self._others}
+        sets = ValueSets(windows_of(plan), stored, self._state.forgotten.get(name, NEVER))
+        withdrawn = {
+            measure: FOREVER if (ms := self.versions[number].started_ms) is None else self._latest(ms)
+            for measure, number in self._plans.withdrawn(index).items()
+        }
+        return ResidualTable(plan, self._others.pop(name, None), self._forget, sets, withdrawn)
+
+    def _latest(self, at_ms: int) -> int:
+        """No watermark is further ahead at a time, and no event time with a right Kafka timestamp."""
+        latest: int = at_ms + self._max_ahead_ms + _CLOCKS_MS
+        return latest
 
     @property
     def state(self) -> State:
         """The present state, for another recount that goes on from here."""
-        tables = {name: table.rows for name, table in zip(self._identities, self._tables, strict=True)}
-        return replace(self._state, tables={**self._others, **tables})
+        tables = dict(self._others)
+        for name, table in zip(self._identities, self._tables, strict=True):
+            tables |= {name: table.rows, **{f"{name} {part}": one for part, one in table.sets.tables.items()}}
+        return replace(self._state, tables=tables)
 
     @property
     def topic_ids(self) -> dict[str, str]:
@@ -128,6 +153,7 @@ class RunningRecount:
             for name, number in sorted(self._unknown.items())
         ]
         notes += given_up_notes(sorted(self._given_up, key=itemgetter(1)))
+        notes, self._unproven = [*notes, *self._unproven], []
         self._given_up.clear()
         self._unknown.clear()
         return Findings(found.named, found.count, tuple(notes))
@@ -174,8 +200,23 @@ class RunningRecount:
                 self.rejects.expect(reject, timestamps[row])
                 if self._accounts:
                     self._accounts.expect_reject(reject, version, timestamps[row])
-            self._advance(several, np.where(judged.wanted.any(axis=0), judged.times, timestamps), clocks)
+            counts = judged.wanted.any(axis=0)
+            self._advance(several, np.where(counts, judged.times, timestamps), clocks)
+            if self._forget == "safely" and any(table.has_sets for table in self._tables):
+                self._watermark.note_input(several, np.where(counts, np.minimum(judged.times, timestamps), NEVER))
         return clocks
+
+    def pass_time(self, clock_ms: int | None) -> None:
+        """Note how far all input is, in ms of event time. An eager recount then drops old sets, if they are large.
+
+        If the job still had one of them, its window cannot be proven, and becomes a suspect.
+        """
+        if self._forget == "eagerly" and clock_ms is not None:
+            for table in self._tables:
+                if len(table.sets.values) > KEPT_VALUES:
+                    through = clock_ms - self._source.horizon - self.spread_ms
+                    through -= through % (self._source.horizon // 4 + 1)  # each step copies the sets
+                    table.sets.forget(table.windows.start_of(max(0, min(through, MAX_EVENT_TIME_MS))))
 
     def take_given_up(self, runs: Sequence[Run], given_up: Mapping[RecordId, Reject]) -> None:
         """Accept the rejects of counted records that the job has failed on. Other records of ``runs`` are ignored."""
@@ -224,16 +265,21 @@ class RunningRecount:
         for index, plan in self._plans.by_version[version]:
             table, filtered = self._tables[index], judged.filtered(plan.number)
             self._state.filtered += sign * filtered
-            starts = table.windows.start_of(judged.times[judged.wanted[plan.number]])
-            keys = plan.key_columns(judged)
-            measures = [measure.of_records(plan.column(judged, measure.field)) for measure in table.measures]
+            times = judged.times[judged.wanted[plan.number]]
+            starts, keys = table.windows.start_of(times), plan.key_columns(judged)
+            # The version may lack measures that a later one adds.
+            fields = dict(zip(self._plans.all[index].indexes_of(plan), plan.measures, strict=True))
+            measures = [
+                measure.of_records(plan.column(judged, fields[at].field), times) if at in fields else {}
+                for at, measure in enumerate(table.measures)
+            ]
             rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)
             if self._accounts:
                 self._accounts.accept(index, rows, filtered, sign)
             if sign > 0:
                 table.expect(self._shared(index, rows))
             else:
-                table.find(self._shared(index, rows), are_outputs=False)
+                table.give_up(self._shared(index, rows))
         if self._accounts:
             self._accounts.sample(runs, judged, version, sign)
 
@@ -260,20 +306,19 @@ class RunningRecount:
         return clocks
 
     def _take_windows(self, outputs: Outputs, messages: Sequence[Message], now_ms: int, *, are_results: bool) -> None:
-        closed = self._state.closed_through
-        # No watermark is further ahead. So a wrong result of the far future closes nothing.
-        latest = now_ms + self._max_ahead_ms + _CLOCKS_MS
-        for index, rows in outputs.written:
+        closed, wrong = self._state.closed_through, dict(outputs.malformed)
+        latest = self._latest(now_ms)  # so a wrong result of the far future closes nothing
+        for written in outputs.written:
+            index, rows = written.aggregate, self._marks.check(written, messages, wrong)
             # All buckets share one watermark. An output of a window proves that all earlier windows are closed.
             name, ends = self._identities[index], self._tables[index].windows.end_of(rows.starts)
             closed[name] = int(ends[ends <= latest].max(initial=closed.get(name, 0)))
+            # An output whose set is dropped may claim to be just beyond the horizon.
+            watermarks = (ends - 1 + written.late_by)[written.late_by != self._source.horizon + 1]
+            self._watermark.note_outputs(int(watermarks[watermarks < latest].max(initial=NEVER)))
             self._tables[index].find(shared := self._shared(index, rows))
             self._state.results += len(shared.starts) if are_results else 0
         self._unknown.update(outputs.unknown)
-        wrong = dict(outputs.malformed)
-        for row in outputs.partial:
-            if self._has_ledger and len(self._plans.versions_of(outputs.aggregates[row])) == len(self.versions):
-                wrong[row] = "it is marked as partial, but no upgrade has changed its aggregate"
         for row, detail in wrong.items():
             self.report(Difference("malformed", detail, where(messages[row])))
 
@@ -318,34 +363,35 @@ class RunningRecount:
         is_next = state.judged_at != read_through
         state.judged_at = dict(read_through)
         state.windows = state.results
+        watermark = self._watermark.settled(read_through, now_ms, is_next=is_next, is_final=is_final)
         for index, plan in enumerate(self._plans.all):
             closes_all = bounded and not self._plans.ended(index)
             closed_through = FOREVER if closes_all else state.closed_through.get(self._identities[index], 0)
             verdict = self._tables[index].judge(closed_through, state.reach, is_next=is_next, is_final=is_final)
             verdicts.append(verdict)
-            state.unjudged += verdict.before_cut.windows + verdict.outputs_deleted.windows
-            state.differences += len(verdict.uneven)
-            self._found.count += len(verdict.uneven) - len(verdict.named)
-            for start, key, expected, found in verdict.named:
-                self._found.add(replace(self._uneven(plan, expected, found), **name_window(plan, start, key)))
+            self._report_windows(plan, verdict)
+            if (table := self._tables[index]).has_sets and self._forget == "safely":
+                # The job keeps a set while its watermark is at most the horizon past the window's last millisecond.
+                through = min(watermark - self._source.horizon, closed_through, MAX_EVENT_TIME_MS)
+                table.sets.forget(table.windows.start_of(through) if through > 0 else NEVER)
+                state.forgotten[self._identities[index]] = table.sets.forgotten
         for difference in self.rejects.judge(is_next=is_next, is_final=is_final):
             self.report(difference)
         if is_next or is_final:
             state.verdict_ms = now_ms
         return verdicts
 
-    def _uneven(self, plan: AggregatePlan, expected: Total, found: Total) -> Difference:
-        if not self._keeps_all:  # both sides may lack what was even before
-            difference = amount_of(plan, expected.plus(found, -1))
-            return Difference("uneven", f"input less outputs is {difference}, and should be 0")
-        ours, theirs = amount_of(plan, expected), amount_of(plan, found)
-        return Difference(
-            "uneven", f"expected {ours}, found {theirs if found.count else 'none'}", expected=ours, found=theirs
-        )
+    def _report_windows(self, plan: AggregatePlan, verdict: Verdict) -> None:
+        self._state.unjudged += verdict.before_cut.windows + verdict.outputs_deleted.windows + verdict.unproven_windows
+        self._state.differences += len(verdict.uneven)
+        self._found.count += len(verdict.uneven) - len(verdict.named)
+        for difference in window_differences(plan, verdict, is_whole=self._keeps_all):
+            self._found.add(difference)
+        self._unproven += unproven_notes(plan, verdict)
 
 
 def identity(plan: AggregatePlan) -> str:
-    """A text that is the same for aggregates with the same name, window, keys and sums."""
+    """A text that is the same for aggregates with the same name, window, keys and first measures."""
     return json.dumps(plan.shape)
 
 

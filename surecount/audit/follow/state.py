@@ -25,7 +25,7 @@ from surecount.errors import SurecountError
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
-VERSION = 3
+VERSION = 4
 _STATUS_VERSION = 1
 _HEADER = b"surecount"
 _BEGIN_AGAIN = "choose another --state: the audit then begins again"
@@ -46,8 +46,10 @@ class State:
 
     - ``positions``: the next offset to read, of each input and output partition
     - ``judged_at``: the input offsets of the last verdict
-    - ``tables``: the residuals of each aggregate, by a text that identifies it
+    - ``tables``: the residuals of each aggregate, by a text that identifies it; and its sets of distinct values
     - ``closed_through``: the end of the last window with an output (ms), by the same text
+    - ``forgotten``: the end of the last window whose sets are dropped (ms), by the same text
+    - ``watermarks``: what was known of the job's watermark at each of the last checkpoints (ms)
     - ``rejects``: records whose rejects differ so far
     - ``rejects_from``: rejects of input records before these offsets are not compared
     - ``reach``: the windows that deleted records may concern
@@ -71,6 +73,8 @@ class State:
     unjudged: int = 0
     verdict_ms: int = 0
     filtered: int = 0
+    forgotten: dict[str, int] = field(default_factory=dict)
+    watermarks: list[int] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -79,7 +83,7 @@ class Status:
 
     - ``windows``: windows of keys that were judged
     - ``differences``: windows, rejects and other outputs that differ, since the audit began
-    - ``unjudged``: windows that cannot be judged, as records are deleted
+    - ``unjudged``: windows that cannot be judged, as records are deleted, or in which a measure cannot be proven
     - ``behind``: records that the job has read or written, and the audit has not read
     - ``filtered``: records that the job has filtered, once for each aggregate
     - ``verdict_ms``: the time of the last verdict, in ms since 1970; 0 before the first one
@@ -231,8 +235,7 @@ def _content(state: State) -> dict[str, Any]:
     """What is stored as JSON: everything but the tables."""
     return {
         **{name: _listed(getattr(state, name)) for name in ("positions", "judged_at", "rejects_from")},
-        **{name: getattr(state, name) for name in _PLAIN},
-        "filtered": state.filtered,
+        **{name: getattr(state, name) for name in (*_PLAIN, *_LATER)},
         "tables": list(state.tables),
         "rejects": [
             [*record, one.expected and [*one.expected], list(map(list, one.found)), one.seen]
@@ -243,6 +246,8 @@ def _content(state: State) -> dict[str, Any]:
 
 
 _PLAIN = ("topic_ids", "closed_through", "results", "windows", "differences", "unjudged", "verdict_ms")
+_LATER = ("filtered", "forgotten", "watermarks")
+"""Earlier versions lack these."""
 
 
 def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
@@ -253,6 +258,6 @@ def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
         for topic, partition, offset, expected, found, seen in content["rejects"]
     }
     offsets = {name: _offsets(content[name]) for name in ("positions", "judged_at", "rejects_from")}
-    others = {name: content[name] for name in _PLAIN}
+    others = {name: content[name] for name in _PLAIN} | {name: content[name] for name in _LATER if name in content}
     given: dict[str, Any] = {**offsets, **others, "tables": tables, "rejects": rejects}
-    return State(**given, reach=Reach(*content["reach"]), filtered=content.get("filtered", 0))
+    return State(**given, reach=Reach(*content["reach"]))

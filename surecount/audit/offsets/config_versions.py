@@ -24,12 +24,14 @@ class ConfigVersion:
 
     A partition without an offset in ``begin`` was read with it from the start. ``limits`` are the size limits of output
     topics that restricted the job, in bytes. Unless it ``is_recorded`` in the run ledger, a version is an assumption.
+    ``started_ms`` is when its first run was started, if that can be compared with the append times of outputs.
     """
 
     pipeline: Pipeline
     begin: Mapping[TopicPartition, int] = field(default_factory=dict)
     limits: Mapping[str, int] = field(default_factory=dict)
     is_recorded: bool = True
+    started_ms: int | None = field(default=None, compare=False)
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""
@@ -102,7 +104,10 @@ class ConfigVersions:
 
 
 class Plans:
-    """The aggregates of all versions. An aggregate whose window, key or sums change gets a second plan."""
+    """The aggregates of all versions. An aggregate whose window or key changes gets a second plan.
+
+    A measure that an upgrade adds is added to all plans of the aggregate.
+    """
 
     def __init__(self, versions: Sequence[ConfigVersion]) -> None:
         found: dict[str, int] = {}
@@ -113,6 +118,11 @@ class Plans:
             self.by_version.append([])
             for one in plan(version.pipeline.aggregate_spec()):
                 identity = repr(one.shape)
+                for index, earlier in enumerate(self.all):
+                    if earlier.is_continued_by(one):
+                        self.all[index] = earlier.with_measures_of(one)
+                        if earlier.shape[:2] == one.shape[:2]:
+                            found.setdefault(identity, index)
                 if identity not in found:
                     found[identity] = len(self.all)
                     self.all.append(one)
@@ -121,6 +131,24 @@ class Plans:
     def versions_of(self, index: int) -> list[int]:
         """The numbers of the versions that have a plan."""
         return [number for number, plans in enumerate(self.by_version) if index in dict(plans)]
+
+    def has_namesake(self, index: int) -> bool:
+        """Whether another plan has the name of this one."""
+        return sum(other.name == self.all[index].name for other in self.all) > 1
+
+    def versions_without(self, index: int, measure: int) -> list[int]:
+        """The numbers of the versions that lack a plan, or its measure with this index."""
+        owns = [dict(plans).get(index) for plans in self.by_version]
+        return [at for at, own in enumerate(owns) if own is None or measure not in self.all[index].indexes_of(own)]
+
+    def withdrawn(self, index: int) -> dict[int, int]:
+        """The measures that the rollback of an upgrade has dropped, each with the last version that did so."""
+        found, before = dict[int, int](), set[int]()
+        for number in self.versions_of(index):
+            present = {*self.all[index].indexes_of(dict(self.by_version[number])[index])}
+            found |= dict.fromkeys(before - present, number)
+            before = present
+        return found
 
     def ended(self, index: int) -> bool:
         """Whether the newest version lacks the aggregate. Its open windows then get no more records."""

@@ -6,12 +6,15 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
+from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import orjson
 import pyarrow as pa
 
-from surecount.audit.measures import SHORT_INT, Sum, measures_of
+from surecount.audit.measures import SHORT_INT, Measure
+from surecount.audit.measures.codes import SIMPLE_STRING
+from surecount.audit.outputs.layouts import Layout, layouts_of
 from surecount.audit.records import strict_json, times
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.windows import Windows, windows_of
@@ -21,8 +24,8 @@ if TYPE_CHECKING:
 
 _STRINGS = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"')
 _WHITE_SPACE = re.compile(r"\s")
-_RESULT = ("aggregate", "key", "start", "end", "count", "sum")
-_CORRECTION = (*_RESULT, "late_by_ms")
+_HEAD = ("aggregate", "key", "start", "end", "count", "sum")
+_TAIL = ("lower_bound", "late_by_ms", "partial", "partial_measures")
 _INT64_LIMIT = 1 << 63
 
 
@@ -40,7 +43,7 @@ class KeyFormat(NamedTuple):
 
 
 KEY_FORMATS = {
-    "string": KeyFormat("a string", lambda value: isinstance(value, str), r'"[^"\\\x00-\x1f]*"', pa.string()),
+    "string": KeyFormat("a string", lambda value: isinstance(value, str), SIMPLE_STRING, pa.string()),
     "int": KeyFormat(
         "an int", lambda value: type(value) is int and -_INT64_LIMIT <= value < _INT64_LIMIT, SHORT_INT, pa.int64()
     ),
@@ -63,17 +66,21 @@ class UnknownAggregateError(Exception):
 class WindowOutput(NamedTuple):
     """A result or a correction.
 
-    ``aggregate`` is an index, ``start`` and ``late_by_ms`` are in ms. Sums are ints as in ``exact``. But a float sum is
-    the double as written, or an int beyond the range of a double.
+    ``aggregate`` is an index, ``start`` and ``late_by_ms`` are in ms. ``sums`` has the value of each measure of its
+    ``layout``, which is an index, too. Sums are ints as in ``exact``. But a float sum is the double as written, or an
+    int beyond the range of a double. ``lower_bounds`` and ``partial_measures`` are indexes of the plan's measures.
     """
 
     aggregate: int
     key: Key
     start: int
     records: int
-    sums: tuple[float | int, ...]
+    sums: tuple[Any, ...]
     late_by_ms: int
     is_partial: bool = False
+    layout: int = 0
+    lower_bounds: tuple[int, ...] = ()
+    partial_measures: tuple[int, ...] = ()
 
 
 class OutputReader:
@@ -86,22 +93,24 @@ class OutputReader:
         for index, plan in enumerate(plans):
             self._by_name.setdefault(plan.name, []).append(index)
         self._key_names = [tuple(field.path for field in plan.keys) for plan in plans]
-        self._sum_names = [tuple(field.path for field in plan.sums) for plan in plans]
-        self._measures = list(map(measures_of, plans))
+        self._layouts = list(map(layouts_of, plans))
 
     def result(self, key: bytes | None, value: bytes | None) -> WindowOutput:
         """Read a result. Raises MalformedError or UnknownAggregateError."""
-        return self._read(key, value, _RESULT)
+        return self._read(key, value, is_late=False)
 
     def correction(self, key: bytes | None, value: bytes | None) -> WindowOutput:
         """Read a correction. Raises MalformedError or UnknownAggregateError."""
-        return self._read(key, value, _CORRECTION)
+        return self._read(key, value, is_late=True)
 
-    def _read(self, key: bytes | None, value: bytes | None, names: tuple[str, ...]) -> WindowOutput:
+    def _read(self, key: bytes | None, value: bytes | None, *, is_late: bool) -> WindowOutput:
         record = _load(value, "value")
-        if tuple(record) != names and (tuple(record) != (*names, "partial") or record["partial"] is not True):
-            raise MalformedError(f"its value has the fields {list(record)} instead of {list(names)}")
-        identity = {name: record[name] for name in names[:3]}
+        is_marked = record.get("partial") is True
+        applies = ("lower_bound" in record, is_late, is_marked, is_marked and "partial_measures" in record)
+        members = ["sum", *(name for name in record if name not in _HEAD and name not in _TAIL)]
+        if [*record] != (names := [*_HEAD, *members[1:], *compress(_TAIL, applies)]):
+            raise MalformedError(f"its value has the fields {list(record)} instead of {names}")
+        identity = {name: record[name] for name in _HEAD[:3]}
         # JSON texts are compared, as dicts are equal in any order.
         if _dump(identity) != key and json.dumps(_load(key, "key")) != json.dumps(identity):
             raise MalformedError("its key does not match its value")
@@ -119,16 +128,31 @@ class OutputReader:
         if type(late_by) is not int:
             raise MalformedError(f"its late_by_ms is {late_by!r}")
         key_values = _named(record["key"], self._key_names[index], "key")
-        sums = _named(record["sum"], self._sum_names[index], "sum")
+        layout = self._layouts[index][number := self._layout_of(record, members, index)]
         return WindowOutput(
             index,
             tuple(map(_key_value, plan.keys, key_values)),
             start,
             count,
-            tuple(map(_measured, self._measures[index], sums)),
+            tuple(_measured(measure, record) for measure in layout.measures.values()),
             late_by,
-            "partial" in record,
+            is_marked and "partial_measures" not in record,
+            number,
+            _marked(record, "lower_bound", layout),
+            _marked(record, "partial_measures", layout),
         )
+
+    def _layout_of(self, record: Mapping[str, Any], members: Sequence[str], index: int) -> int:
+        names = [(name, [*record[name]] if isinstance(record[name], dict) else None) for name in members]
+        for number, layout in enumerate(self._layouts[index]):
+            if layout.names == names:
+                return number
+        newest = self._layouts[index][0]
+        for name, fields in newest.names:
+            if name not in record:
+                raise MalformedError(f"it lacks its {name} of {', '.join(fields)}")
+            _named(record[name], tuple(fields), name)
+        raise MalformedError(f"its value has the fields {list(record)}, but its measures are {[*newest.members]}")
 
     def _is_window_of(self, record: Mapping[str, Any], plan: AggregatePlan) -> bool:
         return window_start(windows_of(plan), str(record["start"]), str(record["end"])) is not None
@@ -146,7 +170,7 @@ class OutputReader:
 @lru_cache(maxsize=4096)
 def _time(text: str) -> int | None:
     ms = times.parse_rfc3339(text)
-    return ms if ms is not None and ms >= 0 and _text(ms) == text else None
+    return ms if ms is not None and _text(ms) == text else None
 
 
 def window_start(windows: Windows, start: str, end: str) -> int | None:
@@ -225,7 +249,16 @@ def _key_value(field: Field, value: Any) -> Any:
     return value
 
 
-def _measured(measure: Sum, written: Any) -> float | int:
-    if (value := measure.read(written)) is None:
-        raise MalformedError(f"its sum of {measure.field.path} is {written!r}, not {measure.described}")
+def _measured(measure: Measure, record: Mapping[str, Any]) -> Any:
+    written = [record[member.name][measure.field.name] for member in measure.members]
+    if (value := measure.read(*written)) is None:
+        raise MalformedError(f"its {measure} is {' and '.join(map(repr, written))}, not {measure.described}")
     return value
+
+
+def _marked(record: Mapping[str, Any], name: str, layout: Layout) -> tuple[int, ...]:
+    if name not in record:
+        return ()
+    if (indexes := layout.indexes(record[name])) is None:
+        raise MalformedError(f"its {name} is {record[name]!r}, not some of its measures in their order")
+    return indexes

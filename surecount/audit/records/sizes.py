@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from itertools import compress
 from typing import TYPE_CHECKING, Any
 
@@ -31,13 +32,24 @@ def may_exceed_copy(message: Message, limit: int) -> bool:
 def with_large_keys(judged: Judged, number: int, aggregate: Aggregate, limit: int) -> list[int]:
     """The records that count in the aggregate with this number, and whose result would be too large."""
     left = usable(limit) - 1_000 - sum(400 + 2 * _as_json(field.name) for field in (*aggregate.key, *aggregate.sums))
+    left -= sum(400 + 3 * _as_json(measure.field.name) for measure in aggregate.others)
     counts = judged.wanted[number].tolist()
-    columns = [[*compress(judged.columns[field], counts)] for field in aggregate.key if field.type == "string"]
+    latest = [measure.field for measure in aggregate.others if measure.kind == "latest"]
+    keys, values = (
+        [[*compress(judged.columns[field], counts)] for field in fields if field.type == "string"]
+        for fields in (aggregate.key, latest)
+    )
+
+    def size(sizes: Sequence[int]) -> int:
+        """The latest values of a result may come from different records, so each gets an equal share."""
+        return 2 * sum(sizes[: len(keys)]) + len(values) * max(sizes[len(keys) :], default=0)
+
     # A character takes up to 6 bytes in JSON, and null takes 4.
-    if 2 * sum(4 + 6 * max(map(len, filter(None, column)), default=0) for column in columns) <= left or not columns:
+    columns = [*keys, *values]
+    if not columns or size([4 + 6 * max(map(len, filter(None, column)), default=0) for column in columns]) <= left:
         return []
     rows = compress(range(len(counts)), counts)
-    return [row for row, *key in zip(rows, *columns, strict=True) if 2 * sum(map(_as_json, key)) > left]
+    return [row for row, *texts in zip(rows, *columns, strict=True) if size([*map(_as_json, texts)]) > left]
 
 
 def _as_json(text: str | None) -> int:

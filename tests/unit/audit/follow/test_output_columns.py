@@ -95,14 +95,16 @@ def odd_records(tail: str) -> Iterator[tuple[bytes | None, bytes | None]]:
 def content(outputs: Outputs) -> list[Any]:
     """All that the outputs say, in an order that does not depend on the reader."""
     found = []
-    for index, rows in outputs.written:
+    for written in outputs.written:
+        index, rows = written.aggregate, written.rows
         for row in np.eye(len(rows.starts), dtype=bool):
             one = rows.only(row)
             tidy = [measure.tidy(its) for measure, its in zip(measures_of(PLANS[index]), one.measures, strict=True)]
             sums = [sorted((name, column[0]) for name, column in columns.items()) for columns in tidy]
             found.append(repr((index, one.starts, [(key.type, key[0].as_py()) for key in one.keys], one.counts, sums)))
     by_record = [column.tolist() for column in (outputs.aggregates, outputs.starts, outputs.clocks)]
-    return [sorted(found), *by_record, sorted(outputs.partial), outputs.malformed, outputs.unknown]
+    partial = [number for written in outputs.written for number in written.numbers[written.is_partial]]
+    return [sorted(found), *by_record, sorted(partial), outputs.malformed, outputs.unknown]
 
 
 @pytest.mark.parametrize("tail", ["", ',"late_by_ms":5'], ids=["results", "corrections"])

@@ -1,0 +1,131 @@
+"""The measures that choose one record: ``min``, ``max`` and ``latest``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from surecount.audit.books.differences import Mismatch
+from surecount.audit.measures.base import Columns, Measure, Member, mask
+from surecount.audit.measures.codes import CODE, codes_of, joined, of_times
+from surecount.audit.records.times import format_rfc3339, parse_rfc3339
+from surecount.audit.records.wide_ints import Ints, Mask
+
+if TYPE_CHECKING:
+    from surecount.audit.measures.value_sets import WindowSets
+    from surecount.engine.spec import Field
+
+_BEST, _FAILED = "best", "failed"
+_MILLISECONDS = r"(?:\.(?:[1-9][0-9]{2}|0[1-9][0-9]|00[1-9]))?"
+_TIME = rf'"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]{_MILLISECONDS}Z"'
+
+
+class Max(Measure):
+    """The greatest value. The column ``best`` has its code, and ``failed`` that of records which the job failed on.
+
+    The value of an output is a tuple, with nothing in it for null.
+    """
+
+    kind, _merge, _beats = "max", "max", "greater"
+
+    def __init__(self, field: Field) -> None:
+        super().__init__(field)
+        self._codes = codes = codes_of(field)
+        self.members = [Member(self.kind, f"(?:null|{codes.pattern})", codes.arrow)]
+        self.described = f"{codes.described} or null"
+
+    def of_records(self, values: Sequence[Any], times: Ints) -> Columns:  # noqa: ARG002
+        return {_BEST: self._codes.of_values(values)}
+
+    def given_up(self, columns: Columns, sets: WindowSets) -> Columns:  # noqa: ARG002
+        return {_FAILED: columns[_BEST]}
+
+    def read(self, *written: Any) -> tuple[Any, ...] | None:
+        if written[0] is None:
+            return ()
+        return None if (value := self._codes.read(written[0])) is None else (value,)
+
+    def of_outputs(self, values: Sequence[Any]) -> Columns:
+        times = np.array([value[1] if len(value) > 1 else 0 for value in values], np.int64)
+        return self.of_records([value[0] if value else None for value in values], times)
+
+    def of_written(self, *columns: pa.Array) -> Columns:
+        return {_BEST: self._codes.of_written(columns[0])}
+
+    def merge(self, name: str) -> str:  # noqa: ARG002
+        return self._merge
+
+    def tidy(self, columns: Columns) -> Columns:
+        return {name: column for name, column in columns.items() if column.null_count < len(column)}
+
+    def agree(self, expected: Columns, found: Columns, outputs: Ints) -> Mask:
+        """If the job has failed on the best record, the next best is unknown."""
+        ours, theirs, failed = _sides(expected, found, len(outputs))
+        are_equal = mask(pc.equal(ours, theirs)) | (mask(ours.is_null()) & mask(theirs.is_null()))
+        return are_equal & (mask(failed.is_null()) | self._is_better(ours, failed))
+
+    def may_agree(self, expected: Columns, found: Columns, outputs: Ints) -> Mask:
+        ours, theirs, failed = _sides(expected, found, len(outputs))
+        return self.agree(expected, found, outputs) | (mask(pc.equal(ours, failed)) & ~self._is_better(theirs, ours))
+
+    def _is_better(self, one: Any, other: Any) -> Mask:
+        return mask(pc.call_function(self._beats, [one, other]))
+
+    def mismatches(self, expected: Columns, found: Columns) -> list[Mismatch]:
+        codes = (column[0].as_py() for column in _sides(expected, found, 1)[:2])
+        sides = [[None] * len(self.members) if code is None else self._shown(code) for code in codes]
+        return [
+            Mismatch(member.name, self.field.name, ours, theirs)
+            for member, ours, theirs in zip(self.members, *sides, strict=True)
+            if ours != theirs
+        ]
+
+    def _shown(self, code: bytes) -> list[Any]:
+        return [self._codes.shown(code)]
+
+
+class Min(Max):
+    """The least value."""
+
+    kind, _merge, _beats = "min", "min", "less"
+
+
+class Latest(Max):
+    """The value with the greatest event time, and of those the greatest. Its code has the time in front."""
+
+    kind = "latest"
+
+    def __init__(self, field: Field) -> None:
+        super().__init__(field)
+        self.members = [*self.members, Member("latest_time", f"(?:null|{_TIME})", pa.string())]
+        self.described = f"{self._codes.described} and its time, or null and null"
+
+    def of_records(self, values: Sequence[Any], times: Ints) -> Columns:
+        return {_BEST: joined(of_times(times), self._codes.of_values(values))}
+
+    def read(self, *written: Any) -> tuple[Any, ...] | None:
+        value, text = super().read(written[0]), written[1]
+        if not value:
+            return value if text is None else None
+        ms = parse_rfc3339(text) if isinstance(text, str) else None
+        return (*value, ms) if ms is not None and ms >= 0 and format_rfc3339(ms) == text else None
+
+    def of_written(self, *columns: pa.Array) -> Columns:
+        values, texts = columns
+        times = texts.cast(pa.timestamp("ms", "UTC")).cast(pa.int64()).fill_null(0).to_numpy()
+        if times.min(initial=0) < 0 or not values.is_null().equals(texts.is_null()):
+            raise ValueError("a time is before 1970, or does not belong to a value")
+        return {_BEST: joined(of_times(times), self._codes.of_written(values))}
+
+    def _shown(self, code: bytes) -> list[Any]:
+        return [self._codes.shown(code[8:]), format_rfc3339(int.from_bytes(code[:8]))]
+
+
+def _sides(expected: Columns, found: Columns, rows: int) -> tuple[Any, Any, Any]:
+    """The best codes of the records, of the outputs, and of the records that the job has failed on."""
+    nulls = pa.nulls(rows, CODE)
+    return expected.get(_BEST, nulls), found.get(_BEST, nulls), found.get(_FAILED, nulls)
