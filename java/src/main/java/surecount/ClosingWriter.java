@@ -16,7 +16,7 @@ import org.slf4j.LoggerFactory;
  * more records than those that made the task fail were refused, as for a producer that another one has fenced. No
  * record depends on that: a transaction is only committed after a flush has succeeded.
  */
-final class ClosingWriter<T, S, C> implements StatefulSinkWriter<T, S>, CommittingSinkWriter<T, C> {
+class ClosingWriter<T, S, C> implements StatefulSinkWriter<T, S>, CommittingSinkWriter<T, C> {
 
     private static final Logger LOG = LoggerFactory.getLogger(ClosingWriter.class);
 

@@ -1,6 +1,7 @@
 package surecount;
 
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -28,7 +29,9 @@ import org.apache.flink.types.Row;
  *   <li>-2: the end of a batch. Its bytes, little-endian: int32 number of the batch, int32 number of entries, and for
  *       each partition in the batch an entry: int32 number of the topic, int32 partition, int64 time for the watermark,
  *       int64 newest event time. {@link PartitionWatermarks#NONE} stands for no time. Then int32 number of record
- *       batches.
+ *       batches;
+ *   <li>-3: why decoding waits, as UTF-8, or nothing if it continues. Python's own metrics arrive only at the end of a
+ *       bundle, so this operator reports it.
  * </ul>
  *
  * <p>Every batch ends with such a row, in order. The operator sends a watermark after the records of the batch that
@@ -41,6 +44,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
 
     static final int REJECTS = -1;
     static final int END = -2;
+    static final int WAITING = -3;
 
     static final long TICK_MS = 200;
 
@@ -60,6 +64,16 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient boolean isOutputIdle;
     private transient boolean isEnded;
     private transient boolean hasToldNewest;
+
+    /** Null until decoding has waited. Another thread reads it. */
+    private transient volatile Wait lastWait;
+
+    /** Why decoding waits, and since when, in ns. The reason is empty if it does not. */
+    private record Wait(String reason, long sinceNs) {
+        long ms() {
+            return reason.isEmpty() ? 0 : (System.nanoTime() - sinceNs) / 1_000_000;
+        }
+    }
 
     /** Metrics of a partition, named like those of Flink's sources. Another thread reads them. */
     private static final class Split {
@@ -183,8 +197,20 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             case END:
                 end(RecordBatchLayout.view(bytes));
                 break;
+            case WAITING:
+                waiting(new String(bytes, StandardCharsets.UTF_8));
+                break;
             default:
                 throw new IllegalStateException("unknown kind of row: " + number);
+        }
+    }
+
+    private void waiting(String reason) {
+        Wait before = lastWait;
+        lastWait = new Wait(reason, before == null || before.reason().isEmpty() ? System.nanoTime() : before.sinceNs());
+        if (before == null) {
+            getMetricGroup().gauge("decodingWaitsFor", () -> lastWait.reason());
+            getMetricGroup().gauge("decodingWaitsMs", () -> lastWait.ms());
         }
     }
 

@@ -35,6 +35,7 @@ final class JsonScanner {
 
     private final UsedPaths root;
     private final boolean skipsByteOrderMark;
+    private final int prefixBytes;
     private final JsonStrings strings = new JsonStrings();
     private final Bytes name = new Bytes();
 
@@ -47,8 +48,13 @@ final class JsonScanner {
 
     private boolean isInteger;
 
-    /** {@code paths} is the text that {@link UsedPaths#parse} reads. */
     JsonScanner(String paths, boolean skipsByteOrderMark) {
+        this(paths, skipsByteOrderMark, 0);
+    }
+
+    /** {@code paths} is the text that {@link UsedPaths#parse} reads. The JSON begins after {@code prefixBytes}. */
+    JsonScanner(String paths, boolean skipsByteOrderMark, int prefixBytes) {
+        this.prefixBytes = prefixBytes;
         UsedPaths[] nodes = UsedPaths.parse(paths);
         root = nodes[0];
         kinds = new int[nodes.length];
@@ -80,10 +86,11 @@ final class JsonScanner {
     }
 
     private boolean isObject(byte[] json) {
-        int mark = BYTE_ORDER_MARK.length;
-        boolean isMarked =
-                skipsByteOrderMark && json.length >= mark && Arrays.equals(json, 0, mark, BYTE_ORDER_MARK, 0, mark);
-        int at = blanks(json, isMarked ? mark : 0);
+        int marked = prefixBytes + BYTE_ORDER_MARK.length;
+        boolean isMarked = skipsByteOrderMark
+                && json.length >= marked
+                && Arrays.equals(json, prefixBytes, marked, BYTE_ORDER_MARK, 0, BYTE_ORDER_MARK.length);
+        int at = blanks(json, isMarked ? marked : prefixBytes);
         if (peek(json, at) != '{') {
             return false;
         }

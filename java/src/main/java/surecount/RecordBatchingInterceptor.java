@@ -40,6 +40,9 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     /** "true" if a byte order mark may come before the JSON. */
     static final String LENIENT_CONFIG = "surecount.record.batch.lenient";
 
+    /** The number of bytes before the JSON, which hold the id of a schema. Python checks them. */
+    static final String PREFIX_CONFIG = "surecount.record.batch.prefix";
+
     /** "true" if Python gets values besides their tokens. */
     static final String VALUES_CONFIG = "surecount.record.batch.values";
 
@@ -84,8 +87,9 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
 
     /** Returns the encoder for a consumer's properties. */
     static RecordBatchEncoder encoder(Map<String, ?> configs) {
+        int prefixBytes = configs.get(PREFIX_CONFIG) instanceof String bytes ? Integer.parseInt(bytes) : 0;
         JsonScanner scanner = configs.get(PATHS_CONFIG) instanceof String paths
-                ? new JsonScanner(paths, "true".equals(configs.get(LENIENT_CONFIG)))
+                ? new JsonScanner(paths, "true".equals(configs.get(LENIENT_CONFIG)), prefixBytes)
                 : null;
         return new RecordBatchEncoder(scanner, "true".equals(configs.get(VALUES_CONFIG)), limit(configs, MOST_CONFIG));
     }

@@ -8,7 +8,6 @@ import java.util.List;
 import java.util.Properties;
 import org.apache.flink.api.connector.sink2.Committer;
 import org.apache.flink.api.connector.sink2.CommitterInitContext;
-import org.apache.flink.api.connector.sink2.CommittingSinkWriter;
 import org.apache.flink.api.connector.sink2.Sink;
 import org.apache.flink.api.connector.sink2.SinkWriter;
 import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
@@ -66,14 +65,7 @@ final class RecoveringSink
     public StatefulSinkWriter<byte[][], KafkaWriterState> restoreWriter(
             WriterInitContext context, Collection<KafkaWriterState> state) throws IOException {
         JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader()); // every job has a sink
-        return closing(KafkaWriters.restore(sink, context, state));
-    }
-
-    @SuppressWarnings("unchecked") // the class of Kafka's writer is not public
-    private static StatefulSinkWriter<byte[][], KafkaWriterState> closing(SinkWriter<byte[][]> writer) {
-        return new ClosingWriter<>(
-                (StatefulSinkWriter<byte[][], KafkaWriterState>) writer,
-                (CommittingSinkWriter<byte[][], KafkaCommittable>) writer);
+        return new GuardedWriter(KafkaWriters.restore(sink, context, state), Uncommitted.of(properties));
     }
 
     @Override
@@ -114,6 +106,7 @@ final class RecoveringSink
                 throws IOException, InterruptedException {
             List<CommitRequest<KafkaCommittable>> checked = new ArrayList<>();
             requests.forEach(request -> checked.add(new Checked(request)));
+            requests.forEach(request -> Uncommitted.committed(request.getCommittable().getTransactionalId()));
             committer.commit(checked);
         }
 
