@@ -16,11 +16,12 @@ from surecount.engine.clean_rows import REPLAY, Arrived, ReadTopics, arrive, arr
 from surecount.engine.decode import Columns
 from surecount.engine.event_times import EventTimes
 from surecount.engine.memory import LIMIT
+from surecount.engine.patience import patiently
 from surecount.engine.record_batches import Batch, SourceRecords, read_batch
 from surecount.engine.spec import MAIN_PATHWAY, SourceTopic, Spec
 from surecount.udfs.metrics import Flows
 from surecount.udfs.pyflink_patches import prepare_worker
-from surecount.udfs.rows import END, REJECTS
+from surecount.udfs.rows import END, REJECTS, WAITING
 from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
 
 
@@ -54,7 +55,9 @@ class Decode(ProcessFunction):
     @names_limit
     def process_element(self, value: bytes, _context: Any) -> Iterator[Row]:
         batch = read_batch(value)
-        decoded = self._decoder.decode(self._with_found_topics(batch) if batch.found else batch)
+        numbered = self._with_found_topics(batch) if batch.found else batch
+        # PyFlink sends the rows of an unfinished bundle about once a second.
+        decoded = yield from patiently(lambda: self._decoder.decode(numbered), lambda why: Row(WAITING, why.encode()))
         self._flows.count(flows.RECORDS, decoded.records)
         for reason, number in decoded.reasons.items():
             self._flows.count(flows.REJECTED + reason, number)

@@ -35,6 +35,7 @@ def status(
     """Show the health of processes, jobs and views; exit 1 on a problem.
 
     A job has a problem if it failed, runs twice, or restarted within 10 minutes or since its last checkpoint.
+    So has one that waits for its schema registry, or because your function raises Retry.
     Failed or overdue checkpoints are problems, and so are failed commits that were not accepted. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.

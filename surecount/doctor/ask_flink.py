@@ -74,6 +74,7 @@ def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: 
         failed_why=failed["failure_message"] or "" if in_a_row and failed else "",
         failed_commits=metrics.failed_commits(flink, job.id, names),
         workers=frozenset(workers),
+        waits=metrics.waits(flink, job.id, names),
         flow=Unknown(flow_now.why) if isinstance(flow_now, Unknown) and details["state"] != "RUNNING" else flow_now,
     )
 

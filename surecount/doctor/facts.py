@@ -141,6 +141,7 @@ class JobFacts:
     - ``failed_in_a_row``: failed checkpoints since the last completed one.
     - ``workers``: packages and versions of the Python workers.
     - ``other_ids``: other running jobs with the same name.
+    - ``waits``: why decoding waits, each reason with its duration in ms.
     """
 
     name: str
@@ -161,6 +162,7 @@ class JobFacts:
     flow: Flow | Unknown = NOT_ASKED
     lost: tuple[Lost, ...] | Unknown = NOT_ASKED
     other_ids: tuple[str, ...] = ()
+    waits: Mapping[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

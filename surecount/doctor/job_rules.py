@@ -17,9 +17,14 @@ LONG_IDLE_MS = 300_000
 
 
 def check_job(job: JobFacts, now_ms: int) -> list[Finding]:
-    """Check a running job: restarts, commits, and checkpoints if it takes any."""
+    """Check a running job: what it waits for, restarts, commits, and checkpoints if it takes any."""
     checkpoints_ = [] if job.interval_ms is None else [check_checkpoints(job, now_ms)]
-    return [check_restarts(job, now_ms), *checkpoints_, check_commits(job)]
+    return [*check_waits(job), check_restarts(job, now_ms), *checkpoints_, check_commits(job)]
+
+
+def check_waits(job: JobFacts) -> list[Finding]:
+    """A finding for each reason why decoding waits: the schema registry, or a user's function."""
+    return [Finding("fail", f"{job.name} has waited {rough_duration(ms)}: {why}") for why, ms in job.waits.items()]
 
 
 def check_restarts(job: JobFacts, now_ms: int) -> Finding:

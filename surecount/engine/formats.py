@@ -13,12 +13,15 @@ import pyarrow as pa
 
 from surecount.engine import strict_json, tokens, verdicts
 from surecount.engine.column_rules import ColumnSource
+from surecount.engine.encodings import logical
+from surecount.engine.encodings.paths import Node
 from surecount.engine.numbers import Int64s
 from surecount.engine.own_decode import UserFunction
 from surecount.engine.spec import Spec
 from surecount.engine.tokens import Tokens
 from surecount.engine.typed_columns import Bools
 from surecount.engine.verdicts import Record, Verdict
+from surecount.registry.schemas import TYPES
 
 ToRecord = Callable[[Mapping[str, Any]], Record]
 
@@ -61,6 +64,7 @@ class _Json:
 
     def __init__(self, spec: Spec) -> None:
         self._spec, self._nodes = spec, tokens.nodes_of(spec)
+        self._needs_whole = spec.transform is not None and spec.transform.reads_arrays
 
     def parts(self, batch: Values, is_wanted: Bools) -> Iterator[Part]:
         if (scanned := batch.tokens) is not None:
@@ -70,7 +74,7 @@ class _Json:
             )
 
     def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
-        if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT:
+        if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT and not self._needs_whole:
             return batch.tokens.document(self._nodes, row)
         return strict_json.parse(value, self._spec)
 
@@ -104,7 +108,39 @@ class _Function:
         return self._function.verdict(value, to_record)
 
 
+class _WithSchemas:
+    """Avro, Protobuf, or JSON behind a schema's id. Raises Retry while the registry is down."""
+
+    def __init__(self, spec: Spec) -> None:
+        # Pipelines of other formats need not load these modules.
+        from surecount.engine.wire_format import Schemas
+
+        self._spec, self._schemas = spec, Schemas(spec.format)
+        self._json = _Json(spec) if spec.format.kind == "json-schema" else None
+        self._wanted = Node.root(spec)
+
+    def parts(self, batch: Values, is_wanted: Bools) -> Iterator[Part]:
+        root, count = Node.root(self._spec), len(is_wanted)
+        are_read = self._schemas.read_columns(batch.values, is_wanted, root)
+        if self._json is not None:
+            return self._json.parts(batch, are_read)
+        return iter([Part(lambda field: root.at(field.place.parts).column(field, count), np.arange(count), are_read)])
+
+    def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
+        reader, data = self._schemas.reader(value)
+        if reader is None:
+            assert self._json is not None
+            return self._json.document(batch, row, data)
+        document = reader.document(data, self._wanted)
+        logical.convert_times(document, self._spec.timestamp_units)
+        return document
+
+    def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:
+        return verdicts.verdict(to_record(self.document(batch, row, value)), self._spec)
+
+
 _KINDS: dict[str, Callable[[Spec], Format]] = {"json": _Json, "function": _Function}
+_KINDS |= dict.fromkeys(TYPES, _WithSchemas)
 
 
 def of(spec: Spec) -> Format:

@@ -11,6 +11,7 @@ from surecount.engine import failures
 from surecount.errors import Retry, SurecountError
 
 T = TypeVar("T")
+R = TypeVar("R")
 
 FIRST_PAUSE_S = 0.25
 MAX_PAUSE_S = 10.0
@@ -18,10 +19,12 @@ MAX_PAUSE_S = 10.0
 _LOG = logging.getLogger(__name__)
 
 
-def patiently(attempt: Callable[[], T], sleep: Callable[[float], None] = time.sleep) -> Generator[str, None, T]:
+def patiently(
+    attempt: Callable[[], T], report: Callable[[str], R], sleep: Callable[[float], None] = time.sleep
+) -> Generator[R, None, T]:
     """Call ``attempt`` until it does not raise Retry, and return its result.
 
-    While it waits, it yields the reason several times a second, and at the end an empty text.
+    While it waits, it yields the ``report`` of the reason several times a second, and at the end that of an empty text.
     """
     pause_s, logged = FIRST_PAUSE_S, ""
     while True:
@@ -32,12 +35,12 @@ def patiently(attempt: Callable[[], T], sleep: Callable[[float], None] = time.sl
         else:
             if logged:
                 _LOG.warning("decoding continues")
-                yield ""
+                yield report("")
             return result
         if why != logged:
             _LOG.warning("decoding waits: %s", logged := why)
         for _ in range(round(pause_s / FIRST_PAUSE_S)):
-            yield why
+            yield report(why)
             sleep(FIRST_PAUSE_S)
         pause_s = min(2 * pause_s, MAX_PAUSE_S)
 

@@ -14,8 +14,9 @@ from surecount.engine import reasons
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Place, Spec
 from surecount.engine.values import has_surrogate, json_type, parse_decimal, parse_integer, read_field
+from surecount.registry.schemas import IDS, PREFIX_BYTES
 
-__all__ = ["MAX_DEPTH", "parse", "read_field"]
+__all__ = ["MAX_DEPTH", "parse", "read_field", "reject_duplicates"]
 
 MAX_DEPTH = 200
 _WHITE_SPACE = b" \t\r\n"
@@ -30,7 +31,7 @@ def parse(value: bytes, spec: Spec) -> dict[str, Any]:
     try:
         text = value.decode()
     except UnicodeDecodeError as error:
-        raise RejectedError(reasons.INVALID_UTF8, str(error)) from error
+        raise RejectedError(reasons.INVALID_UTF8, _wire_format_hint(value, spec) or str(error)) from error
     if _depth_exceeds(text, MAX_DEPTH):
         raise RejectedError(reasons.NESTING_TOO_DEEP, f"more than {MAX_DEPTH} nested arrays and objects")
     constants: list[str] = []
@@ -45,7 +46,7 @@ def parse(value: bytes, spec: Spec) -> dict[str, Any]:
     except json.JSONDecodeError as error:
         is_marked = value.startswith(codecs.BOM_UTF8) and not spec.lenient
         detail = "it begins with a byte order mark; source.lenient = true accepts it" if is_marked else str(error)
-        raise RejectedError(reasons.NOT_JSON, detail) from error
+        raise RejectedError(reasons.NOT_JSON, _wire_format_hint(value, spec) or detail) from error
     _reject_surrogates(document)
     if constants:
         raise RejectedError(reasons.NOT_FINITE, f"{constants[0]} is not a JSON number")
@@ -53,8 +54,21 @@ def parse(value: bytes, spec: Spec) -> dict[str, Any]:
         raise RejectedError(reasons.NOT_AN_OBJECT, f"the value is {json_type(document)}")
     for field in spec.used:
         if field.place.kind == "value":
-            _reject_duplicates(document, field.place)
+            reject_duplicates(document, field.place)
     return document
+
+
+def _wire_format_hint(value: bytes, spec: Spec) -> str | None:
+    """Return the detail for a value that looks like Confluent's wire format. JSON in UTF-16 or UTF-32 does not."""
+    schema_id = int.from_bytes(value[1:PREFIX_BYTES], "big")
+    is_wide_json = value.startswith((b"\0{\0", b"\0\0\0{\0\0\0"))
+    if spec.format.registry or len(value) <= PREFIX_BYTES or value[0] != 0 or schema_id not in IDS or is_wide_json:
+        return None
+    formats = '"json-schema"' if value[PREFIX_BYTES : PREFIX_BYTES + 2] == b'{"' else '"avro" or "protobuf"'
+    return (
+        f"it looks like Confluent's wire format, with the schema id {schema_id}; source.format = {formats}, with "
+        "[source.registry], reads it"
+    )
 
 
 class _Pairs(dict[str, Any]):
@@ -108,7 +122,8 @@ def _reject_surrogates(value: object) -> None:
         raise RejectedError(reasons.NOT_JSON, "a lone surrogate in a string")
 
 
-def _reject_duplicates(document: _Pairs, place: Place) -> None:
+def reject_duplicates(document: object, place: Place) -> None:
+    """Raise RejectedError if a parsed object names a field twice, or an object that contains it."""
     level: object = document
     for part in place.parts:
         if isinstance(level, _Pairs) and isinstance(part, str):

@@ -16,6 +16,7 @@ import pyarrow as pa
 
 from surecount.engine import values
 from surecount.engine.spec import Spec
+from surecount.registry.schemas import PREFIX_BYTES
 
 MISSING, NULL, FALSE, TRUE, INTEGER, NUMBER, STRING, OBJECT, ARRAY, UNREAD = range(10)
 """Kinds. ``UNREAD`` stands for anything that has to be read record by record."""
@@ -34,16 +35,22 @@ def nodes_of(spec: Spec) -> Nodes:
 
 
 def scanner_properties(spec: Spec, *, sends_values: bool) -> dict[str, str]:
-    """Return the properties of a consumer that make the JVM scan values for a spec."""
-    nodes = nodes_of(spec)
+    """Return the properties of a consumer that make the JVM scan values for a spec; none if they are not JSON."""
+    if spec.format.kind not in ("json", "json-schema"):
+        return {}
+    has_id = spec.format.registry is not None
+    nodes, sends_values = nodes_of(spec), sends_values or has_id
     steps = [(nodes[parts[:-1]], parts[-1]) for parts in nodes if parts]
     paths = [
         f"{parent}#{part}" if isinstance(part, int) else f"{parent}.{part.encode().hex()}" for parent, part in steps
     ]
-    return {
+    prefix = {"surecount.record.batch.prefix": str(PREFIX_BYTES)} if has_id else {}
+    return prefix | {
         "surecount.record.batch.paths": ",".join(["root", *paths]),
         "surecount.record.batch.lenient": str(spec.lenient).lower(),
-        "surecount.record.batch.values": str(sends_values).lower(),
+        "surecount.record.batch.values": str(
+            sends_values or (spec.transform is not None and spec.transform.reads_arrays)
+        ).lower(),
     }
 
 

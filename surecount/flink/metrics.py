@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from itertools import product
+from urllib.parse import quote
 
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
@@ -17,6 +19,8 @@ _REFRESH_S = 5.0
 _RESTARTED_MS = 30_000
 """For so long after a restart, Flink may return the metrics of the tasks that have ended."""
 _FAILED_COMMITS = "failedCommittables"
+_WAITS_MS, _WAITS_FOR = "decodingWaitsMs", "decodingWaitsFor"
+"""Gauges of Decoded.java, once decoding has waited."""
 
 
 def refresh(flink: Flink) -> None:
@@ -74,6 +78,23 @@ def failed_commits(flink: Flink, job_id: str, vertices: Iterable[str]) -> dict[s
 def _sink(metric: str) -> str:
     """The sink in a metric's name, such as ``results[12]__Committer.failedCommittables``."""
     return re.sub(r"(\[\d+])?__Committer$", "", metric.removesuffix(f".{_FAILED_COMMITS}"))
+
+
+def waits(flink: Flink, job_id: str, names: Mapping[str, Iterable[str]]) -> dict[str, int]:
+    """Why a job's decoding waits, each reason with its longest time in ms. ``names`` are the metrics by vertex."""
+    reasons: dict[str, int] = {}
+    for vertex, of_vertex in names.items():
+        operators = [name.removesuffix(_WAITS_MS) for name in of_vertex if name.endswith(_WAITS_MS)]
+        if not operators:
+            continue
+        path = f"/jobs/{job_id}/vertices/{vertex}"
+        for subtask, operator in product(range(flink.get(path)["parallelism"]), operators):
+            query = ",".join(quote(operator + gauge) for gauge in (_WAITS_FOR, _WAITS_MS))
+            rows = flink.get(f"{path}/subtasks/{subtask}/metrics?get={query}")
+            values = {row["id"].removeprefix(operator): row["value"] for row in rows}
+            if reason := values.get(_WAITS_FOR):
+                reasons[reason] = max(reasons.get(reason, 0), int(values.get(_WAITS_MS, 0)))
+    return reasons
 
 
 def restarts(flink: Flink, job_id: str) -> int:

@@ -1,0 +1,110 @@
+"""Compile an Avro schema with its references."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from typing import Any
+
+from surecount.engine import failures
+from surecount.engine.encodings import logical
+from surecount.registry.schemas import InvalidSchemaError, Schema
+
+MAX_DEPTH = 100
+FREE_VALUES = 10_000
+"""A record may have so many values, and two more for each of its bytes."""
+
+_PRIMITIVES = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
+_TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {("int", "date"): ("d", "date")}
+for _name, _unit in {"millis": "ms", "micros": "us", "nanos": "ns"}.items():
+    _TIMES["long", f"timestamp-{_name}"] = (_unit, "utc")
+    _TIMES["long", f"local-timestamp-{_name}"] = (_unit, "local")
+
+
+@dataclass(eq=False)
+class Type:
+    """An Avro type. A record may contain itself.
+
+    - ``inner``: the branches of a union, or the one type of an array's items or a map's values.
+    - ``time``: unit and style of a timestamp or date; ``scale``: that of a decimal.
+    - ``weight``: at most how many values it stands for, without those inside unions, arrays and maps.
+    """
+
+    kind: str
+    fields: dict[str, Type] = field(default_factory=dict)
+    inner: tuple[Type, ...] = ()
+    symbols: tuple[str, ...] = ()
+    size: int = 0
+    time: tuple[str, logical.Style] | None = None
+    scale: int | None = None
+    is_uuid: bool = False
+    weight: int = 1
+
+
+def compile_schema(schema: Schema) -> Type:
+    """Return the type of a schema; raises InvalidSchemaError."""
+    named: dict[str, Type] = {}
+    try:
+        for _, text in schema.references:
+            _type(json.loads(text), "", named)
+        return _type(json.loads(schema.text), "", named)
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        raise InvalidSchemaError(f"it is not an Avro schema: {failures.text_of(error)}") from error
+
+
+def _type(node: Any, namespace: str, named: dict[str, Type]) -> Type:
+    if isinstance(node, list):
+        branches = tuple(_type(branch, namespace, named) for branch in node)
+        if any(branch.kind == "union" for branch in branches):
+            raise ValueError("a union contains a union")
+        return Type("union", inner=branches)
+    node = {"type": node} if isinstance(node, str) else node
+    kind = node["type"]
+    if not isinstance(kind, str):
+        return _type(kind, namespace, named)
+    if kind in _PRIMITIVES:
+        return _annotated(Type(kind), node)
+    if kind in ("array", "map"):
+        return Type(kind, inner=(_type(node["items" if kind == "array" else "values"], namespace, named),))
+    if kind in ("record", "error", "enum", "fixed") and "name" in node:
+        return _named(node, namespace, named)
+    known = named.get(_full_name(kind, namespace)) or named.get(kind)
+    if known is None:
+        raise ValueError(f"the type {kind!r} is not defined")
+    return known
+
+
+def _named(node: dict[str, Any], namespace: str, named: dict[str, Type]) -> Type:
+    name = _full_name(node["name"], namespace if node.get("namespace") is None else node["namespace"])
+    if node["type"] == "enum":
+        named[name] = Type("enum", symbols=tuple(str.encode(symbol).decode() for symbol in node["symbols"]))
+    elif node["type"] == "fixed":
+        if not 0 <= (size := int(node["size"])) < 1 << 31:
+            raise ValueError(f"{name} has the size {size}")
+        named[name] = _annotated(Type("fixed", size=size), node)
+    else:
+        # A record that contains itself gets this weight from itself.
+        named[name] = record = Type("record", weight=FREE_VALUES)
+        for member in node["fields"]:
+            if str.__str__(member["name"]) in record.fields:
+                raise ValueError(f"{name} has the field {member['name']!r} twice")
+            record.fields[member["name"]] = _type(member["type"], name.rpartition(".")[0], named)
+        record.weight = min(1 + sum(inner.weight for inner in record.fields.values()), FREE_VALUES)
+        return record
+    return named[name]
+
+
+def _full_name(name: str, namespace: str) -> str:
+    return name if "." in name or not namespace else f"{namespace}.{name}"
+
+
+def _annotated(plain: Type, node: dict[str, Any]) -> Type:
+    """Add a logical type. One that is not valid is ignored, as Avro says."""
+    name = str(node.get("logicalType"))
+    plain.time = _TIMES.get((plain.kind, name))
+    plain.is_uuid = (name, plain.kind, plain.size) == ("uuid", "fixed", 16)
+    scale, precision = node.get("scale", 0), node.get("precision")
+    is_decimal = name == "decimal" and plain.kind in ("bytes", "fixed") and type(scale) is type(precision) is int
+    if is_decimal and 0 <= scale <= node["precision"] and 1 <= node["precision"] <= logical.MAX_SCALE:
+        plain.scale = scale
+    return plain

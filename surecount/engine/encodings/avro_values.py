@@ -1,0 +1,125 @@
+"""Read one Avro value, and name what is wrong with it. This is the reference."""
+
+from __future__ import annotations
+
+import struct
+from typing import Any, NoReturn
+from uuid import UUID
+
+from surecount.engine import reasons
+from surecount.engine.encodings import logical
+from surecount.engine.encodings.avro_schema import FREE_VALUES, MAX_DEPTH, Type
+from surecount.engine.reasons import RejectedError
+from surecount.engine.values import json_type
+
+
+def document(root: Type, data: bytes) -> dict[str, Any]:
+    """Return the object that a value stands for; raises RejectedError."""
+    reader = _Reader(data)
+    value = reader.read(root, 0)
+    if reader.at < len(data):
+        reader.refuse(f"{len(data) - reader.at} bytes follow the end of the record")
+    if not isinstance(value, dict):
+        raise RejectedError(reasons.NOT_AN_OBJECT, f"the value is {json_type(value)}, not a record or a map")
+    return value
+
+
+class _Reader:
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self._values_left = FREE_VALUES + 2 * len(data) - 1
+        self._field = ""
+        self.at = 0
+
+    def refuse(self, why: str) -> NoReturn:
+        where = f"in or after the field {self._field!r}, " if self._field else ""
+        raise RejectedError(reasons.NOT_AVRO, f"{why} ({where}at byte {self.at} of {len(self._data)})")
+
+    def read(self, of: Type, depth: int) -> Any:
+        """Read a value within ``depth`` records, arrays and maps."""
+        if of.kind == "union":
+            of = of.inner[self._index(len(of.inner), "union")]
+        match of.kind:
+            case "null":
+                return None
+            case "string":
+                return self._string()
+            case "int" | "long":
+                return self._integer(of)
+            case "record" | "array" | "map":
+                if depth == MAX_DEPTH:
+                    self.refuse(f"more than {MAX_DEPTH} records, arrays and maps are nested")
+                return self._record(of, depth + 1) if of.kind == "record" else self._blocks(of, depth + 1)
+            case "double" | "float":
+                return struct.unpack(*(("<d", self._take(8)) if of.kind == "double" else ("<f", self._take(4))))[0]
+            case "boolean":
+                if (byte := self._take(1)[0]) > 1:
+                    self.refuse(f"a boolean is {byte}")
+                return byte == 1
+            case "enum":
+                return of.symbols[self._index(len(of.symbols), "enum")]
+        return self._binary(of, self._take(of.size if of.kind == "fixed" else self._long()))
+
+    def _record(self, of: Type, depth: int) -> dict[str, Any]:
+        self._spend(len(of.fields))
+        record = {}
+        for name, inner in of.fields.items():
+            self._field = name
+            record[name] = self.read(inner, depth)
+        return record
+
+    def _blocks(self, of: Type, depth: int) -> list[Any] | dict[str, Any]:
+        items, entries, inner = list[Any](), dict[str, Any](), of.inner[0]
+        while count := self._long():
+            if count < 0:
+                self._long()  # the size of the block in bytes
+            self._spend(abs(count))
+            if of.kind == "array":
+                items += [self.read(inner, depth) for _ in range(abs(count))]
+            else:
+                entries.update((self._string(), self.read(inner, depth)) for _ in range(abs(count)))
+        return items if of.kind == "array" else entries
+
+    def _spend(self, values: int) -> None:
+        self._values_left -= values
+        if self._values_left < 0:
+            self.refuse(f"it has more than {FREE_VALUES + 2 * len(self._data)} values, the limit for its length")
+
+    def _integer(self, of: Type) -> int | str:
+        number = self._long()
+        if of.kind == "int" and not -(1 << 31) <= number < 1 << 31:
+            self.refuse(f"the int {number} has more than 32 bits")
+        return number if of.time is None else logical.time(number * logical.NS[of.time[0]], of.time[1])
+
+    def _binary(self, of: Type, content: bytes) -> Any:
+        if of.scale is None:
+            return str(UUID(bytes=content)) if of.is_uuid else logical.binary(content)
+        if len(content) > logical.MAX_DECIMAL_BYTES:
+            self.refuse(f"a decimal has more than {logical.MAX_DECIMAL_BYTES} bytes")
+        return logical.decimal(content, of.scale)
+
+    def _string(self) -> str:
+        try:
+            return self._take(self._long()).decode()
+        except UnicodeDecodeError:
+            self.refuse("a string is not UTF-8")
+
+    def _index(self, count: int, what: str) -> int:
+        if not 0 <= (index := self._long()) < count:
+            self.refuse(f"the index {index} is not in its {what} of {count}")
+        return index
+
+    def _take(self, size: int) -> bytes:
+        if not 0 <= size <= len(self._data) - self.at:
+            self.refuse(f"a length is {size}, and {len(self._data) - self.at} bytes are left")
+        self.at += size
+        return self._data[self.at - size : self.at]
+
+    def _long(self) -> int:
+        number = 0
+        for position, byte in enumerate(self._data[self.at : self.at + 10]):
+            number |= (byte & 127) << 7 * position
+            if byte < 128 and not number >> 64:
+                self.at += position + 1
+                return (number >> 1) ^ -(number & 1)
+        self.refuse("it ends early" if len(self._data) - self.at < 10 else "a number has more than 64 bits")
