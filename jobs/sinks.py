@@ -41,9 +41,24 @@ def _limits() -> dict[str, int]:
     return limits
 
 
+def max_uncommitted_ms(pipeline: Pipeline) -> int | None:
+    """For a pipeline whose decoding may wait, return how old a transaction may be at a checkpoint (Uncommitted.java).
+
+    This limit replaces Flink's limit of failed checkpoints. None if decoding never waits, or if the timeouts leave so
+    little time that a slow checkpoint would reach the limit.
+    """
+    spec, checkpoint = pipeline.spec(), pipeline.checkpoint
+    may_wait = spec.decode or spec.transform or spec.format.registry
+    limit_ms: int = pipeline.sink.transaction_timeout - checkpoint.timeout
+    return limit_ms if may_wait and limit_ms >= checkpoint.timeout + 2 * checkpoint.interval else None
+
+
 def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict[str, str]:
     """Return the properties of a producer whose topic takes batches of up to ``limit`` bytes."""
+    oldest_ms = max_uncommitted_ms(pipeline)
+    guard = {} if oldest_ms is None else {"surecount.max.uncommitted.ms": str(oldest_ms)}
     return for_java(pipeline.kafka) | {
+        **guard,
         "transaction.timeout.ms": str(pipeline.sink.transaction_timeout),
         # The producer refuses records that are larger than either.
         "max.request.size": str(limit),

@@ -18,6 +18,7 @@ from pyflink.java_gateway import get_gateway
 from surecount.config import JobKind, Pipeline, load, parse
 from surecount.config.kept_rules import following
 from surecount.errors import SurecountError
+from surecount.jobs.sinks import max_uncommitted_ms
 from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
 from surecount.udfs.worker import MEMORY
 
@@ -130,6 +131,10 @@ _BUNDLE_SIZE, _BUNDLE_TIME = "python.fn-execution.bundle.size", "python.fn-execu
 _STATEFUL = ("SourceTransformation", "SinkTransformation", "OneInputTransformation")
 
 
+_PATIENT = {"execution.checkpointing.tolerable-failed-checkpoints": str((1 << 31) - 1)}
+"""Checkpoints expire while decoding waits. The sinks restart the job if that endangers a transaction."""
+
+
 def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configuration:
     """Return the job's Flink settings. Flink's command line has those of ``flink-conf/``."""
     return _configuration(
@@ -142,6 +147,7 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             "pipeline.object-reuse": "true",
             "pipeline.global-job-parameters": ",".join(f"{name}:{value}" for name, value in _parameters(pipeline)),
             "python.execution-mode": "process",
+            **({} if max_uncommitted_ms(pipeline) is None else _PATIENT),
             **settings,
         }
     )

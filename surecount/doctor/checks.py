@@ -8,6 +8,7 @@ from surecount.doctor import (
     job_rules,
     kafka_rules,
     reading_rules,
+    schema_rules,
     spool_rules,
     storage_rules,
     topic_ids,
@@ -279,6 +280,14 @@ CHECKS: tuple[Check, ...] = (
         "a job that is down counts nothing, and loses the output of its last checkpoint at sink.transaction_timeout",
         "`surecount start`",
         job_rules.running,
+    ),
+    Check(
+        "decoding",
+        "whether the schema registry answers, and whether a job waits for it or because your function raises `Retry`",
+        "a job that waits counts nothing",
+        "fix the cause; the job then continues by itself",
+        schema_rules.decoding,
+        before_start=True,
     ),
     Check(
         "restarts",

@@ -220,6 +220,7 @@ class Facts:
     - ``spools``: the last positions of spools that send to the pipeline.
     - ``checkpoints``: by the name of each running job, the path of its newest checkpoint, or why that is not found.
       None before its first one.
+    - ``registry``: why the schema registry cannot be used; None if it can, or if there is none.
     """
 
     pipeline: Pipeline
@@ -239,6 +240,7 @@ class Facts:
     views: Mapping[str, Report] | Unknown = NOT_ASKED
     spools: tuple[SpoolPosition, ...] | Unknown = NOT_ASKED
     checkpoints: Mapping[str, str | SurecountError | None] | Unknown = NOT_ASKED
+    registry: SurecountError | None = None
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

@@ -15,11 +15,12 @@ from pathlib import Path
 from surecount import released_names, user_modules
 from surecount.config import JobKind, Pipeline
 from surecount.engine.own_decode import resolve
+from surecount.engine.spec import Format
 from surecount.errors import SurecountError
 
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
-    *("__init__.py", "errors.py", "released_names.py", "jobs/*.py", "udfs/*.py"),
+    *("__init__.py", "credentials.py", "errors.py", "foreign_text.py", "released_names.py", "jobs/*.py", "udfs/*.py"),
     *("engine/**/*.py", "registry/*.py", "config/*.py", "kafka/__init__.py", "kafka/security.py"),
 )
 _FUNCTIONS = ("decode", "transform")
@@ -102,10 +103,21 @@ def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:
     """Import the user's functions, if the pipeline has any, in the same way as the workers.
 
     A module beside the pipeline file takes precedence over others of its name. Commands call this before they need a
-    function. Raises SurecountError if one cannot be imported.
+    function. Raises SurecountError if one cannot be imported, or if the schema file does not compile.
     """
+    _check_schema(pipeline_file, pipeline.source.schemas)
     for name, path in functions_of(pipeline).items():
         _check_function(f"{pipeline_file}: source.{name} = {path!r}", pipeline_file.resolve().parent, path)
+
+
+def _check_schema(pipeline_file: Path, of: Format | None) -> None:
+    if of is not None and of.schema is not None:
+        from surecount.engine.encodings.readers import compile_reader  # slow, and few pipelines need it
+
+        try:
+            compile_reader(of.schema, of)
+        except SurecountError as error:
+            raise error.saying(f"{pipeline_file}: source.schema_file cannot be used: {error.message}") from error
 
 
 def _check_function(setting: str, folder: Path, path: str) -> None:

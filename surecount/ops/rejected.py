@@ -16,6 +16,7 @@ from surecount.flink.code import check_decode
 from surecount.kafka.first_records import first_records
 from surecount.kafka.patterns import resolved
 from surecount.ops.trial import Sample, TrialError, rejects_of
+from surecount.registry.schemas import UnavailableError
 from surecount.rejects.reading import Reject
 
 TRIED = 100
@@ -78,6 +79,8 @@ def warning(pipeline: Pipeline, samples: Sequence[Sample]) -> str:
         rejected = tried(pipeline, samples)
     except TrialError as error:
         return str(error)
+    except UnavailableError as error:
+        return f"the first records were not tried: {error}"
     return str(rejected) if rejected.are_most else ""
 
 

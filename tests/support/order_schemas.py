@@ -136,7 +136,7 @@ def _as_arguments(order: dict[str, Any]) -> dict[str, Any]:
     seconds, micros = divmod(order["at"], 10**6)
     own = {
         "at": {"seconds": seconds, "nanos": micros * 1_000},
-        "shop": order["shop"] | ({"size": 2, "notes": {"a": "b"}, "owner": {"name": "o"}} if order["sizes"] else {}),
+        "shop": ({"size": 2, "notes": {"a": "b"}, "owner": {"name": "o"}} if order["sizes"] else {}) | order["shop"],
         "amount": {"value": int(order["amount"].scaleb(2)).to_bytes(5, signed=True), "scale": 2},
         "tip": None if order["tip"] is None else {"value": order["tip"]},
         "due": order["due"] and {"seconds": order["due"] * 86_400},

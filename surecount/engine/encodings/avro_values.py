@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from typing import Any, NoReturn
+from typing import Any
 from uuid import UUID
 
 from surecount.engine import reasons
@@ -18,7 +18,7 @@ def document(root: Type, data: bytes) -> dict[str, Any]:
     reader = _Reader(data)
     value = reader.read(root, 0)
     if reader.at < len(data):
-        reader.refuse(f"{len(data) - reader.at} bytes follow the end of the record")
+        raise reader.fault(f"{len(data) - reader.at} bytes follow the end of the record")
     if not isinstance(value, dict):
         raise RejectedError(reasons.NOT_AN_OBJECT, f"the value is {json_type(value)}, not a record or a map")
     return value
@@ -31,9 +31,9 @@ class _Reader:
         self._field = ""
         self.at = 0
 
-    def refuse(self, why: str) -> NoReturn:
+    def fault(self, why: str) -> RejectedError:
         where = f"in or after the field {self._field!r}, " if self._field else ""
-        raise RejectedError(reasons.NOT_AVRO, f"{why} ({where}at byte {self.at} of {len(self._data)})")
+        return RejectedError(reasons.NOT_AVRO, f"{why} ({where}at byte {self.at} of {len(self._data)})")
 
     def read(self, of: Type, depth: int) -> Any:
         """Read a value within ``depth`` records, arrays and maps."""
@@ -48,13 +48,13 @@ class _Reader:
                 return self._integer(of)
             case "record" | "array" | "map":
                 if depth == MAX_DEPTH:
-                    self.refuse(f"more than {MAX_DEPTH} records, arrays and maps are nested")
+                    raise self.fault(f"more than {MAX_DEPTH} records, arrays and maps are nested")
                 return self._record(of, depth + 1) if of.kind == "record" else self._blocks(of, depth + 1)
             case "double" | "float":
                 return struct.unpack(*(("<d", self._take(8)) if of.kind == "double" else ("<f", self._take(4))))[0]
             case "boolean":
                 if (byte := self._take(1)[0]) > 1:
-                    self.refuse(f"a boolean is {byte}")
+                    raise self.fault(f"a boolean is {byte}")
                 return byte == 1
             case "enum":
                 return of.symbols[self._index(len(of.symbols), "enum")]
@@ -83,35 +83,35 @@ class _Reader:
     def _spend(self, values: int) -> None:
         self._values_left -= values
         if self._values_left < 0:
-            self.refuse(f"it has more than {FREE_VALUES + 2 * len(self._data)} values, the limit for its length")
+            raise self.fault(f"it has more than {FREE_VALUES + 2 * len(self._data)} values, the limit for its length")
 
     def _integer(self, of: Type) -> int | str:
         number = self._long()
         if of.kind == "int" and not -(1 << 31) <= number < 1 << 31:
-            self.refuse(f"the int {number} has more than 32 bits")
+            raise self.fault(f"the int {number} has more than 32 bits")
         return number if of.time is None else logical.time(number * logical.NS[of.time[0]], of.time[1])
 
     def _binary(self, of: Type, content: bytes) -> Any:
         if of.scale is None:
             return str(UUID(bytes=content)) if of.is_uuid else logical.binary(content)
         if len(content) > logical.MAX_DECIMAL_BYTES:
-            self.refuse(f"a decimal has more than {logical.MAX_DECIMAL_BYTES} bytes")
+            raise self.fault(f"a decimal has more than {logical.MAX_DECIMAL_BYTES} bytes")
         return logical.decimal(content, of.scale)
 
     def _string(self) -> str:
         try:
             return self._take(self._long()).decode()
         except UnicodeDecodeError:
-            self.refuse("a string is not UTF-8")
+            raise self.fault("a string is not UTF-8") from None
 
     def _index(self, count: int, what: str) -> int:
         if not 0 <= (index := self._long()) < count:
-            self.refuse(f"the index {index} is not in its {what} of {count}")
+            raise self.fault(f"the index {index} is not in its {what} of {count}")
         return index
 
     def _take(self, size: int) -> bytes:
         if not 0 <= size <= len(self._data) - self.at:
-            self.refuse(f"a length is {size}, and {len(self._data) - self.at} bytes are left")
+            raise self.fault(f"a length is {size}, and {len(self._data) - self.at} bytes are left")
         self.at += size
         return self._data[self.at - size : self.at]
 
@@ -122,4 +122,4 @@ class _Reader:
             if byte < 128 and not number >> 64:
                 self.at += position + 1
                 return (number >> 1) ^ -(number & 1)
-        self.refuse("it ends early" if len(self._data) - self.at < 10 else "a number has more than 64 bits")
+        raise self.fault("it ends early" if len(self._data) - self.at < 10 else "a number has more than 64 bits")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from typing import Any, NoReturn
+from typing import Any
 
 from surecount.engine import reasons
 from surecount.engine.encodings import logical
@@ -34,9 +34,11 @@ def indexed(file: Message, data: bytes) -> tuple[Message, int]:
     reader = _Reader(data)
     count = _unzigzag(reader.varint(len(data)))
     if not 0 <= count <= MAX_DEPTH:
-        reader.refuse(f"it has {count} message indexes")
+        raise reader.fault(f"it has {count} message indexes")
     indexes = [_unzigzag(reader.varint(len(data))) for _ in range(count)] or [0]
-    return file.at(indexes) or reader.refuse(f"the schema has no message with the indexes {indexes}"), reader.at
+    if (message := file.at(indexes)) is None:
+        raise reader.fault(f"the schema has no message with the indexes {indexes}")
+    return message, reader.at
 
 
 def document(message: Message, data: bytes, wanted: Node | None) -> dict[str, Any]:
@@ -47,7 +49,7 @@ def document(message: Message, data: bytes, wanted: Node | None) -> dict[str, An
     reader, fields = _Reader(data), Fields()
     reader.message(message, fields, len(data), 0)
     if reader.has_invalid_text and _has_invalid_text(fields):
-        reader.refuse("a string is not UTF-8")
+        raise reader.fault("a string is not UTF-8")
     return _object(message, fields, wanted)
 
 
@@ -57,19 +59,19 @@ class _Reader:
         self.at = 0
         self.has_invalid_text = False
 
-    def refuse(self, why: str) -> NoReturn:
-        raise RejectedError(reasons.NOT_PROTOBUF, f"{why} (at byte {self.at} of {len(self._data)})")
+    def fault(self, why: str) -> RejectedError:
+        return RejectedError(reasons.NOT_PROTOBUF, f"{why} (at byte {self.at} of {len(self._data)})")
 
     def message(self, of: Message, fields: Fields, end: int, depth: int, group: int = 0) -> bool:
         """Merge fields up to ``end``, or to the end of the ``group`` with this number. Returns if all were known."""
         if depth > MAX_DEPTH:
-            self.refuse(f"more than {MAX_DEPTH} messages are nested")
+            raise self.fault(f"more than {MAX_DEPTH} messages are nested")
         are_known = True
         while self.at < end or group:
             first, tag = self.at, self.varint(end)
             number, wire_type = tag >> 3, tag & 7
             if self.at - first > 5 or not 0 < number < 1 << 29:
-                self.refuse(f"a field has the number {number}, in {self.at - first} bytes")
+                raise self.fault(f"a field has the number {number}, in {self.at - first} bytes")
             if wire_type == END_GROUP and number == group:
                 break
             member = of.members.get(number)
@@ -125,7 +127,7 @@ class _Reader:
             return content.decode() if kind == "string" else content
         except UnicodeDecodeError:
             if not member.is_proto2:
-                self.refuse(f"the string {member.name!r} is not UTF-8")
+                raise self.fault(f"the string {member.name!r} is not UTF-8") from None
             self.has_invalid_text = True
             return content
 
@@ -139,14 +141,14 @@ class _Reader:
         elif wire_type == GROUP:
             self.message(_UNKNOWN, {}, end, depth + 1, number)
         else:
-            self.refuse(f"the field {number} has the wire type {wire_type}")
+            raise self.fault(f"the field {number} has the wire type {wire_type}")
 
     def _end_of_length(self, end: int) -> int:
         return self._end_after(self.varint(end), end)
 
     def _end_after(self, size: int, end: int) -> int:
         if size > end - self.at:
-            self.refuse(f"a length is {size}, and {end - self.at} bytes are left")
+            raise self.fault(f"a length is {size}, and {end - self.at} bytes are left")
         return self.at + size
 
     def _take(self, size: int, end: int) -> bytes:
@@ -160,7 +162,7 @@ class _Reader:
             if byte < 128:
                 self.at += position + 1
                 return number & (1 << 64) - 1
-        self.refuse("it ends early" if end - self.at < 10 else "a varint has more than 10 bytes")
+        raise self.fault("it ends early" if end - self.at < 10 else "a varint has more than 10 bytes")
 
 
 def _unzigzag(number: int) -> int:

@@ -6,7 +6,14 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from surecount.engine.encodings import avro_columns, avro_schema, avro_values, protobuf_columns, protobuf_schema, protobuf_values
+from surecount.engine.encodings import (
+    avro_columns,
+    avro_schema,
+    avro_values,
+    protobuf_columns,
+    protobuf_schema,
+    protobuf_values,
+)
 from surecount.engine.encodings.paths import Node
 from surecount.engine.encodings.walk import Cursor, Walk, groups
 from surecount.engine.reasons import RejectedError
