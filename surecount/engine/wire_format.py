@@ -52,7 +52,8 @@ class Schemas:
             is_read[part.rows] = True
             if (reader := self._readers[schema_id]) is not None and walk.continues(part):
                 reader.columns(walk, part, root)
-        return is_read & ~walk.is_given_up
+        is_read &= ~walk.is_given_up
+        return is_read
 
     def reader(self, value: bytes) -> tuple[Reader | None, bytes]:
         """Return the reader of a value, None for JSON, and the value without the id; raises RejectedError.

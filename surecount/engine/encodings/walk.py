@@ -106,7 +106,8 @@ class Walk:
 
     def words_at(self, at: Int64s) -> Words:
         """Return the 8 bytes from each position on, little-endian."""
-        return self._words[np.minimum(at, len(self._words) - 1)]
+        words: Words = self._words[np.minimum(at, len(self._words) - 1)]
+        return words
 
     def fixed(self, cursor: Cursor, dtype: str) -> npt.NDArray[Any]:
         """Read numbers of 4 or 8 bytes."""
