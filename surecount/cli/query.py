@@ -17,7 +17,9 @@ from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.view import places, queries
 from surecount.view.answers import Answer, Answers
 from surecount.view.queries import Query
-from surecount.view.sheets import cells_of, columns_of, is_text
+from surecount.view.sheets import cells_of, columns_of, table_of
+
+__all__ = ["columns_of", "current", "query"]
 
 _ALL_ROWS_S = 600
 _NO_LIMIT = 1 << 62
@@ -39,10 +41,10 @@ def query(
     ] = None,
     group_by: Annotated[
         list[str] | None,
-        typer.Option(metavar="FIELD", help=f"Add up by key fields, or by {', '.join(queries.UNITS)}. Repeatable."),
+        typer.Option(metavar="FIELD", help=f"Merge by key fields, or by {', '.join(queries.UNITS)}. Repeatable."),
     ] = None,
     order: Annotated[
-        str | None, typer.Option(metavar="COLUMN", help="Sort by start, count or a sum; -count is the largest first.")
+        str | None, typer.Option(metavar="COLUMN", help="Sort by start, count, a sum or max.FIELD; - is descending.")
     ] = None,
     limit: Annotated[int | None, typer.Option(help="Show up to this many rows; default: 100, with --csv all.")] = None,
     after: Annotated[
@@ -54,7 +56,7 @@ def query(
     directory: Directory = DEFAULT_DIRECTORY,
     flink: FlinkUrl = None,
 ) -> None:
-    """Show counts and sums from the database of a view.
+    """Show counts and measures from the database of a view.
 
     They include corrections. Times are in UTC. While the primary database is down, the alternate one answers.
 
@@ -96,10 +98,8 @@ def query(
 
 
 def _print_rows(asked: Query, answer: Answer, *, as_csv: bool) -> None:
-    columns = columns_of(asked, answer.rows)
     if as_csv:
+        columns = columns_of(asked, answer.rows)
         print_csv([*columns], cells_of(answer.rows, columns))
-        return
-    texts = {head: column for head, column in columns.items() if is_text(column)}
-    numbers = {head: column for head, column in columns.items() if head not in texts}
-    print_table([*texts], [*numbers], list(cells_of(answer.rows, texts | numbers)))
+    else:
+        print_table(*table_of(asked, answer.rows))

@@ -13,8 +13,11 @@ from surecount.config import Pipeline
 from surecount.doctor.formatting import rough_duration
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
+from surecount.foreign_text import visible
 from surecount.view.answers import FRESH_S, Answer, Answers
+from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import Query
+from surecount.view.sheets import marked
 
 NOT_RUNNING, NO_ANSWER = "not running", "unknown"
 _FLINK_S = 3.0
@@ -56,8 +59,12 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
         is_empty = covers.since is not None and covers.since == covers.until
         covered = "no window starts between them" if is_empty else f"the answer covers the time {limits}"
         yield f"the bounds cut windows: {covered}"
-    if partial := sum("partial" in row for row in answer.rows):
+    if partial := sum("partial" in row and PARTIAL_MEASURES not in row for row in answer.rows):
         yield f"partial rows: {partial:,}; the aggregate was added, changed or removed during their windows"
+    if added := [names for row in answer.rows if (names := marked(row, PARTIAL_MEASURES))]:
+        measures = ", ".join(dict.fromkeys(visible(name) for names in added for name in names))
+        yield f"rows with partial measures: {len(added):,}; records from before an upgrade are not in {measures}"
+    yield from answer.notes
 
 
 def about_key(answers: Answers, query: Query, written: str) -> Iterator[str]:

@@ -35,6 +35,8 @@ from surecount.send.reading import LONGEST, Reading
 from surecount.send.send import Options
 from surecount.send.sources import checked
 from surecount.view import queries
+from surecount.view.answers import notes_of
+from surecount.view.sheets import cells_of, columns_of, is_text, table_of
 
 Results = dict[str, list[dict[str, Any]]]
 
@@ -83,6 +85,8 @@ def run(
         print_json({"pipeline": loaded.name, "results": results, "audit": report.to_dict()})
     else:
         print_results(loaded, results, as_csv=as_csv)
+    for note in notes_of([row for rows in results.values() for row in rows]):
+        err.print(f"note: {note}", style="yellow", soft_wrap=True)
     _conclude(report, rejects)
 
 
@@ -133,31 +137,20 @@ def _count(pipeline: Pipeline, file: Path, stack: Stack) -> None:
 
 def print_results(pipeline: Pipeline, results: Results, *, as_csv: bool) -> None:
     """Print a table for each aggregate, or one CSV, which names the aggregate of each row if there are several."""
-    columns = {one.name: queries.columns(one) for one in pipeline.spec().aggregates}
+    asked = {name: queries.parse(pipeline, name) for name in results}
     if not as_csv:
         for number, (name, rows) in enumerate(results.items()):
             if len(results) > 1:
                 out.print(f"\n{name}" if number else name, style="bold")
-            texts, numbers = _split(columns[name])
-            print_table([*texts], [*numbers], [_cells(row, {**texts, **numbers}) for row in rows])
+            print_table(*table_of(asked[name], rows))
         return
-    heads = {column: head for known in columns.values() for head, column in known.items()}
+    heads = {column: head for name, rows in results.items() for head, column in columns_of(asked[name], rows).items()}
     taken = [*heads.values(), *(["aggregate"] if len(results) > 1 else [])]
-    texts, numbers = _split({column if taken.count(head) > 1 else head: column for column, head in heads.items()})
-    shown, first = {**texts, **numbers}, 0 if len(results) > 1 else 1
-    lines = ([name, *_cells(row, shown)][first:] for name, rows in results.items() for row in rows)
+    ordered = sorted(heads, key=lambda column: not is_text(column))
+    shown = {column if taken.count(heads[column]) > 1 else heads[column]: column for column in ordered}
+    first = 0 if len(results) > 1 else 1
+    lines = ([name, *cells][first:] for name, rows in results.items() for cells in cells_of(rows, shown))
     print_csv(["aggregate", *shown][first:], lines)
-
-
-def _split(columns: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
-    """Split columns into those of texts and those of numbers."""
-    texts = {head: one for head, one in columns.items() if one in ("start", "end") or one.startswith("key.")}
-    return texts, {head: one for head, one in columns.items() if head not in texts}
-
-
-def _cells(row: dict[str, Any], columns: dict[str, str]) -> list[Any]:
-    places = (column.partition(".") for column in columns.values())
-    return [row[kind].get(field) if field else row[kind] for kind, _, field in places]
 
 
 def _conclude(report: Report, rejects: rejected.Rejected) -> None:

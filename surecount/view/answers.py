@@ -25,7 +25,8 @@ from surecount.view.database import Database, RefusedDataError, TooLongError, Un
 from surecount.view.entries import shape_of
 from surecount.view.former import read_former
 from surecount.view.layout import read_entries
-from surecount.view.queries import BadQueryError, Query
+from surecount.view.measures import LOWER_BOUND, NOT_MERGED, parts_of
+from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
 from surecount.view.records import Shape, format_ms, moment
 from surecount.view.statements import Selection, around, corrections_of, rows_of
 from surecount.view.store import read_clock, read_missing, read_positions
@@ -35,6 +36,18 @@ from surecount.view.windows import Windows
 FRESH_S = 15.0
 """A database that is behind by less is current."""
 QUERY_S = 10.0
+_NOTES = {
+    NOT_MERGED: "distinct is null in rows that cover several keys or windows, as a value may be in more than one; "
+    + HOW_TO_ASK,
+    LOWER_BOUND: "distinct is a lower bound where it is marked so: records came later than source.horizon, and their "
+    "values may be new",
+}
+"""What an answer says if one of its rows has this member."""
+
+
+def notes_of(rows: Sequence[dict[str, Any]]) -> list[str]:
+    """Say why measures of some rows are null or not exact."""
+    return [note for member, note in _NOTES.items() if any(member in row for row in rows)]
 
 
 class NotYetError(SurecountError):
@@ -87,10 +100,16 @@ class Answer:
     next: str | None = None
     covers: Range | None = None
 
+    @property
+    def notes(self) -> list[str]:
+        """Why measures of the rows are null or not exact."""
+        return notes_of(self.rows)
+
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
         covers = self.covers and {"from": self.covers.since, "to": self.covers.until}
-        return {"rows": self.rows, "as_of": asdict(self.as_of), "next": self.next, "covers": covers}
+        content = {"rows": self.rows, "as_of": asdict(self.as_of), "next": self.next, "covers": covers}
+        return content | ({"notes": notes} if (notes := self.notes) else {})
 
 
 @dataclass(frozen=True)
@@ -260,9 +279,10 @@ def _nothing(snapshot: Snapshot) -> Answer:
 def _entry(snapshot: Snapshot, query: Query) -> Entry:
     """The tables of the aggregate in the pipeline file. An earlier one with another key has its own."""
     entry = snapshot.entries.get(shape_of(query.aggregate))
-    if entry is None or not {field.path for field in query.aggregate.sums} <= {*entry.sums}:
+    wanted = [*(("sum", field.name) for field in query.aggregate.sums), *parts_of(query.aggregate)]
+    if entry is None or not all(entry.column(*part) for part in wanted):
         raise NotYetError(
-            f"the database has no table for the present {query.aggregate.name}",
+            f"the database has no table with all columns of the present {query.aggregate.name}",
             "restart `surecount view` with this pipeline file",
         )
     return entry
@@ -270,7 +290,8 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
 
 def _rows(snapshot: Snapshot, query: Query) -> Answer:
     entry = _entry(snapshot, query)
-    table = snapshot.tables.all_keys(entry) if query.is_over_all_keys else snapshot.tables.windows(entry)
+    # Without a key, both tables have the same rows, but only one has distinct counts.
+    table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
     return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since))
 
 

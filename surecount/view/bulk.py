@@ -11,10 +11,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import Boolean, Connection, Table
+from sqlalchemy import Connection, Table
 
 from surecount.view.database import is_pooled
+from surecount.view.expressions import merged_pair
 from surecount.view.key_types import rank
+from surecount.view.measures import GUARDS, LATEST_TIME, ROLES
 from surecount.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, lite_number
 
 Rows = Iterable[tuple[Any, ...]]
@@ -24,7 +26,7 @@ Rows = Iterable[tuple[Any, ...]]
 class Staged:
     """Rows for the columns ``names`` of a table. In PostgreSQL they are in the temporary table ``staging``.
 
-    If they are ``summed``, their numbers are added to the rows with the same key and window.
+    If they are ``summed``, their measures are merged into the rows with the same key and window.
     """
 
     connection: Connection
@@ -60,16 +62,28 @@ class Staged:
     def _conflict(self) -> str:
         """The clause that adds to a window. Its numbers follow its end in ``names``."""
         added = self.names[self.names.index(END) + 1 :]
-        sums = ", ".join(f"{quoted(name)} = {self._merge(name).format(quoted(name))}" for name in added)
+        sums = ", ".join(f"{quoted(name)} = {self._merge(name)}" for name in added)
         return f" ON CONFLICT ({identity(self.table, in_postgres=bool(self.staging))}) DO UPDATE SET {sums}"
 
     def _merge(self, name: str) -> str:
-        """How two values of a column become one. NULL counts as nothing."""
-        if isinstance(self.table.c[name].type, Boolean):
-            return "t.{0} OR excluded.{0}"
-        if self.staging:
-            return "coalesce(t.{0} + excluded.{0}, t.{0}, excluded.{0})"
-        return "count_add(t.{0}, excluded.{0})" if name in (COUNT, LATE) else "exact_add(t.{0}, excluded.{0})"
+        """How the stored and the new value of a column become one."""
+        entry: Entry = self.table.info["entry"]
+        old, new = _both(name)
+        if name == entry.partial:
+            return f"{old} OR {new}"
+        if name in (COUNT, LATE):
+            return f"{old} + {new}" if self.staging else f"count_add({old}, {new})"
+        role, field = self.table.c[name].info["part"]
+        guard = GUARDS[role] and entry.column(str(GUARDS[role]), field)
+        time = entry.column(LATEST_TIME, field) if ROLES[role].by_time else None
+        return merged_pair(
+            ROLES[role], (old, new), _both(guard) if guard else None, _both(time) if time else None,
+            in_postgres=bool(self.staging),
+        )  # fmt: skip
+
+
+def _both(column: str) -> tuple[str, str]:
+    return f"t.{quoted(column)}", f"excluded.{quoted(column)}"
 
 
 def identity(table: Table, *, in_postgres: bool) -> str:

@@ -67,7 +67,7 @@ def _of_table(
     """The rows of a table. ``at`` are columns at the beginning of a row key, ``key`` those of key fields."""
     names = [name for name, _ in entry.shape.key][: len(key)]
     numbers = {COUNT: COUNT} | ({LATE_BY: LATE_BY} if at else {LATE: LATE})
-    numbers |= {f"sum.{field}": column for field, column in entry.sums.items()}
+    numbers |= {".".join(column.info["part"]): column.name for column in table.c if column.info}
     chosen = select(*(table.c[column] for column in (*at, *key, START, END, *numbers.values())))
     streamed = connection.execute(chosen, execution_options={"yield_per": _ROWS_AT_ONCE})
     first, last = len(at), len(at) + len(key)

@@ -11,7 +11,8 @@ from types import NoneType
 
 from surecount.engine.spec import Aggregate
 from surecount.view.key_types import BY_CLASS, BY_NAME
-from surecount.view.records import Shape
+from surecount.view.measures import READINGS, Part
+from surecount.view.records import Shape, Wanted
 
 START, END, COUNT, LATE, LATE_BY, PARTIAL = "window_start", "window_end", "count", "late", "late_by_ms", "partial"
 
@@ -28,7 +29,8 @@ class Entry:
 
     - ``partial``: the column that marks incomplete windows; None in tables of version 1.
     - ``identity``: if keys may be null, the unique index that takes the place of the primary key.
-    - ``types``: type and scale of the sums, as the last pipeline file with this aggregate had them.
+    - ``types``: type and scale of the measured fields, as the last pipeline file with this aggregate had them.
+    - ``parts``: the columns of the measures besides sums, and of marks.
     """
 
     name: str
@@ -38,38 +40,60 @@ class Entry:
     partial: str | None = None
     identity: str | None = None
     types: Mapping[str, tuple[str, int]] = field(default_factory=dict)
+    parts: Mapping[Part, str] = field(default_factory=dict)
+
+    def column(self, role: str, name: str) -> str | None:
+        """The column of a part, or with the role ``sum`` that of a sum. None if the tables lack it."""
+        return self.sums.get(name) if role == "sum" else self.parts.get((role, name))
 
     def to_json(self) -> str:
         """Write shape and columns as JSON."""
         fields = [(name, kind.__name__, column) for (name, kind), column in zip(self.shape.key, self.key, strict=True)]
         content = {"aggregate": self.shape.aggregate, "key": fields, "sum": dict(self.sums)}
+        content["parts"] = [(*part, column) for part, column in self.parts.items()]
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
     @classmethod
     def of_json(cls, name: str, text: str) -> Entry:
-        """Read the output of :meth:`to_json`, also that of version 1."""
+        """Read the output of :meth:`to_json`, also that of versions 1 and 2."""
         content, classes = json.loads(text), {kind.__name__: kind for kind in BY_CLASS}
         shape = Shape(content["aggregate"], tuple((field, classes[kind]) for field, kind, _ in content["key"]))
         types = {field: (kind, scale) for field, (kind, scale) in content.get("types", {}).items()}
         key = tuple(column for *_, column in content["key"])
-        return cls(name, shape, key, content["sum"], content.get("partial"), content.get("identity"), types)
+        parts = {(role, field): column for role, field, column in content.get("parts", ())}
+        return cls(name, shape, key, content["sum"], content.get("partial"), content.get("identity"), types, parts)
 
-    def with_sums(self, names: Iterable[str]) -> Entry:
-        """Return the entry with columns for these sums, too."""
-        sums = dict(self.sums)
-        for name in names:
-            if name not in sums:
-                sums[name] = _free(name, [*self.key, *sums.values(), *_OWN_COLUMNS, self.partial or COUNT])
-        return replace(self, sums=sums)
+    def with_sums(self, names: Iterable[Wanted]) -> Entry:
+        """Return the entry with columns for these sums and parts, too."""
+        wanted, sums, parts = [*names], dict(self.sums), dict(self.parts)
+
+        def free(name: str) -> str:
+            return _free(name, [*self.key, *sums.values(), *parts.values(), *_OWN_COLUMNS, self.partial or COUNT])
+
+        for one in wanted:
+            if isinstance(one, str):
+                if one not in sums:
+                    sums[one] = free(one)
+                continue
+            role, name = one
+            if role in READINGS and sum((reading, name) in wanted for reading in READINGS) == 1:
+                # The type is known. So a column that was named for one of two readings becomes the measure's own.
+                if one not in parts or parts[one] == _free(f"{role}_{name}", ()):
+                    parts[one] = free(f"latest_{name}")
+            elif one not in parts and not (role in READINGS and any((r, name) in self.parts for r in READINGS)):
+                parts[one] = free(f"{role}_{name}")
+        return replace(self, sums=sums, parts=parts)
 
     def with_partial(self) -> Entry:
         """Return the entry with a column for the mark. A field that is called ``partial`` keeps that column."""
-        return replace(self, partial=self.partial or _free(PARTIAL, [*self.key, *self.sums.values()]))
+        return replace(
+            self, partial=self.partial or _free(PARTIAL, [*self.key, *self.sums.values(), *self.parts.values()])
+        )
 
-    def takes(self, shape: Shape, sums: Iterable[str]) -> bool:
+    def takes(self, shape: Shape, sums: Iterable[Wanted]) -> bool:
         """Whether the tables have the columns and types for records that belong to them."""
         is_typed = self.shape.joined(shape) == self.shape
-        return is_typed and (self.identity is not None or not shape.has_nulls) and {*sums} <= self.sums.keys()
+        return is_typed and (self.identity is not None or not shape.has_nulls) and self.with_sums(sums) == self
 
 
 def shape_of(aggregate: Aggregate, *, with_nulls: bool = False) -> Shape:
@@ -94,7 +118,7 @@ def age_order(entry: Entry) -> tuple[int, str]:
     return len(entry.name), entry.name
 
 
-def new_entry(shape: Shape, sums: Iterable[str], taken: Collection[str]) -> Entry:
+def new_entry(shape: Shape, sums: Iterable[Wanted], taken: Collection[str]) -> Entry:
     """Choose the names of a new table and its columns."""
     columns: list[str] = []
     for name, _ in shape.key:

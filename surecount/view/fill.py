@@ -33,7 +33,8 @@ from surecount.kafka.rights import Right
 from surecount.rejects.reading import Reject
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
-from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, format_ms
+from surecount.view.measures import parts_of
+from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.store import FencedError, Position, Positions, Store, check_replaceable, drop_spare, read_progress
 from surecount.view.tables import moment_of
 from surecount.waiting import WaitTimeoutError
@@ -50,10 +51,10 @@ _CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metad
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
 
 
-def shapes(pipeline: Pipeline) -> dict[Shape, list[str]]:
-    """The shapes of the results of a pipeline's aggregates, also with null keys, and the names of their sums."""
+def shapes(pipeline: Pipeline) -> dict[Shape, list[Wanted]]:
+    """The shapes of the results of a pipeline's aggregates, also with null keys, and what needs a column."""
     return {
-        shape_of(one, with_nulls=with_nulls): [field.name for field in one.sums]
+        shape_of(one, with_nulls=with_nulls): [*(field.name for field in one.sums), *parts_of(one)]
         for one in pipeline.spec().aggregates
         for with_nulls in (False, True)
     }

@@ -7,9 +7,10 @@ from typing import cast
 
 from sqlalchemy import Connection, select
 
-from surecount.engine.spec import Aggregate, Field, FieldType
+from surecount.engine.spec import Aggregate, Field, FieldType, Measure
 from surecount.view.entries import END, START, Entry, age_order
 from surecount.view.key_types import BY_CLASS
+from surecount.view.measures import KINDS
 from surecount.view.tables import Tables
 from surecount.view.windows import Windows
 
@@ -29,9 +30,19 @@ def read_former(
 
 
 def _aggregate(entry: Entry, windows: Windows) -> Aggregate:
-    """A sum has the type ``any`` if no view has run with a pipeline file that described it."""
+    """A measured field has the type ``any`` if no view has run with a pipeline file that described it."""
     is_optional = entry.identity is not None
     key = (Field(name, cast("FieldType", BY_CLASS[kind].name), optional=is_optional) for name, kind in entry.shape.key)
-    types = {name: entry.types.get(name, ("any", 0)) for name in entry.sums}
-    sums = (Field(name, cast("FieldType", kind), scale) for name, (kind, scale) in types.items())
-    return Aggregate(entry.shape.aggregate, tuple(key), tuple(sums), windows.length_ms)
+
+    def field(name: str) -> Field:
+        kind, scale = entry.types.get(name, ("any", 0))
+        return Field(name, cast("FieldType", kind), scale)
+
+    others = (
+        Measure(kind.name, field(name))
+        for kind in KINDS.values()
+        for role, name in entry.parts
+        if role == kind.presence
+    )
+    sums = tuple(map(field, entry.sums))
+    return Aggregate(entry.shape.aggregate, tuple(key), sums, windows.length_ms, others=tuple(others))

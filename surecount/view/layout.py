@@ -13,11 +13,11 @@ from sqlalchemy.schema import CreateSchema, SetColumnComment
 from surecount.errors import SurecountError
 from surecount.view.bulk import execute, identity, quoted
 from surecount.view.entries import home_of
-from surecount.view.records import Shape
+from surecount.view.records import Shape, Wanted
 from surecount.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
 
-VERSION = 2
-"""The version of the tables. Version 2 adds the column ``partial``, and null and boolean keys."""
+VERSION = 3
+"""The version of the tables. 2 adds the column ``partial``, and null and boolean keys; 3 the measures besides sums."""
 
 _GRANTS = text("""
     WITH objects (spare, rights) AS (
@@ -33,7 +33,7 @@ _GRANTS = text("""
 
 
 def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
-    """Create the view's own tables if they are missing, or migrate those of version 1. Returns the id of the view.
+    """Create the view's own tables if they are missing, or migrate older ones. Returns the id of the view.
 
     Raises SurecountError if the tables are another pipeline's, or of a later version.
     """
@@ -54,7 +54,7 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
         tables.metadata.create_all(connection)
     found = connection.execute(select(*tables.about.c["id", "pipeline", "version"])).first()
     if found is None:
-        found_id = uuid.uuid4().hex[:12]
+        found_id = _token()
         connection.execute(insert(tables.about), {"id": found_id, "pipeline": pipeline, "version": VERSION})
         return found_id
     if found.pipeline != pipeline:
@@ -64,7 +64,7 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
         )
     check_version(found.version)
     if found.version < VERSION:
-        _migrate(connection, tables)
+        return _migrate(connection, tables)
     return str(found.id)
 
 
@@ -77,11 +77,17 @@ def check_version(version: int) -> None:
         )
 
 
-def _migrate(connection: Connection, tables: Tables) -> None:
-    """Bring tables of version 1 to version 2. No row is rewritten."""
-    connection.execute(update(tables.about).values(version=VERSION))  # a second view waits here, and finds it done
+def _migrate(connection: Connection, tables: Tables) -> str:
+    """Bring older tables to this version, and return their new id. No row is rewritten.
+
+    An older view that still runs would ignore new measures. It stops at its next write, because the id has changed.
+    """
+    about = tables.about
+    # A second view waits here, and finds it done.
+    connection.execute(update(about).where(about.c.version < VERSION).values(version=VERSION, id=_token()))
     for old in read_entries(connection, tables).values():
         _change(connection, tables, old, old.with_partial())
+    return str(connection.scalar(select(about.c.id)))
 
 
 def read_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:
@@ -92,9 +98,9 @@ def read_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:
 
 
 def grow(
-    connection: Connection, tables: Tables, wanted: Mapping[Shape, Iterable[str]], present: Collection[Shape] = ()
+    connection: Connection, tables: Tables, wanted: Mapping[Shape, Iterable[Wanted]], present: Collection[Shape] = ()
 ) -> dict[Shape, Entry]:
-    """Create and extend tables for records with these shapes and sums. Returns all tables.
+    """Create and extend tables for records with these shapes and measures. Returns all tables.
 
     ``present`` are the shapes of the pipeline file, as for :func:`surecount.view.entries.home_of`.
     """
@@ -117,7 +123,7 @@ def grow(
 
 
 def note_types(connection: Connection, tables: Tables, types: Mapping[Shape, Mapping[str, tuple[str, int]]]) -> None:
-    """Keep type and scale of sums, for questions about aggregates that the pipeline file no longer has."""
+    """Keep type and scale of measured fields, for questions about aggregates that the pipeline file no longer has."""
     for shape, old in _locked_entries(connection, tables).items():
         _change(connection, tables, old, replace(old, types={**old.types, **types.get(shape, {})}))
 
@@ -170,10 +176,13 @@ def _change(connection: Connection, tables: Tables, old: Entry, entry: Entry) ->
 
 
 def _add_columns(connection: Connection, before: Iterable[Table], after: Iterable[Table]) -> None:
-    """Add columns. In earlier windows, a new sum is NULL, and the mark is false."""
+    """Add columns, and rename those of parts. In earlier windows, a new measure is NULL, and ``partial`` false."""
     for old, table in zip(before, after, strict=True):
+        names = {column.info["part"]: column.name for column in old.c if column.info}
         for column in table.c:
-            if column.name not in old.c:
+            if (was := names.get(column.info.get("part"), column.name)) != column.name:
+                execute(connection, f"ALTER TABLE {_where(table)} RENAME COLUMN {quoted(was)} TO {quoted(column.name)}")
+            elif column.name not in old.c:
                 kind = column.type.compile(connection.dialect) + ("" if column.nullable else " NOT NULL DEFAULT false")
                 execute(connection, f"ALTER TABLE {_where(table)} ADD COLUMN {quoted(column.name)} {kind}")
                 if connection.dialect.supports_comments:

@@ -8,12 +8,20 @@ from surecount import __version__
 from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate, Field
 from surecount.view.key_types import BY_NAME
+from surecount.view.measures import AVERAGE_DECIMALS, LATEST_TIME, LOWER_BOUND, NOT_MERGED, PARTIAL_MEASURES
 from surecount.view.queries import MAX_CSV_ROWS, MAX_ROWS
 from surecount.view.windows import Windows
 
-_SUMS: dict[str, dict[str, Any]] = {
+_VALUES: dict[str, dict[str, Any]] = {
     "int": {"type": ["integer", "null"], "description": "exact, of any size"},
     "float": {"type": ["number", "null"]},
+    "string": {"type": ["string", "null"]},
+    "bool": {"type": ["boolean", "null"]},
+}
+_MARKS = {
+    LOWER_BOUND: "records came later than source.horizon, so there may be more distinct values",
+    NOT_MERGED: "null, because the row covers several keys or windows",
+    PARTIAL_MEASURES: "an upgrade added these, and they lack earlier records; the rest of the row is complete",
 }
 _TIME = {"type": "string", "format": "date-time"}
 _TEXT = {"type": "string"}
@@ -47,7 +55,7 @@ def document(pipeline: Pipeline) -> dict[str, Any]:
     """The document for the aggregates of a pipeline."""
     paths: dict[str, Any] = {"/v1": {"get": _operation("Aggregates, books and health", {"type": "object"})}}
     for aggregate in pipeline.spec().aggregates:
-        windows = f"Counts and sums of {aggregate.name}, with corrections"
+        windows = f"Counts and measures of {aggregate.name}, with corrections"
         paths[f"/v1/{aggregate.name}"] = {
             "get": {**_operation(windows, _answer(aggregate)), "parameters": _asked(aggregate)}
         }
@@ -108,17 +116,43 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
         for field in aggregate.key
     }
     late = {"late_by_ms": "how late the records were"} if single else {"late": "the part of count from corrections"}
+    by_kind = {"type": "object", "additionalProperties": {"type": "array", "items": _TEXT}}
     row = {
         "start": _TIME, "end": _TIME, "count": _COUNT,
         **{name: {**_COUNT, "description": text} for name, text in late.items()},
-        "partial": {"const": True, "description": "the aggregate was added or removed during a window"},
+        "partial": {"const": True, "description": "the aggregate, or only `partial_measures`, may lack records"},
         "key": {"type": "object", "properties": keys},
-        "sum": {"type": "object", "properties": {field.path: _sum(field) for field in aggregate.sums}},
+        **{member: {"type": "object", "properties": fields} for member, fields in _measures(aggregate).items()},
+        **{mark: {**by_kind, "description": text} for mark, text in _MARKS.items()},
     }  # fmt: skip
     rows = {"type": "array", "items": {"type": "object", "properties": row, "additionalProperties": False}}
     parts = {"rows": rows, "as_of": _AS_OF, "next": {"type": ["string", "null"]}, "covers": _COVERS}
-    return {"type": "object", "properties": parts}
+    notes = {"type": "array", "items": _TEXT, "description": "why measures are null or not exact, and how to ask"}
+    return {"type": "object", "properties": parts | {"notes": notes}}
 
 
-def _sum(field: Field) -> dict[str, Any]:
-    return _SUMS.get(field.type) or {"type": ["string", "null"], "description": f"a number with {field.scale} decimals"}
+def _measures(aggregate: Aggregate) -> dict[str, dict[str, Any]]:
+    """The schema of each field, by the member of a row."""
+    members: dict[str, dict[str, Any]] = {"sum": {}}
+    for measure in aggregate.measures:
+        for member, schema in _members(measure.kind, measure.field).items():
+            members.setdefault(member, {})[measure.field.name] = schema
+    return members
+
+
+def _members(kind: str, field: Field) -> dict[str, dict[str, Any]]:
+    value = _VALUES.get(field.type) or _decimal(field.scale)
+    if kind == "avg":
+        nearest = {**_VALUES["float"], "description": "the double nearest to the exact quotient"}
+        exact = {"type": ["object", "null"], "properties": {"sum": value, "count": _COUNT}}
+        return {
+            "avg": _decimal(field.scale + AVERAGE_DECIMALS) if field.type == "decimal" else nearest,
+            "avg_of": exact,
+        }
+    if kind == "latest":
+        return {"latest": value, LATEST_TIME: {**_TIME, "type": ["string", "null"]}}
+    return {kind: _VALUES["int"] if kind == "distinct" else value}
+
+
+def _decimal(scale: int) -> dict[str, Any]:
+    return {"type": ["string", "null"], "description": f"a number with {scale} decimals"}

@@ -14,11 +14,12 @@ from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.view.key_types import BY_NAME, KeyValue
+from surecount.view.measures import KINDS
 from surecount.view.records import UnreadableError, is_cut, key_text, stored_key
 from surecount.view.tables import COUNT, LATE, moment_of
 from surecount.view.windows import UNITS, Windows
 
-__all__ = ["MAX_CSV_ROWS", "MAX_ROWS", "UNITS", "BadQueryError", "Query", "columns", "parse"]
+__all__ = ["MAX_CSV_ROWS", "MAX_ROWS", "UNITS", "BadQueryError", "Query", "columns", "not_mergeable", "parse"]
 
 MAX_ROWS = 10_000
 MAX_CSV_ROWS = 100_000
@@ -55,7 +56,7 @@ class Query:
 
     @property
     def is_grouped(self) -> bool:
-        """Whether windows are added up."""
+        """Whether windows are merged."""
         return bool(self.fields or self.span)
 
     @property
@@ -63,13 +64,34 @@ class Query:
         """Whether the answer needs no single keys."""
         return self.span is not None and not (self.key or self.fields)
 
+    @property
+    def is_order_mergeable(self) -> bool:
+        """Whether rows can be sorted even if they cover several keys or windows."""
+        kind = KINDS.get((self.order or "").partition(".")[0])
+        return kind is None or kind.is_mergeable
+
+
+HOW_TO_ASK = (
+    "ask without grouping, or group by all key fields and by window; for another key or a longer time, add an "
+    "aggregate with that key or window"
+)
+"""How to get a distinct count."""
+
+
+def not_mergeable(query: Query, what: str) -> BadQueryError:
+    """The refusal of an order by a distinct count over several ``what``."""
+    return BadQueryError(
+        f"order {query.order}: rows would cover several {what}, and distinct counts cannot be added up", HOW_TO_ASK
+    )
+
 
 def columns(aggregate: Aggregate) -> dict[str, str]:
-    """The columns of an answer, as ``start``, ``end``, ``count``, ``late``, ``key.FIELD`` and ``sum.FIELD``, by name.
+    """The columns of an answer, as ``start``, ``end``, ``count``, ``late``, ``key.FIELD`` and ``KIND.FIELD``, by name.
 
-    The name of a field is the field itself. If another column needs that name, it is ``key.FIELD`` or ``sum.FIELD``.
+    The name of a key field or a sum is the field itself, unless another column needs that name.
     """
-    found = {name: name for name in ("start", "end", COUNT, LATE)}
+    others = [f"{one.kind}.{one.field.name}" for one in aggregate.others]
+    found = {name: name for name in ("start", "end", COUNT, LATE, *others)}
     paths = {f"key.{one.path}": one.path for one in aggregate.key} | {
         f"sum.{one.path}": one.path for one in aggregate.sums
     }
@@ -78,7 +100,7 @@ def columns(aggregate: Aggregate) -> dict[str, str]:
         while (displaced := found.get(name)) is not None:  # a field that is called like this column
             found[name], name, column = column, displaced, displaced
         found[name] = column
-    order = ["start", "end", COUNT, LATE, *paths]
+    order = ["start", "end", COUNT, LATE, *paths, *others]
     return dict(sorted(found.items(), key=lambda item: order.index(item[1])))
 
 
@@ -108,11 +130,14 @@ def parse(
         name, value = _key_value(found, text)
         if values.setdefault(name, value) != value:
             raise BadQueryError(f"key {name}: two values", "ask for one, or leave the field out and group by it")
-    return Query(
+    query = Query(
         found, values, _time("from", since), _time("to", until), fields, span,
         None if order is None else _order(found, order.removeprefix("-"), has_times=span is not None or not fields),
         (order or "").startswith("-"), limit, after,
     )  # fmt: skip
+    if query.is_grouped and not query.is_order_mergeable and len({*values, *fields}) < len(found.key):
+        raise not_mergeable(query, "keys")
+    return query
 
 
 def _aggregate(pipeline: Pipeline, name: str | None, former: Callable[[], Mapping[str, Aggregate]]) -> Aggregate:
@@ -156,7 +181,9 @@ def _groups(aggregate: Aggregate, group_by: Sequence[str]) -> tuple[tuple[str, .
 
 def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:
     known = columns(aggregate)
-    usable = {name: column for name, column in known.items() if column in (COUNT, LATE) or column.startswith("sum.")}
+    usable = {
+        name: column for name, column in known.items() if column in (COUNT, LATE) or column.partition(".")[0] in KINDS
+    }
     usable = ({"start": "start"} if has_times else {}) | usable
     if name in usable.values():
         return name

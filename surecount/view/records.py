@@ -1,6 +1,6 @@
-"""Read results and corrections, and add them up by window. Pure.
+"""Read results and corrections, and merge them by window. Pure.
 
-Results and corrections are added in the same way, so their order does not matter. All sums are exact: the sum of a
+Results and corrections are merged in the same way, so their order does not matter. All sums are exact: the sum of a
 float field is added as the decimal number that the record shows.
 """
 
@@ -10,8 +10,7 @@ import hashlib
 import json
 import re
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
-from decimal import Context, Decimal, Inexact
+from decimal import Decimal
 from functools import lru_cache
 from itertools import chain
 from types import NoneType
@@ -20,12 +19,16 @@ from typing import Any, NamedTuple
 import orjson
 
 from surecount.engine.reasons import RejectedError
-from surecount.engine.times import from_rfc3339
 from surecount.kafka.partition import TopicPartition
 from surecount.view.key_types import BY_CLASS, KeyValue
+from surecount.view.measures import MEMBERS, PARTIAL_MEASURES, Part, Parts, merged, read_parts
+from surecount.view.values import EXACT, Amount, UnreadableError, add, amount, format_ms, moment
 
-EXACT = Context(prec=6_000, Emax=999_999, Emin=-999_999, traps=[Inexact])
-"""Adds any two sums exactly: those of floats have up to 5,000 digits, from 1e-324 up to integers of 4,300 digits."""
+__all__ = [
+    "BEFORE_START", "DELETED", "EXACT", "MAX_KEY_FIELDS", "Amount", "Batch", "Booked", "Key", "Missing", "Shape",
+    "Total", "UnreadableError", "Wanted", "Window", "add", "amount", "format_ms", "int64", "is_cut", "key_text",
+    "moment", "read", "shown_key", "stored_key",
+]  # fmt: skip
 
 MAX_KEY_FIELDS = 30
 """PostgreSQL's indexes have up to 32 columns; start and end of the window are two of them."""
@@ -39,11 +42,8 @@ _MAX_COUNT = 1 << 48
 _INDEX_BYTES = 2_400
 
 Key = tuple[KeyValue, ...]
-Amount = int | Decimal
-
-
-class UnreadableError(Exception):
-    """A record is not a result or a correction of docs/records.md. The message says why."""
+Wanted = str | Part
+"""What needs a column: a sum by its field's name, or a part of another measure."""
 
 
 class Shape(NamedTuple):
@@ -71,7 +71,10 @@ class Shape(NamedTuple):
 
 @dataclass(slots=True)  # twice as fast as a frozen one, and there is one for each record
 class Window:
-    """A result or a correction. ``start`` and ``end`` are times in :func:`moment`'s format."""
+    """A result or a correction. ``start`` and ``end`` are times in :func:`moment`'s format.
+
+    ``parts`` has the measures besides sums. ``is_partial`` is false if only some measures are partial.
+    """
 
     shape: Shape
     key: Key
@@ -81,6 +84,7 @@ class Window:
     sums: dict[str, Amount]
     late_by_ms: int | None = None
     is_partial: bool = False
+    parts: Parts = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -91,14 +95,22 @@ class Total:
     late: int
     sums: dict[str, Amount]
     is_partial: bool = False
+    parts: Parts = field(default_factory=dict)
 
     def add(self, other: Total) -> None:
-        """Add to this total."""
+        """Merge another total into this one. A measure that only one has is dropped, unless this one is empty."""
+        if not self.count:
+            self.sums, self.parts = other.sums, other.parts
+        else:
+            mine, theirs, self.sums = self.sums, other.sums, {}  # a correction may share the old dict
+            for name in mine:
+                if name in theirs:
+                    self.sums[name] = add(mine[name], theirs[name])
+            if self.parts or other.parts:
+                self.parts = merged(self.parts, other.parts)
         self.count += other.count
         self.late += other.late
         self.is_partial |= other.is_partial
-        for name, amount in other.sums.items():
-            self.sums[name] = add(self.sums[name], amount) if name in self.sums else amount
 
 
 @dataclass(frozen=True)
@@ -140,14 +152,14 @@ class Batch:
 
     - ``ends``: the next offset to read of each partition.
     - ``closed``: the latest end of a window in each partition.
-    - ``sums``: the names of the sums, by shape, as the keys of a dict.
+    - ``sums``: what needs a column, by shape, as the keys of a dict.
     - ``totals``: what is added to each key, start and end.
     - ``books``: the numbers of records, by topic, partition, and aggregate or reason.
     """
 
     ends: dict[TopicPartition, int] = field(default_factory=dict)
     closed: dict[TopicPartition, str] = field(default_factory=dict)
-    sums: dict[Shape, dict[str, None]] = field(default_factory=dict)
+    sums: dict[Shape, dict[Wanted, None]] = field(default_factory=dict)
     totals: dict[Shape, dict[tuple[Key, str, str], Total]] = field(default_factory=dict)
     corrections: list[tuple[int, int, Window]] = field(default_factory=list)
     books: dict[tuple[str, int, str], Booked] = field(default_factory=dict)
@@ -166,12 +178,12 @@ class Batch:
             totals, self.sums[shape] = self.totals.setdefault(shape, {}), {}
         if not window.sums.keys() <= (names := self.sums[shape]).keys():
             names.update(dict.fromkeys(window.sums))
-        total = Total(count, count if is_late else 0, window.sums, window.is_partial)
+        if window.parts and not window.parts.keys() <= names.keys():
+            names.update(dict.fromkeys(window.parts))
+        total = Total(count, count if is_late else 0, window.sums, window.is_partial, window.parts)
         at = window.key, window.start, window.end
         if (known := totals.setdefault(at, total)) is not total:
             known.add(total)
-        elif is_late:  # the correction keeps its own sums
-            total.sums = dict(window.sums)
         # The windows of a removed aggregate are written before they end.
         if window.end > self.closed.get(topic_partition, "") and not window.is_partial:
             self.closed[topic_partition] = window.end
@@ -201,13 +213,6 @@ class Batch:
         return booked
 
 
-def add(one: Amount, other: Amount) -> Amount:
-    """Add two sums exactly. A decimal keeps its scale."""
-    if type(one) is int and type(other) is int:
-        return one + other
-    return EXACT.add(Decimal(one), Decimal(other))
-
-
 def read(value: bytes | None) -> Window:
     """Read the value of a result or a correction. Raises UnreadableError."""
     try:
@@ -223,34 +228,31 @@ def read(value: bytes | None) -> Window:
             raise UnreadableError("its late_by_ms is not an integer of 64 bits")
         if type(is_partial := record.get("partial", False)) is not bool:
             raise UnreadableError("its partial is not a boolean")
-        parts = tuple([stored_key(part, len(key)) for part in key.values()])
+        values = tuple([stored_key(part, len(key)) for part in key.values()])
         amounts = {name: value if type(value) is int else amount(value) for name, value in sums.items()}
+        parts: Parts = {}
+        if not MEMBERS.isdisjoint(record):
+            parts = read_parts(record)
+            _check_names(*{name for _, name in parts})
+            is_partial = is_partial and not record.get(PARTIAL_MEASURES)
     except (ValueError, KeyError, TypeError, AttributeError, ArithmeticError, RecursionError, RejectedError) as error:
         raise UnreadableError(f"it is not a result of surecount: {type(error).__name__}") from error
-    return Window(shape, parts, start, end, count, amounts, late_by_ms, is_partial)
+    return Window(shape, values, start, end, count, amounts, late_by_ms, is_partial, parts)
 
 
 def _parse(value: bytes) -> dict[str, Any]:
     """Parse JSON with exact numbers. orjson is faster, but rounds those with a fraction or of more than 64 bits."""
     try:
         record: dict[str, Any] = orjson.loads(value)
-        if float not in map(type, record["sum"].values()):
+        if float not in map(type, record["sum"].values()) and (MEMBERS.isdisjoint(record) or not _has_float(record)):
             return record
     except orjson.JSONDecodeError:
         pass
     return _JSON.decode(value.decode())  # type: ignore[no-any-return]
 
 
-@lru_cache(maxsize=4096)
-def moment(text: str) -> str:
-    """Write an RFC 3339 time with milliseconds in UTC, so that texts are ordered like times."""
-    return format_ms(from_rfc3339(text))
-
-
-def format_ms(ms: int) -> str:
-    """Write a time in ms since 1970 as :func:`moment` does."""
-    at = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=ms)
-    return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+def _has_float(members: dict[str, Any]) -> bool:
+    return any(type(value) is float or (type(value) is dict and _has_float(value)) for value in members.values())
 
 
 def stored_key(value: KeyValue, fields: int) -> KeyValue:
@@ -296,9 +298,14 @@ def _shape(aggregate: Any, names: tuple[str, ...], types: tuple[type, ...], sums
     is_name = type(aggregate) is str and re.fullmatch(r"[a-z][a-z0-9_]*", aggregate) is not None
     if not is_name or len(names) > MAX_KEY_FIELDS or not {*types} <= BY_CLASS.keys():
         raise UnreadableError("its aggregate or its key is not one of surecount")
-    if not all(re.fullmatch(r"[^\x00\ud800-\udfff]+", name) for name in (*names, *sums)):
-        raise UnreadableError("one of its fields has a name that no column can have")
+    _check_names(*names, *sums)
     return Shape(aggregate, tuple(zip(names, types, strict=True)))
+
+
+@lru_cache(maxsize=4096)
+def _check_names(*names: str) -> None:
+    if not all(re.fullmatch(r"[^\x00\ud800-\udfff]+", name) for name in names):
+        raise UnreadableError("one of its fields has a name that no column can have")
 
 
 def int64(value: int) -> int:
@@ -306,19 +313,6 @@ def int64(value: int) -> int:
     if not -_MAX_INT64 - 1 <= value <= _MAX_INT64:
         raise UnreadableError("its key has an integer of more than 64 bits")
     return value
-
-
-def amount(value: object) -> Decimal:
-    """Read a sum that is no integer."""
-    if type(value) is str:
-        number, digits = Decimal(value), len(value)
-    elif type(value) is Decimal:
-        number, digits = value, len(value.as_tuple().digits)
-    else:
-        raise UnreadableError("a sum is not a number")
-    if not number.is_finite() or abs(number.adjusted()) > 4_300 or digits > 4_300:
-        raise UnreadableError("a sum is out of range")
-    return number
 
 
 def _refuse(constant: str) -> None:

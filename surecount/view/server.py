@@ -7,6 +7,8 @@ import hmac
 import json
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import asdict, replace
+from itertools import groupby
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -130,6 +132,10 @@ def _described(aggregate: Aggregate) -> dict[str, Any]:
         "name": aggregate.name,
         "key": [field.path for field in aggregate.key],
         "sum": [field.path for field in aggregate.sums],
+        **{
+            kind: [one.field.name for one in measures]
+            for kind, measures in groupby(aggregate.others, attrgetter("kind"))
+        },
         "window_ms": aggregate.window_ms,
         "spans": Windows.of(aggregate).spans,
     }
@@ -155,6 +161,8 @@ def _csv(answers: Answers, query: queries.Query) -> Response:
     if answer.covers is not None:
         bounds = {"Covers-From": answer.covers.since, "Covers-To": answer.covers.until}
         headers |= {name: at for name, at in bounds.items() if at is not None}
+    if notes := answer.notes:
+        headers["Notes"] = ". ".join(notes)
     return Response(text, headers=_HEADERS | headers, media_type="text/csv")
 
 

@@ -2,41 +2,85 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
+from surecount.engine.spec import Aggregate
 from surecount.spreadsheet import Cell
 from surecount.view import queries
 from surecount.view.entries import PARTIAL
+from surecount.view.measures import LATEST_TIME, LOWER_BOUND, PARTIAL_MEASURES
 from surecount.view.queries import Query
 
-Rows = Sequence[Mapping[str, Any]]
+Row = Mapping[str, Any]
+Rows = Sequence[Row]
+
+_MARKS = (LOWER_BOUND, PARTIAL_MEASURES, PARTIAL)
+_DETAILS = {"avg": ("avg_sum", "avg_count"), "latest": (LATEST_TIME,)}
+"""The columns that CSV has beside a measure."""
 
 
-def columns_of(query: Query, rows: Rows = ()) -> dict[str, str]:
-    """The columns of an answer by their heads, in order: texts, numbers, and the mark if one of ``rows`` is partial."""
+def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> dict[str, str]:
+    """The columns of an answer by their heads, in order: times, keys, measures, and the marks that ``rows`` have."""
     known = queries.columns(query.aggregate)
     if query.is_grouped:
         grouped = {"start"} if query.span else set()
         left_out = {"start", "end", *(f"key.{field.path}" for field in query.aggregate.key)}
         left_out -= grouped | {f"key.{name}" for name in query.fields}
         known = {name: column for name, column in known.items() if column not in left_out}
-    columns = dict(sorted(known.items(), key=lambda item: not is_text(item[1])))
-    if any(PARTIAL in row for row in rows):
-        head = PARTIAL
-        while head in columns:  # a field keeps its name
+    columns: dict[str, str] = {}
+
+    def add(column: str) -> None:
+        head = column
+        while head in known:  # a field keeps its name
             head = f"window.{head}"
-        columns[head] = PARTIAL
+        columns[head] = column
+
+    for head, column in sorted(known.items(), key=lambda item: not is_text(item[1])):
+        columns[head] = column
+        kind, _, field = column.partition(".")
+        for role in _DETAILS.get(kind, ()) if with_details else ():
+            add(f"{role}.{field}")
+    for mark in _MARKS:
+        if any(mark in row for row in rows):
+            add(mark)
     return columns
 
 
-def is_text(column: str) -> bool:
-    """Whether a column holds no amounts."""
-    return column in ("start", "end", PARTIAL) or column.startswith("key.")
+def is_text(column: str, aggregate: Aggregate | None = None) -> bool:
+    """Whether a column holds no amounts. For a latest value, ``aggregate`` tells that."""
+    kind, _, name = column.partition(".")
+    if kind == "latest" and aggregate is not None:
+        return any(field.name == name and field.type in ("string", "bool", "any") for field in aggregate.measured)
+    return kind in ("start", "end", "key", *_MARKS)
 
 
-def cells_of(rows: Rows, columns: Mapping[str, str]) -> Iterator[list[Cell]]:
-    """The cells of each row."""
-    places = [column.partition(".") for column in columns.values()]
+def table_of(query: Query, rows: Rows) -> tuple[list[str], list[str], list[list[Cell]]]:
+    """The heads of texts, the heads of numbers, and the cells of a table for people."""
+    columns = columns_of(query, rows, with_details=False)
+    texts = {head: column for head, column in columns.items() if is_text(column, query.aggregate)}
+    numbers = {head: column for head, column in columns.items() if head not in texts}
+    return [*texts], [*numbers], list(cells_of(rows, texts | numbers, no_marks="-"))
+
+
+def cells_of(rows: Rows, columns: Mapping[str, str], *, no_marks: Cell = None) -> Iterator[list[Cell]]:
+    """The cells of each row. A column that a row lacks is None."""
+    readers = [_reader(column, no_marks) for column in columns.values()]
     for row in rows:
-        yield [row[kind][field] if field else row.get(kind, False) for kind, _, field in places]
+        yield [read(row) for read in readers]
+
+
+def _reader(column: str, no_marks: Cell) -> Callable[[Row], Cell]:
+    member, _, field = column.partition(".")
+    if member in _DETAILS["avg"]:
+        return lambda row: (row.get("avg_of", {}).get(field) or {}).get(member.removeprefix("avg_"))
+    if member in (LOWER_BOUND, PARTIAL_MEASURES):
+        return lambda row: " ".join(marked(row, member)) or no_marks
+    if field:
+        return lambda row: row.get(member, {}).get(field)
+    return lambda row: row.get(member, False)
+
+
+def marked(row: Row, mark: str) -> list[str]:
+    """The measures that have a mark in a row, as ``KIND.FIELD``."""
+    return [f"{kind}.{name}" for kind, names in row.get(mark, {}).items() for name in names]

@@ -1,13 +1,13 @@
 """Exact numbers in SQLite, whose own have 64 bits. Larger ones, and decimals, are texts there.
 
-SQL calls these functions as ``count_add``, ``exact_add``, ``exact_sum``, ``exact_total`` and ``exact_order``.
+SQL calls these functions by the names in :func:`register`.
 """
 
 from __future__ import annotations
 
 import operator
 import sqlite3
-from decimal import Decimal
+from decimal import Context, Decimal
 from typing import Any
 
 from surecount.view.records import EXACT, Amount, add
@@ -25,6 +25,12 @@ def register(connection: sqlite3.Connection) -> None:
     connection.create_function("exact_total", 3, exact_total, deterministic=True)
     connection.create_function("exact_order", 1, exact_order, deterministic=True)
     connection.create_aggregate("exact_sum", 1, ExactSum)  # type: ignore[arg-type]
+    connection.create_function("exact_least", 2, _least, deterministic=True)
+    connection.create_function("exact_greatest", 2, _greatest, deterministic=True)
+    connection.create_function("exact_quotient", 2, _quotient, deterministic=True)
+    connection.create_aggregate("exact_min", 1, _Min)  # type: ignore[arg-type]
+    connection.create_aggregate("exact_max", 1, _Max)  # type: ignore[arg-type]
+    connection.create_aggregate("exact_latest", 2, _Latest)  # type: ignore[arg-type]
 
 
 def exact_add(one: Stored, other: Stored) -> Stored:
@@ -68,6 +74,49 @@ def exact_order(value: Stored) -> bytes:
         return b"2" + exponent + digits
     # The larger the digits, the smaller the number. So is a longer one with the same beginning.
     return b"0" + bytes(ord("0") + ord("9") - digit for digit in exponent + digits) + b"~"
+
+
+def _least(one: Stored, other: Stored) -> Stored:
+    return one if other is None or (one is not None and _number(one) <= _number(other)) else other
+
+
+def _greatest(one: Stored, other: Stored) -> Stored:
+    return one if other is None or (one is not None and _number(one) >= _number(other)) else other
+
+
+def _quotient(total: Stored, count: Stored) -> Stored:
+    if total is None or not count:
+        return None
+    return lite_number(Context(prec=len(str(total)) + 40).divide(Decimal(total), Decimal(count)))
+
+
+class _Min:
+    def __init__(self) -> None:
+        self._value: Stored = None
+
+    def step(self, value: Stored) -> None:
+        self._value = _least(self._value, value)
+
+    def finalize(self) -> Stored:
+        return self._value
+
+
+class _Max(_Min):
+    def step(self, value: Stored) -> None:
+        self._value = _greatest(self._value, value)
+
+
+class _Latest:
+    def __init__(self) -> None:
+        self._time = ""
+        self._value: Stored = None
+
+    def step(self, time: str | None, value: Stored) -> None:
+        if time is not None and value is not None and time >= self._time:
+            self._time, self._value = time, value if time > self._time else _greatest(self._value, value)
+
+    def finalize(self) -> Stored:
+        return self._value
 
 
 def _number(value: Any) -> Amount:

@@ -10,7 +10,7 @@ import json
 import operator
 from collections.abc import Sequence
 from dataclasses import dataclass
-from decimal import Decimal
+from functools import cached_property
 from typing import Any
 
 from sqlalchemy import (
@@ -30,15 +30,19 @@ from sqlalchemy import (
 )
 
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import Field
-from surecount.view.expressions import Sortable, Span, Total
-from surecount.view.queries import BadQueryError, Query
+from surecount.view.expressions import Sortable, Span, Total, average, is_any
+from surecount.view.measure_columns import Columns, marks_in, members, selected
+from surecount.view.measures import PARTIAL_MEASURES
+from surecount.view.queries import BadQueryError, Query, not_mergeable
 from surecount.view.records import UnreadableError, amount, int64, moment, shown_key
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Exact, Moment
+from surecount.view.values import number
 from surecount.view.windows import leaves_span
 
-_Columns = dict[str, ColumnElement[Any]]
+__all__ = ["Selection", "around", "corrections_of", "number", "rows_of"]
+
 _LAST_END = "last_end"
+_MOST_MERGED = "most_merged"
 
 
 @dataclass(frozen=True)
@@ -49,8 +53,12 @@ class Selection:
     columns: tuple[str, ...]
     order: tuple[str, ...]
 
+    @cached_property
+    def _marks(self) -> list[str]:
+        return marks_in(self.columns)
+
     def to_dict(self, query: Query, row: Sequence[Any]) -> dict[str, Any]:
-        """Convert a row to JSON: sums as in docs/records.md. Raises BadQueryError if its windows leave its span."""
+        """Convert a row to JSON. Raises BadQueryError if its windows leave its span, or its order is undefined."""
         values = dict(zip(self.columns, row, strict=True))
         if _LAST_END in values and query.span and leaves_span(query.span, values["start"], values[_LAST_END]):
             raise BadQueryError(
@@ -58,13 +66,18 @@ class Selection:
                 f"it, at {values[_LAST_END]}",
                 "the aggregate had another window then; group by window, or ask for another time",
             )
+        if values.get(_MOST_MERGED, 1) > 1:
+            raise not_mergeable(query, "windows")
+        measures = members(query.aggregate, values, self._marks)
+        if values.get("partial"):  # all of it
+            measures.pop(PARTIAL_MEASURES, None)
         key = {name.removeprefix("key."): shown_key(values[name]) for name in self.columns if name.startswith("key.")}
         return {
             **({"key": key} if key else {}),
             **{name: values[name] for name in ("start", "end") if name in values},
             **{name: int(values[name]) for name in (COUNT, LATE, LATE_BY) if name in values},
-            **({"partial": True} if values.get("partial") else {}),
-            "sum": {field.path: number(values[f"sum.{field.path}"], field) for field in query.aggregate.sums},
+            **({"partial": True} if values.get("partial") or PARTIAL_MEASURES in measures else {}),
+            **measures,
         }
 
     def position(self, row: Sequence[Any]) -> str:
@@ -78,46 +91,53 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None) ->
     """Select the rows of a question from the windows of an aggregate."""
     groups, numbers = _parts(query, table, entry)
     columns = groups | numbers
+    if query.order and query.order.startswith("avg."):
+        field = query.order.removeprefix("avg.")
+        columns[query.order] = average(numbers[f"avg_sum.{field}"], numbers[f"avg_count.{field}"])
+    if query.is_grouped and not query.is_order_mergeable:
+        columns[_MOST_MERGED] = func.max(func.count()).over()
     order = tuple(dict.fromkeys([query.order, *groups] if query.order else groups))
     rows = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
     if query.is_grouped:
         rows = rows.group_by(*groups.values())
     cursor: list[Any] = []
+    nullable = _nullable(query, entry, order)
     if query.after is not None:
-        cursor = _read_position(query.after, [columns[name].type for name in order], _nullable(entry, order))
+        cursor = _read_position(query.after, [columns[name].type for name in order], [*nullable])
         if order[0] == "start" and not (query.descending and query.span):
             # The comparison of all columns implies this one, but only this one can use an index.
             limit = literal(cursor[0].value, Moment())
             rows = rows.where(table.c[START] <= limit if query.descending else table.c[START] >= limit)
     found = rows.subquery()
     by_name = dict(zip(columns, found.c, strict=True))
-    nullable = _nullable(entry, order)
-    sorting = [part for at, name in enumerate(order) for part in _ranks(by_name[name], is_nullable=at in nullable)]
-    selected = select(found).order_by(*(one.desc() if query.descending else one for one in sorting))
+    sorting = [part for at, name in enumerate(order) for part in _ranks(by_name[name], nullable.get(at))]
+    statement = select(found).order_by(*(one.desc() if query.descending else one for one in sorting))
     if cursor:
         here, there = (
             tuple_(*sorting),
-            tuple_(*(part for at, one in enumerate(cursor) for part in _ranks(one, is_nullable=at in nullable))),
+            tuple_(*(part for at, one in enumerate(cursor) for part in _ranks(one, nullable.get(at)))),
         )
-        selected = selected.where(here < there if query.descending else here > there)
-    return Selection(selected.limit(literal(query.limit + 1, BigInteger)), tuple(columns), order)
+        statement = statement.where(here < there if query.descending else here > there)
+    return Selection(statement.limit(literal(query.limit + 1, BigInteger)), tuple(columns), order)
 
 
-def _parts(query: Query, table: Table, entry: Entry) -> tuple[_Columns, _Columns]:
+def _parts(query: Query, table: Table, entry: Entry) -> tuple[Columns, Columns]:
     """The columns that identify a row, and its numbers."""
     start: ColumnElement[Any] = table.c[START]
-    numbers: _Columns = {COUNT: table.c[COUNT], LATE: table.c[LATE], **_sums(query, table, entry)}
-    if entry.partial is not None:
-        numbers["partial"] = case((table.c[entry.partial], 1), else_=0)
+    measures = selected(query.aggregate, table, entry, is_grouped=query.is_grouped)
     if not query.is_grouped:
+        numbers: Columns = {COUNT: table.c[COUNT], LATE: table.c[LATE], **measures}
+        if entry.partial is not None:
+            numbers["partial"] = table.c[entry.partial]
         return {"start": start, **_keys(table, entry), "end": table.c[END]}, numbers
-    groups: _Columns = {}
+    groups: Columns = {}
     if query.span:
         groups["start"] = start if query.span == "window" else Span(query.span, start)
     for name in query.fields:
         groups[f"key.{name}"] = _keys(table, entry)[f"key.{name}"]
-    scales = {f"sum.{field.path}": field.scale for field in query.aggregate.sums}
-    totals: _Columns = {name: Total(column, scales.get(name, 0)) for name, column in numbers.items()}
+    totals: Columns = {COUNT: Total(table.c[COUNT]), LATE: Total(table.c[LATE]), **measures}
+    if entry.partial is not None:
+        totals["partial"] = is_any(table.c[entry.partial])
     if query.span:
         totals[_LAST_END] = func.max(table.c[END])
     return groups, totals
@@ -125,9 +145,9 @@ def _parts(query: Query, table: Table, entry: Entry) -> tuple[_Columns, _Columns
 
 def corrections_of(query: Query, table: Table, entry: Entry, kept_since: str | None) -> Selection:
     """Select the newest corrections of the windows that a question is about."""
-    columns: _Columns = {
+    columns: Columns = {
         **_keys(table, entry), "start": table.c[START], "end": table.c[END], COUNT: table.c[COUNT],
-        LATE_BY: table.c[LATE_BY], **_sums(query, table, entry),
+        LATE_BY: table.c[LATE_BY], **selected(query.aggregate, table, entry, is_grouped=False),
         "partition": table.c.partition, "offset": table.c.kafka_offset,
     }  # fmt: skip
     order = ("start", "partition", "offset")
@@ -146,32 +166,13 @@ def around(bound: str, table: Table) -> Select[Any]:
     return select(before.scalar_subquery(), after.scalar_subquery())
 
 
-def number(value: Any, field: Field) -> int | float | str | None:
-    """Write a sum: a decimal as a text with its scale, a float as the nearest double.
-
-    If the type is unknown, a sum with decimals is a text with all of them.
-    """
-    if value is not None and field.type == "any":
-        return text if "." in (text := f"{Decimal(value):f}") else int(value)
-    if value is None or field.type == "int":
-        return None if value is None else int(value)
-    if field.type == "decimal":
-        return f"{Decimal(value):.{field.scale}f}"
-    nearest = float(value)
-    return nearest if abs(nearest) != float("inf") else int(value)
-
-
-def _labelled(columns: _Columns) -> Select[Any]:
+def _labelled(columns: Columns) -> Select[Any]:
     """Select columns under short names. Those of fields may be longer than a database allows."""
     return select(*(column.label(f"c{number}") for number, column in enumerate(columns.values())))
 
 
-def _keys(table: Table, entry: Entry) -> _Columns:
+def _keys(table: Table, entry: Entry) -> Columns:
     return {f"key.{field}": table.c[column] for (field, _), column in zip(entry.shape.key, entry.key, strict=True)}
-
-
-def _sums(query: Query, table: Table, entry: Entry) -> _Columns:
-    return {f"sum.{field.path}": table.c[entry.sums[field.path]] for field in query.aggregate.sums}
 
 
 def _conditions(query: Query, table: Table, entry: Entry, kept_since: str | None) -> list[ColumnElement[bool]]:
@@ -185,17 +186,26 @@ def _conditions(query: Query, table: Table, entry: Entry, kept_since: str | None
     return where
 
 
-def _nullable(entry: Entry, order: Sequence[str]) -> list[int]:
-    """The places in an order of the columns that may be NULL."""
-    return [at for at, name in enumerate(order) if entry.identity and name.startswith("key.")]
+def _nullable(query: Query, entry: Entry, order: Sequence[str]) -> dict[int, int]:
+    """The places in an order of the columns that may be NULL. For each, 0 if NULL is least, and 1 if it is greatest.
+
+    Rows without a value of a measure come last in both directions. A sum that is NULL counts as 0.
+    """
+    places = {at: 0 for at, name in enumerate(order) if entry.identity and name.startswith("key.")}
+    if "." in (query.order or "") and not order[0].startswith(("sum.", "key.")):
+        places[0] = 0 if query.descending else 1
+    return places
 
 
-def _ranks(column: ColumnElement[Any], *, is_nullable: bool) -> list[ColumnElement[Any]]:
-    """What sorts a column, null first. A comparison with NULL would drop rows from the next page."""
-    if not is_nullable:
-        return [Sortable(column) if isinstance(column.type, Exact) else column]
-    blank = False if isinstance(column.type, Boolean) else 0 if isinstance(column.type, Integer) else ""
-    return [case((cast(column, column.type).is_(None), 0), else_=1), func.coalesce(column, literal(blank, column.type))]
+def _ranks(column: ColumnElement[Any], null_rank: int | None) -> list[ColumnElement[Any]]:
+    """What sorts a column. A comparison with NULL would drop rows from the next page."""
+    value = Sortable(column) if isinstance(column.type, Exact) else column
+    if null_rank is None:
+        return [value]
+    if value is column:
+        blank = False if isinstance(column.type, Boolean) else 0 if isinstance(column.type, Integer) else ""
+        value = func.coalesce(column, literal(blank, column.type))
+    return [case((cast(column, column.type).is_(None), null_rank), else_=1 - null_rank), value]
 
 
 def _read_position(text: str, kinds: Sequence[Any], nullable: Sequence[int] = ()) -> list[BindParameter[Any]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -35,7 +36,7 @@ from surecount.view import layout
 from surecount.view.bulk import Staged, stage
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
-from surecount.view.records import Batch, Missing, Shape, Total
+from surecount.view.records import Batch, Missing, Shape, Total, Wanted
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, POSTGRES, START, Entry, Namespace, Tables
 
 _REPLACE_S = 600
@@ -46,6 +47,10 @@ _EXPIRED_AT_ONCE = 20_000
 
 class FencedError(SurecountError):
     """Another view has written these partitions, or the tables were replaced."""
+
+
+class _GrownError(Exception):
+    """Another view has changed the tables of aggregates."""
 
 
 @dataclass(frozen=True)
@@ -77,9 +82,9 @@ class Store:
     """
 
     def __init__(
-        self, database: Database, pipeline: str, shapes: Mapping[Shape, Iterable[str]], *, is_spare: bool = False
+        self, database: Database, pipeline: str, shapes: Mapping[Shape, Iterable[Wanted]], *, is_spare: bool = False
     ) -> None:
-        """Create missing tables, those for ``shapes`` with their sums, too.
+        """Create missing tables, those for ``shapes`` with their measures, too.
 
         ``is_spare`` stands for the tables that a rebuild fills beside the present ones. Raises UnavailableError.
         """
@@ -117,9 +122,9 @@ class Store:
             return read_clock(self._connection)
 
     def note_types(self, aggregates: Iterable[Aggregate]) -> None:
-        """Keep the types of these aggregates' sums with their tables."""
-        types = {shape_of(one): {field.name: (field.type, field.scale) for field in one.sums} for one in aggregates}
-        if any(not sums.items() <= self.entries[shape].types.items() for shape, sums in types.items()):
+        """Keep the types of these aggregates' measured fields with their tables."""
+        types = {shape_of(one): {field.name: (field.type, field.scale) for field in one.measured} for one in aggregates}
+        if any(not fields.items() <= self.entries[shape].types.items() for shape, fields in types.items()):
             with self._database.begin(self._connection):
                 layout.note_types(self._connection, self.tables, types)
 
@@ -129,11 +134,18 @@ class Store:
         Raises FencedError, RefusedDataError if the database refuses the data, or UnavailableError. After the last one,
         only the positions in the database tell whether the batch was committed.
         """
-        self._grow(batch.sums)
+        while True:
+            self._grow(batch.sums)
+            with suppress(_GrownError):
+                return self._write(batch, was, now)
+
+    def _write(self, batch: Batch, was: Positions, now: Positions) -> None:
         with self._database.begin(self._connection):
+            self._check_entries(batch)
             staged = list(self._stage(batch))
             self._advance(was, now)
             kept_since = self._check_id()
+            self._check_entries(batch)  # now they cannot change until the commit
             for rows in staged:
                 rows.add(kept_since)
             self._book(batch)
@@ -167,8 +179,8 @@ class Store:
         with self._database.begin(self._connection, _REPLACE_S):
             layout.replace_main(self._connection, self.tables, main)
 
-    def _grow(self, shapes: Mapping[Shape, Iterable[str]]) -> None:
-        """Create tables and columns that are missing for these shapes and sums."""
+    def _grow(self, shapes: Mapping[Shape, Iterable[Wanted]]) -> None:
+        """Create tables and columns that are missing for these shapes and measures."""
         missing = {
             shape: sums
             for shape, sums in shapes.items()
@@ -207,6 +219,12 @@ class Store:
             raise FencedError(f"the view's tables in {self._database} were replaced")
         return found.kept_since or ""
 
+    def _check_entries(self, batch: Batch) -> None:
+        """Notice new columns. A batch that lacks their measures makes them NULL in its rows, so it must know them."""
+        if batch.totals and (entries := layout.read_entries(self._connection, self.tables)) != self.entries:
+            self.entries = entries
+            raise _GrownError
+
     def _book(self, batch: Batch) -> None:
         """Add to the numbers of records. Only the owner of a partition changes its rows."""
         table = self.tables.books
@@ -231,12 +249,16 @@ class Store:
             totals = (one for shape in shapes for one in batch.totals[shape].items())
             windows = [((*key, start, end), total) for (key, start, end), total in totals]
             yield self._stage_windows(entry, self.tables.windows(entry), entry.key, windows)
-            names = ["partition", "kafka_offset", *entry.key, START, END, COUNT, LATE_BY, *entry.sums.values()]
+            names = ["partition", "kafka_offset", *entry.key, START, END, COUNT, LATE_BY]
+            names += [*entry.sums.values(), *entry.parts.values()]
             corrections = [
-                (*at, *one.key, one.start, one.end, one.count, one.late_by_ms, *map(one.sums.get, entry.sums))
+                (
+                    *at, *one.key, one.start, one.end, one.count, one.late_by_ms, *map(one.sums.get, entry.sums),
+                    *map(one.parts.get, entry.parts),
+                )
                 for *at, one in batch.corrections
                 if one.shape in shapes
-            ]
+            ]  # fmt: skip
             if corrections:
                 yield stage(self._connection, self.tables.corrections(entry), names, corrections, summed=False)
         # All views write to the same rows here. These are last, so that they are locked for a short time only.
@@ -247,8 +269,19 @@ class Store:
         self, entry: Entry, table: Table, key: Sequence[str], totals: Iterable[tuple[tuple[Any, ...], Total]]
     ) -> Staged:
         assert entry.partial is not None
-        names = [*key, START, END, COUNT, LATE, entry.partial, *entry.sums.values()]
-        rows = [(*at, one.count, one.late, one.is_partial, *map(one.sums.get, entry.sums)) for at, one in totals]
+        parts = {part: column for part, column in entry.parts.items() if column in table.c}
+        names = [*key, START, END, COUNT, LATE, entry.partial, *entry.sums.values(), *parts.values()]
+        rows = [
+            (
+                *at,
+                one.count,
+                one.late,
+                one.is_partial,
+                *map(one.sums.get, entry.sums),
+                *(parts and map(one.parts.get, parts)),
+            )
+            for at, one in totals
+        ]
         return stage(self._connection, table, names, rows, summed=True)
 
 

@@ -20,11 +20,12 @@ from sqlalchemy.engine import Dialect
 
 from surecount.view.entries import COUNT, END, LATE, LATE_BY, START, Entry, fitting, names_of, new_entry
 from surecount.view.key_types import BY_CLASS, POSTGRES
+from surecount.view.measures import ROLES, Holds, is_mergeable
 from surecount.view.records import Amount, format_ms
 
 __all__ = [
-    "COUNT", "END", "LATE", "LATE_BY", "POSTGRES", "START", "Entry", "Exact", "Moment", "Namespace", "Tables",
-    "lite_number", "moment_of", "names_of", "new_entry",
+    "COLUMN_TYPES", "COUNT", "END", "LATE", "LATE_BY", "POSTGRES", "START", "Entry", "Exact", "Moment", "Namespace",
+    "Tables", "lite_number", "moment_of", "names_of", "new_entry",
 ]  # fmt: skip
 
 _MAX_INT64 = (1 << 63) - 1
@@ -63,6 +64,12 @@ class Moment(types.TypeDecorator[str]):
     def process_result_value(self, value: Any, dialect: Dialect) -> str | None:  # noqa: ARG002
         """Read PostgreSQL's times as texts, too."""
         return moment_of(value) if isinstance(value, datetime) else value
+
+
+COLUMN_TYPES: dict[Holds, types.TypeEngine[Any]] = {
+    "number": Exact(), "text": BY_CLASS[str].column, "time": Moment(), "flag": Boolean(),
+}  # fmt: skip
+"""The types of the columns of measures."""
 
 
 def moment_of(at: datetime) -> str:
@@ -121,7 +128,7 @@ class Tables:
         self.entries = self._table(
             "_tables",
             Column("name", Text, primary_key=True, comment="the table"),
-            Column("content", Text, nullable=False, comment="aggregate, key fields and sums, with their columns"),
+            Column("content", Text, nullable=False, comment="aggregate, key fields and measures, with their columns"),
             comment="The tables of aggregates",
         )
         self.books = self._table(
@@ -153,9 +160,9 @@ class Tables:
 
     def all_keys(self, entry: Entry) -> Table:
         """The table with the windows of an aggregate over all keys."""
-        text = f"The sum of {entry.name} over all keys, for each window"
+        text = f"The rows of {entry.name}, merged over all keys for each window"
         return self._of_aggregate(
-            names_of(entry.name)[1], entry, text, lambda: _window_columns(entry, primary_key=True)
+            names_of(entry.name)[1], entry, text, lambda: _window_columns(entry, primary_key=True, of_all_keys=True)
         )
 
     def corrections(self, entry: Entry) -> Table:
@@ -208,12 +215,12 @@ def _key_columns(entry: Entry, *, primary_key: bool) -> list[Column[Any]]:
     ]  # fmt: skip
 
 
-def _window_columns(entry: Entry, *, primary_key: bool) -> list[Column[Any]]:
+def _window_columns(entry: Entry, *, primary_key: bool, of_all_keys: bool = False) -> list[Column[Any]]:
     columns: list[Column[Any]] = [
         *_time_columns(primary_key=primary_key),
         Column(COUNT, BigInteger, nullable=False, comment="number of records, corrections included"),
         Column(LATE, BigInteger, nullable=False, comment="the part of count that came in corrections"),
-        *_sum_columns(entry, "corrections included"),
+        *_measure_columns(entry, "corrections included", of_all_keys=of_all_keys),
     ]
     if entry.partial is not None:
         text = "whether the aggregate was added or removed during the window, so that records may be left out"
@@ -229,7 +236,7 @@ def _correction_columns(entry: Entry) -> list[Column[Any]]:
         *_time_columns(primary_key=False),
         Column(COUNT, BigInteger, nullable=False, comment="number of late records"),
         Column(LATE_BY, BigInteger, nullable=False, comment="how far the watermark was past the window"),
-        *_sum_columns(entry, "of the late records"),
+        *_measure_columns(entry, "of the late records"),
     ]
 
 
@@ -238,5 +245,14 @@ def _time_columns(*, primary_key: bool) -> list[Column[Any]]:
     return [Column(name, Moment, primary_key=primary_key, nullable=False, comment=text) for name, text in texts.items()]
 
 
-def _sum_columns(entry: Entry, what: str) -> list[Column[Any]]:
-    return [Column(column, Exact, comment=f"sum of {field}, {what}") for field, column in entry.sums.items()]
+def _measure_columns(entry: Entry, what: str, *, of_all_keys: bool = False) -> list[Column[Any]]:
+    """Each column has its part in ``info``."""
+    columns = {("sum", field): column for field, column in entry.sums.items()} | dict(entry.parts)
+    return [
+        Column(
+            column, COLUMN_TYPES[ROLES[role].holds], comment=f"{ROLES[role].text.format(field)}, {what}",
+            info={"part": (role, field)},
+        )
+        for (role, field), column in columns.items()
+        if not of_all_keys or is_mergeable((role, field))
+    ]  # fmt: skip

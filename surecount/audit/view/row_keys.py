@@ -7,12 +7,14 @@ start and end of the window. Between them it has:
 - ``ALL_KEYS``: nothing
 - ``CORRECTIONS``: partition, offset, name and value of each key field
 
-Besides sums, the numbers of a row are ``count``, ``late`` and ``late_by_ms``.
+The numbers of a row are ``count``, ``late`` and ``late_by_ms``, and its measures as ``COLUMN.FIELD``, such as
+``sum.amount`` and ``avg_count.tokens``. A measure without values is left out.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from decimal import Decimal
 from functools import lru_cache
@@ -26,6 +28,7 @@ from surecount.audit.view.digests import Numbers, RowKey
 WINDOWS, ALL_KEYS, CORRECTIONS = "windows", "windows of all keys", "corrections"
 
 _KEY_BYTES = 2_400
+_OF_ONE_KEY = ("distinct.", "lower_bound.", "partial_distinct.")
 
 
 def rows_of(partition: int, offset: int, value: bytes | None) -> Iterator[tuple[RowKey, Numbers]]:
@@ -37,14 +40,52 @@ def rows_of(partition: int, offset: int, value: bytes | None) -> Iterator[tuple[
         window = stored_time(_ms(record["start"])), stored_time(_ms(record["end"]))
         count = int(record["count"])
         sums = {f"sum.{name}": one if type(one) is int else Decimal(one) for name, one in record["sum"].items()}
+        sums |= _other_measures(record) if len(record) > 6 else {}
     except (ValueError, KeyError, TypeError, AttributeError, ArithmeticError):
         return
     numbers = {"count": count, "late": 0 if late_by_ms is None else count, **sums}
     yield (WINDOWS, aggregate, *fields, *window), numbers
-    yield (ALL_KEYS, aggregate, *window), numbers
+    merged = (
+        {name: one for name, one in numbers.items() if not name.startswith(_OF_ONE_KEY)}
+        if "distinct" in record
+        else numbers
+    )
+    yield (ALL_KEYS, aggregate, *window), merged
     if late_by_ms is not None:
         numbers = {"count": count, "late_by_ms": late_by_ms, **sums}
         yield (CORRECTIONS, aggregate, partition, offset, *fields, *window), numbers
+
+
+def _other_measures(record: dict[str, Any]) -> dict[str, Any]:
+    """The measures of a record besides its sums, and their marks."""
+    cells: dict[str, Any] = {}
+    for kind in ("min", "max", "latest"):
+        cells |= {f"has_{kind}.{name}": True for name in record.get(kind, ())}
+    for kind in ("min", "max"):
+        cells |= {f"{kind}.{name}": Decimal(value) for name, value in record.get(kind, {}).items() if value is not None}
+    for name, value in record.get("avg", {}).items():
+        cells[f"avg_sum.{name}"] = Decimal(value["sum"]) if value else 0
+        cells[f"avg_count.{name}"] = int(value["count"]) if value else 0
+    for name, value in record.get("latest", {}).items():
+        if value is not None:
+            cells[f"latest_time.{name}"] = stored_time(_ms(record["latest_time"][name]))
+            cells |= {f"{reading}.{name}": one for reading, one in _readings(value).items()}
+    for name, count in record.get("distinct", {}).items():
+        cells[f"distinct.{name}"] = int(count)
+        cells[f"lower_bound.{name}"] = name in record.get("lower_bound", {}).get("distinct", ())
+    for kind, names in record.get("partial_measures", {}).items():
+        cells |= {f"partial_{kind}.{name}": True for name in names}
+    return cells
+
+
+def _readings(value: Any) -> dict[str, Any]:
+    """The columns that may hold a latest value. A record does not tell whether ``"9.50"`` is a string or a decimal."""
+    if not isinstance(value, str):
+        return {"latest_bool": value} if isinstance(value, bool) else {"latest_number": Decimal(value)}
+    text = {"latest_text": value.translate({0: "\x01\x01", 1: "\x01\x02"})}
+    return text | (
+        {"latest_number": Decimal(value)} if re.fullmatch(r"-?\d{1,80}(\.\d{1,80})?", value, re.ASCII) else {}
+    )
 
 
 def stored_key(value: str | int | bool | None, fields: int) -> str | int | bool | None:

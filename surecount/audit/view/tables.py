@@ -1,4 +1,4 @@
-"""Add up results and corrections, and compare the sums with the tables of a view.
+"""Merge results and corrections, and compare them with the tables of a view.
 
 The audit of the jobs holds results and corrections against the input. So both together hold a view against the input.
 """
@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from itertools import islice
+from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Any
 
 from surecount.audit.books.differences import NAMED, Difference
@@ -19,7 +21,8 @@ from surecount.audit.offsets.read_ranges import Progress, first_appended
 from surecount.audit.offsets.retention import Evidence
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.view.books import Books, against_topics, against_windows, reason_of
-from surecount.audit.view.digests import Digests, Numbers, RowKey, Totals
+from surecount.audit.view.comparison import Comparison, is_added
+from surecount.audit.view.digests import Numbers, RowKey, Totals
 from surecount.audit.view.row_keys import ALL_KEYS, rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
 from surecount.kafka import topics
@@ -105,23 +108,41 @@ class TableAudit:
     def report(self, opened: Open) -> Report:
         """Compare a database with the records up to its own positions. Raises SurecountError."""
         began = time.monotonic()
-        expected, found = Digests(), Digests()
-        reading = self._read(opened, found.add, expected.add)
+        merged = {one.name for one in self._pipeline.spec().aggregates if one.others}
+        while True:
+            with TemporaryFile() as file:
+                compared = Comparison(merged, file)
+                reading = self._read(opened, compared.add_found, compared.add_expected)
+                if not compared.to_merge:
+                    rows = compared.rows.differences()
+                    unlike = [_difference(reading.contents.store, *one) for one in islice(rows, NAMED)]
+                    more = sum(1 for _ in rows)
+                    break
+            merged |= compared.to_merge
         contents, in_books = reading.contents, self._check_books(reading)
-        uneven = expected.uneven(found)
-        listed = self._look_at(opened, frozenset(uneven[:_MAX_PARTS])) if uneven else []
+        uneven = compared.expected.uneven(compared.found)
+        listed = self._look_at(opened, frozenset(uneven[:_MAX_PARTS]), merged) if uneven else []
         others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *in_books]
-        count = len(others) + max(len(listed), bool(uneven)) + len(uneven[_MAX_PARTS:])
-        books = ViewBooks(contents.store, contents.database, found.added, reading.since, count)
+        count = len(others) + max(len(listed), bool(uneven)) + len(uneven[_MAX_PARTS:]) + len(unlike) + more
+        listed += unlike
+        books = ViewBooks(contents.store, contents.database, compared.rows_found, reading.since, count)
         return Report(
             pipeline=self._pipeline.name, books=(), differences=(*listed[:NAMED], *others[:NAMED]),
             difference_count=count, rejected_by_reason={}, notes=(), seconds=time.monotonic() - began, views=(books,),
         )  # fmt: skip
 
-    def _look_at(self, opened: Open, parts: frozenset[int]) -> list[Difference]:
-        """Compare the rows of some parts one by one."""
+    def _look_at(self, opened: Open, parts: frozenset[int], merged: Collection[str]) -> list[Difference]:
+        """Compare the sums of some parts row by row. The aggregates ``merged`` are in no part."""
         expected, found = Totals(parts), Totals(parts)
-        contents = self._read(opened, found.add, expected.add).contents
+
+        def adding_to(totals: Totals) -> Take:
+            def take(row_key: RowKey, numbers: Numbers) -> None:
+                if row_key[1] not in merged:  # a measure may have been added since the first reading
+                    totals.add(row_key, {name: one for name, one in numbers.items() if is_added(name)})
+
+            return take
+
+        contents = self._read(opened, adding_to(found), adding_to(expected)).contents
         return [_difference(contents.store, *one) for one in expected.differences(found)]
 
     def _read(self, opened: Open, take_row: Take, take_record: Take) -> _Reading:
@@ -196,8 +217,9 @@ def _difference(store: str, row_key: RowKey, expected: Numbers, found: Numbers) 
     """A difference between a table and the topics."""
     table, aggregate, *fields, start, end = row_key
 
-    def shown(numbers: Numbers) -> str:
-        return ", ".join(f"{name} {number}" for name, number in sorted(numbers.items())) or "nothing"
+    def shown(numbers: Mapping[str, Any]) -> str:
+        texts = {name: repr(one)[:100] if isinstance(one, str) else one for name, one in numbers.items()}
+        return ", ".join(f"{name} {text}" for name, text in sorted(texts.items())) or "nothing"
 
     detail = f"the {store} store has {shown(found)} in its {table} up to {end}, but Kafka has {shown(expected)}"
     key = {str(name): value for name, value in zip(fields[::2], fields[1::2], strict=False)} if fields else None

@@ -20,11 +20,11 @@ def test_changed_aggregates_get_columns_and_tables(store: Store, connect: Connec
     """New sums are new columns, another key is another table. Names of fields can be anything."""
     odd = {"Amount": 2, "amount": 1, "count": 3, "x" * 99: 4, "x" * 98: 5, 'a"b%s': 6, "window_start": 7}
     number_key = Shape("per_customer", (("customer", int),))
-    batch = batch_of(record(), record(sum=odd), record(7), record(aggregate="other", key={"partition": "p"}))
+    batch = batch_of(record(sum=odd), record(7), record(aggregate="other", key={"partition": "p"}))
     store.write(batch, {}, ends(batch))
     assert store.entries[number_key].name == "per_customer_2"
     [row] = rows(store)
-    assert sorted(int(row[column]) for column in store.entries[SHAPE].sums.values()) == [2, 2, 3, 4, 5, 6, 7]
+    assert sorted(int(row[column]) for column in store.entries[SHAPE].sums.values()) == [1, 2, 3, 4, 5, 6, 7]
     # Another view finds them, with or without the aggregates in its pipeline file.
     other = Store(connect(), "shop", {SHAPE: [*odd]})
     assert other.entries == store.entries
