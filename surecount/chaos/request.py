@@ -16,7 +16,7 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.generator.answers import expected
 from surecount.generator.options import Options
-from surecount.generator.plan import plan
+from surecount.generator.schemas import plan_of
 from surecount.spool.pathways import chosen as pathways_of_spool
 
 # Events for the recoveries, which do not count as time of fault injection.
@@ -95,7 +95,7 @@ def check(pipeline: Pipeline, request: Request) -> None:
         )
     now_ms = time.time_ns() // 1_000_000
     options = load_options(pipeline, request, now_ms)
-    planned = plan(of_load(pipeline, request), replace(options, spool="" if request.spool else None), now_ms)
+    planned = plan_of(of_load(pipeline, request), replace(options, spool="" if request.spool else None), now_ms)
     expected(planned)
     needed_ms = planned.hold_ms + 3 * shortest_window_ms(pipeline)
     if request.minutes * 60_000 < needed_ms:

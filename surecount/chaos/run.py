@@ -30,7 +30,8 @@ from surecount.flink.rest import Flink
 from surecount.generator.answers import expected
 from surecount.generator.generate import Summary
 from surecount.generator.options import Options
-from surecount.generator.plan import Plan, plan
+from surecount.generator.plan import Plan
+from surecount.generator.schemas import plan_of
 from surecount.kafka import topics
 from surecount.kafka.grants import grant
 from surecount.kafka.rights import needed, principal
@@ -160,7 +161,7 @@ class _Run:
         self._life.start(pipeline.jobs, parallelism=1)
         began_ms = _now_ms()
         options = load_options(pipeline, self._request, began_ms)
-        planned = plan(of_load(pipeline, self._request), options, began_ms)
+        planned = plan_of(of_load(pipeline, self._request), options, began_ms)
         with Watcher(pipeline, self._flink, self._listener.happened) as watcher:
             try:
                 return self._run_and_judge(watcher, options, planned, began_ms)

@@ -8,8 +8,10 @@ from typing import Annotated
 import typer
 
 from surecount import config
+from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, print_json, progress
 from surecount.config import parse_duration
+from surecount.encoders.encoder import Writing
 from surecount.errors import SurecountError
 from surecount.generator import generate as generating
 from surecount.generator.options import Options, parse_start
@@ -34,6 +36,9 @@ def generate(
     pathway: Annotated[str | None, typer.Option(help="Send on this pathway only; default: on all.")] = None,
     skew: Annotated[str, typer.Option(help="Shift the clocks of two producers in three by this time.")] = "0 s",
     as_json: AsJson = False,
+    subject: schemas.Subject = None,
+    message: schemas.Message = None,
+    register: schemas.Register = None,
 ) -> None:
     """Send generated events, and print their expected results.
 
@@ -44,6 +49,7 @@ def generate(
         events=events, keys=keys, rate=rate, seed=seed, late=late, bad=bad, duplicates=duplicates,
         disorder_ms=_duration("--disorder", disorder), skew_ms=_duration("--skew", skew), partitions=partitions,
         per_window=per_window, huge=huge, pathway=pathway, start_ms=parse_start(start_at) if start_at else None,
+        writing=Writing(subject, message, register),
     )  # fmt: skip
     with progress("events", events) as bar:
         summary = generating.generate(loaded, options, bar)

@@ -12,12 +12,14 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+from pydantic import ValidationError
 
 from surecount import config
 from surecount.cli import file_options as files
 from surecount.cli import templates
 from surecount.cli.console import Directory, Trimmed, err, out, table
 from surecount.config import Kafka
+from surecount.config.schemas import Registry
 from surecount.draft import sample as samples
 from surecount.draft import text
 from surecount.draft.guess import Wishes, guess
@@ -31,6 +33,10 @@ from surecount.send.reading import Reading
 
 def _choice(name: str, metavar: str | None, text: str) -> Any:
     return typer.Option(name, metavar=metavar, help=text, rich_help_panel="Choices in place of guesses")
+
+
+def _login(name: str, metavar: str, text: str) -> Any:
+    return typer.Option(name, metavar=metavar, help=text, rich_help_panel="Avro, Protobuf and JSON Schema")
 
 
 def new(
@@ -64,18 +70,37 @@ def new(
     delimiter: files.Delimiter = None,
     decimal_comma: files.DecimalComma = False,
     encoding: files.Encoding = None,
+    registry: Annotated[str | None, _login("--registry", "URL", "Read the topic's schemas from this registry.")] = None,
+    username: Annotated[
+        str | None, _login("--registry-username", "NAME", "Log in to the registry as this user.")
+    ] = None,
+    password_file: Annotated[
+        Path | None, _login("--registry-password-file", "FILE", "Read the password from this file.")
+    ] = None,
+    password_env: Annotated[
+        str | None, _login("--registry-password-env", "NAME", "Read the password from this variable.")
+    ] = None,
+    ca_file: Annotated[
+        Path | None, _login("--registry-ca-file", "FILE", "Trust the certificates in this file.")
+    ] = None,
 ) -> None:
     """Write a pipeline file: for the records of a file or topic, or an example.
 
     With --from or --from-topic, it guesses event time, key, sums and window, and comments on each assumption. Without
     them, it writes an example, and a decode function for records that are not JSON.
+
+    For a topic of Avro, Protobuf or JSON Schema, give --registry. The schemas then decide types and optional fields.
     """
     config.check_name(name)
     reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding)
     keys = () if no_key else tuple(key) if key else None
     wishes = Wishes(time, time_format, zone, keys, tuple(sums) if sums else None, window, tuple(event_id or ()))
+    known = _registry(
+        url=registry, username=username, password_file=password_file, password_env=password_env, ca_file=ca_file
+    )
     for is_wrong, message, hint in (
         (file and topic, "--from and --from-topic: two samples", "choose one"),
+        (known and not topic, "--registry is for the records of a topic", "add --from-topic TOPIC"),
         (key and no_key, "--key and --no-key exclude each other", "choose one"),
         (not file and reading != Reading(), f"{str(reading).strip()} is for reading a file", "add --from FILE"),
         (not (file or topic) and (servers or wishes != Wishes()), "these options need a sample", "add --from FILE"),
@@ -91,7 +116,7 @@ def new(
         servers = servers or _local_servers(directory)
         with err.status("reading the sample"):
             if topic is not None:
-                sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic)
+                sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic, known)
                 following = f"surecount submit {quoted}"
             else:
                 sample = samples.of_file(None if file == Path("-") else file, reading)
@@ -100,6 +125,17 @@ def new(
     schema = folder / "pipeline.schema.json"
     schema.write_text(json.dumps(config.json_schema(), indent=2) + "\n", encoding="utf-8")
     out.print(*(f"wrote {path}" for path in (*written, schema)), f"next: {following}", sep="\n", soft_wrap=True)
+
+
+def _registry(**options: str | Path | None) -> Registry | None:
+    """The table ``[source.registry]``. Its paths are absolute, since Flink's processes read them, too."""
+    given = {name: str(one.absolute() if isinstance(one, Path) else one) for name, one in options.items() if one}
+    if given and "url" not in given:
+        raise SurecountError("a login needs the registry's address", "add --registry URL")
+    try:
+        return Registry(**given) if given else None
+    except ValidationError as error:
+        raise SurecountError(f"--registry: {error.errors()[0]['msg'].removeprefix('Value error, ')}") from None
 
 
 def _local_servers(directory: Path) -> str:

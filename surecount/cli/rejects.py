@@ -14,6 +14,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from surecount import config
+from surecount.audit.records.schema_formats import shown_documents
 from surecount.cli.console import AsJson, PipelineFile, err, indented, out, print_json, progress, table
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
@@ -51,26 +52,43 @@ def list_(
     limit: Annotated[int, typer.Option(min=1, help="Show this many rejects.")] = 20,
     as_json: Annotated[bool, typer.Option("--json", help="Print a JSON object per line, for scripts.")] = False,
 ) -> None:
-    """List the newest rejects, with reason, origin, key and value."""
+    """List the newest rejects, with reason, origin, key and value.
+
+    Avro, Protobuf and JSON Schema values are shown as JSON if they can be decoded; with --json, in the field decoded.
+    """
     loaded = config.load(pipeline)
     with progress("rejects", None) as bar:
         found = reading.newest(loaded, limit, reason or (), bar.both)
+    documents = _documents(loaded, found)
     if as_json:
-        sys.stdout.writelines(json.dumps(reject.to_dict()) + "\n" for reject in found)
+        for reject, document in zip(found, documents, strict=True):
+            decoded = {} if loaded.source.schemas is None else {"decoded": document}
+            sys.stdout.write(json.dumps(reject.to_dict() | decoded) + "\n")
     elif found:
-        out.print(Group(*map(view, found)))
+        out.print(Group(*map(view, found, documents)))
     else:
         out.print("no rejects")
 
 
-def view(reject: reading.Reject) -> RenderableType:
+def _documents(pipeline: config.Pipeline, rejects: list[reading.Reject]) -> list[object]:
+    """Decode values that have a schema; None for the others. Without the registry, the rejects are still listed."""
+    if (format_ := pipeline.source.schemas) is not None:
+        try:
+            return [*shown_documents(format_, [reject.value or b"" for reject in rejects])]
+        except SurecountError as error:
+            err.print(f"warning: values are not decoded: {error}", style="yellow", soft_wrap=True)
+    return [None] * len(rejects)
+
+
+def view(reject: reading.Reject, document: object = None) -> RenderableType:
     """Show reason and detail, then origin, job and time, then the key, and as much of the value as fits on the line."""
     reason, *where = (
         printable(text.encode(), len(text))
         for text in (reject.reason, reject.origin, reject.header("job"), reject.when)
     )
     detail = printable(reject.header("detail").encode(), _SHOWN_DETAIL)
-    key, value = printable(reject.key, _SHOWN_KEY), printable(reject.value, _SHOWN_VALUE)
+    content = reject.value if document is None else json.dumps(document, ensure_ascii=False).encode(errors="replace")
+    key, value = printable(reject.key, _SHOWN_KEY), printable(content, _SHOWN_VALUE)
     return Group(
         Text.assemble((reason or "(no reason)", "bold"), f"  {detail}" if detail else ""),
         indented(Text("  ".join(where), style="dim"), 4),

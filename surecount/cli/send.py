@@ -10,8 +10,10 @@ import typer
 
 from surecount import config
 from surecount.cli import file_options as files
+from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, err, out, print_json, progress
 from surecount.config import Pipeline, parse_duration
+from surecount.encoders.encoder import Writing
 from surecount.errors import SurecountError
 from surecount.send import send as sending
 
@@ -46,11 +48,14 @@ def send(
     delimiter: files.Delimiter = None,
     decimal_comma: files.DecimalComma = False,
     encoding: files.Encoding = None,
+    subject: schemas.Subject = None,
+    message: schemas.Message = None,
+    register: schemas.Register = None,
 ) -> None:
     """Send the records of a file or of standard input, each exactly once.
 
     It reads JSON Lines, JSON, CSV, TSV and Parquet, also compressed. What it cannot read, it refuses before it sends
-    anything.
+    anything. For a pipeline of Avro, Protobuf or JSON Schema, it writes the records in that format.
 
     Kafka keeps the position in the input, in the same transactions as the records. After a kill, run the command again
     with --resume.
@@ -64,6 +69,7 @@ def send(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,
         resume=resume, again=again, starts_at=starts_at, give_up_ms=give_up_ms, partitions=partitions,
         reading=files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding),
+        writing=Writing(subject, message, register),
     )  # fmt: skip
     summary = run_send(loaded, options)
     if as_json:

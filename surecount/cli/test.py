@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from difflib import unified_diff
 from pathlib import Path
@@ -14,14 +14,17 @@ import typer
 from rich.text import Text
 
 from surecount import config
+from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, print_json
 from surecount.config import Pipeline
 from surecount.config.topic_patterns import matches
+from surecount.encoders.values import MisfitError
 from surecount.engine import times
 from surecount.engine.reasons import RejectedError
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.testing import Record, Watermark, run
+from surecount.testing.written import writer
 
 RECORDS, EXPECTED = "records.jsonl", "expected.jsonl"
 _ENVELOPE = ("timestamp", "key", "headers", "topic", "partition")
@@ -46,6 +49,9 @@ def test(
         bool, typer.Option("--update", help="Write the output to expected.jsonl, and show the changes.")
     ] = False,
     as_json: AsJson = False,
+    schema: schemas.SchemaFile = None,
+    subject: schemas.Subject = None,
+    message: schemas.Message = None,
 ) -> None:
     """Run test cases without Flink and Kafka; exit 1 on a difference.
 
@@ -53,14 +59,17 @@ def test(
     {"$record": {"value": ...}} with any of "timestamp", "key", "headers", "topic" and "partition" beside "value",
     {"$record": {"base64": "..."}} for bytes, or {"$watermark": TIME}. Times are in ms since 1970, or RFC 3339. After
     the last line all windows close. Filtered records are compared only if expected.jsonl names one.
+
+    For Avro, Protobuf and JSON Schema, values are JSON, too, and are written in that format. Bytes stay as they are.
     """
-    loaded = config.load(pipeline)
+    loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
+    written = writer(loaded, writing)
     check_decode(pipeline, loaded)
     where = folder or pipeline.parent / "cases"
     files = sorted(where.glob(f"*/{RECORDS}"))
     if not files:
         raise SurecountError(f"{where} has no cases", f"a case is a subfolder with {RECORDS}")
-    cases = [_run(loaded, file, update=update) for file in files]
+    cases = [_run(loaded, file, written, update=update) for file in files]
     differ = [case for case in cases if case.diff]
     if as_json:
         print_json([{"case": case.name, "passed": not case.diff, "diff": case.diff} for case in cases])
@@ -74,19 +83,19 @@ def test(
         raise typer.Exit(1)
 
 
-def _run(pipeline: Pipeline, file: Path, *, update: bool) -> Case:
+def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record], *, update: bool) -> Case:
     expected = file.with_name(EXPECTED)
     if not expected.exists() and not update:
         raise SurecountError(f"{expected} does not exist", "write it, or create it with --update")
     wanted = _read_expected(expected) if expected.exists() else []
-    found = run(pipeline, _read(file, pipeline)).lines()
+    found = run(pipeline, _read(file, pipeline, written)).lines()
     if not update and not any(line.startswith(_FILTERED) for line in wanted):
         found = [line for line in found if not line.startswith(_FILTERED)]
     if not update and sorted(found) == sorted(wanted):
         return Case(file.parent.name, [])
     # Cases of earlier versions have blank lines as empty records, and expect their rejects.
     expects_empty = '"reason": "empty"' in "".join(wanted)
-    if expects_empty and run(pipeline, _read(file, pipeline, keep_blank=True)).lines() == wanted:
+    if expects_empty and run(pipeline, _read(file, pipeline, written, keep_blank=True)).lines() == wanted:
         return Case(file.parent.name, [])
     if update and found != wanted:
         expected.write_bytes("".join(line + "\n" for line in found).encode())
@@ -118,12 +127,17 @@ def _read_expected(file: Path) -> list[str]:
     return found
 
 
-def _read(file: Path, pipeline: Pipeline, *, keep_blank: bool = False) -> Iterator[Record | Watermark]:
+def _read(
+    file: Path, pipeline: Pipeline, written: Callable[[Record], Record], *, keep_blank: bool = False
+) -> Iterator[Record | Watermark]:
     for number, line in enumerate(_lines(file), 1):
         if not keep_blank and not line.strip(" \t\r"):
             continue
         try:
-            yield _parse(line, pipeline)
+            yield written(parsed) if isinstance(parsed := _parse(line, pipeline), Record) else parsed
+        except MisfitError as error:
+            hint = 'correct the line; a value that no serializer would write is {"$record": {"base64": "…"}}'
+            raise SurecountError(f"{file}:{number} does not fit the schema: {error.message}", hint) from error
         except (ValueError, TypeError, LookupError, RejectedError) as error:
             raise SurecountError(f"{file}:{number}: {error}", "see surecount test --help") from error
 

@@ -12,6 +12,8 @@ from decimal import Decimal
 from functools import cached_property
 from typing import Any
 
+from surecount.encoders.types import Declared
+
 Value = str | bytes | bool | type[list[Any]] | type[dict[str, Any]]
 """A string, the text of a JSON number as bytes, a boolean, or the type of an array or object."""
 
@@ -22,6 +24,8 @@ _DECODER = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, parse_
 _NUMBER = re.compile(r"[-+]?(\d{1,400}\.?\d{0,400}|\.\d{1,400})([eE][-+]?\d{1,3})?", re.ASCII)
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 _UNNAMEABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^$|.{1001}")
+_KINDS = {"enum": "string", "bytes": "string", "uuid": "string", "map": "object", "record": "object"}
+_NUMERIC = {"int", "decimal", "float"}
 _DEEPEST = 8
 # Objects that map ids to values would make a field of each id.
 _MOST_FIELDS = 2_000
@@ -34,12 +38,16 @@ def text_of(value: Value) -> str:
 
 @dataclass(eq=False)
 class Column:
-    """A field with its ``values`` that are not null, and the numbers of their ``rows``, among ``total`` records."""
+    """A field with its ``values`` that are not null, and the numbers of their ``rows``, among ``total`` records.
+
+    ``declared`` is what each of the records' schemas says about the field; None for one that lacks it.
+    """
 
     parts: tuple[str, ...]
     rows: list[int] = field(default_factory=list)
     values: list[Value] = field(default_factory=list)
     total: int = 0
+    declared: list[Declared | None] = field(default_factory=list)
 
     @property
     def name(self) -> str:
@@ -61,6 +69,31 @@ class Column:
         """The number of records in which the field is missing or null."""
         return self.total - len(self.values)
 
+    @property
+    def is_optional(self) -> bool:
+        """Whether the field is missing or null in a record, or may be so by a schema."""
+        return self.nulls > 0 or any(place is None or place.is_optional for place in self.declared)
+
+    @cached_property
+    def declared_kind(self) -> str:
+        """The type in the schemas, or the widest of their numeric types; empty if they do not agree on one."""
+        kinds = {_KINDS.get(place.type.kind, place.type.kind) for place in self.declared if place is not None}
+        if len(kinds) > 1:
+            return next((kind for kind in ("float", "decimal") if kind in kinds and kinds <= _NUMERIC), "")
+        return "".join(kinds - {"any", "union", "null"})
+
+    @property
+    def is_instant(self) -> bool:
+        """Whether the schemas declare a timestamp that needs no zone."""
+        types = [place.type for place in self.declared if place is not None]
+        return self.declared_kind == "time" and not any(one.is_local or one.unit == "day" for one in types)
+
+    @property
+    def declared_scale(self) -> int | None:
+        """The most decimals that the schemas allow, if each has a limit."""
+        scales = [0 if one.type.kind == "int" else one.type.scale for one in self.declared if one is not None]
+        return None if None in scales or not scales else max(scale or 0 for scale in scales)
+
     @cached_property
     def numbers(self) -> dict[Value, Decimal]:
         """The values that are numbers or number texts."""
@@ -74,6 +107,8 @@ class Column:
     @cached_property
     def is_numeric(self) -> bool:
         """Whether most values are numbers, not counting words for null."""
+        if self.declared_kind in _NUMERIC:
+            return True
         others = sum(count for value, count in self.other_than_numbers.items() if value not in NULL_WORDS)
         return sum(self.counts[value] for value in self.numbers) > others
 
@@ -84,7 +119,9 @@ class Column:
 
     @cached_property
     def kind(self) -> str:
-        """The type that most values have, for people."""
+        """The type in the schemas, or else the one that most values have, for people."""
+        if self.declared_kind:
+            return self.declared_kind
         if self.is_numeric:
             return "decimal" if self.scale else "int"
         types: Counter[Any] = Counter()

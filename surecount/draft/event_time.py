@@ -113,11 +113,11 @@ def candidates(columns: Sequence[Column], zone: str, time_format: str | None) ->
     plausible = [column for column in columns if has_time_name(column) or not column.is_numeric]
     found = [ways for column in plausible if (ways := readings(column, zone, time_format))]
 
-    def rank(ways: list[Times]) -> tuple[bool, bool, bool, bool, int]:
+    def rank(ways: list[Times]) -> tuple[bool, bool, bool, bool, bool, int]:
         column, times = ways[0].column, ways[0]
         is_complete, is_other = times.valid >= 0.95 * column.total, not _OTHER_TIMES.isdisjoint(column.words)
         is_named_so = {*column.words} <= {"event", "time", "timestamp", "ts", "datetime"}
-        return is_complete, not is_other, is_named_so, has_time_name(column), len(times.ms)
+        return is_complete, not is_other, column.is_instant, is_named_so, has_time_name(column), len(times.ms)
 
     return sorted(found, key=rank, reverse=True)
 

@@ -11,7 +11,8 @@ from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
-from surecount.config import format_duration, parse_duration
+from surecount.config import format_duration
+from surecount.config.aggregate import Aggregate
 from surecount.config.fields import EventTimeField
 from surecount.config.names import FieldPath
 from surecount.draft import event_time, measures
@@ -78,6 +79,8 @@ class _Guess:
         self._source, self._aggregate = self.draft.source, self.draft.aggregate
         self._source.settings["topics"] = [topic]
         self._aggregate.settings["name"] = "total"
+        if sample.format:
+            self._source.settings["format"] = sample.format
         if sample.is_table or sample.has_marks:
             self._be_lenient("the cells of a table are texts" if sample.is_table else "records have a byte order mark")
         times = self._event_time()
@@ -136,7 +139,8 @@ class _Guess:
         column, style = times.column, times.style
         self.draft.times.add(column)
         settings = {**_style(style.format, style.unit), **({"zone": style.zone} if style.zone else {})}
-        source.settings["event_time"] = self._use(column, "event time", settings, times.needs_lenient)
+        used = self._use(column, "event time", {} if column.is_instant else settings, times.needs_lenient)
+        source.settings["event_time"] = used if isinstance(used, dict) else {"field": used}
         if others := [ways[0].column for ways in found[1:]]:
             source.remark("event_time", f"Assumed: {column.name} is the event time. Other times: {_names(others)}.")
         if style.zone and wishes.zone is None:
@@ -220,7 +224,7 @@ class _Guess:
         else:
             keys = [self._column("--key", name) for name in self._wishes.keys]
         for column in keys:
-            if column.kind in ("array", "object") or (column.scale and bytes in map(type, column.counts)):
+            if column.kind in ("array", "object", "float") or (column.scale and bytes in map(type, column.counts)):
                 hint = "a key is a string, an integer or a boolean"
                 raise SurecountError(f"--key {column.name}: its type is {column.kind}", hint)
         self._aggregate.settings["key"] = [self._use(one, "key", *measures.key_settings(one)) for one in keys]
@@ -251,9 +255,14 @@ class _Guess:
                     f"Records whose {column.name} is not a number, such as {_odd(column)!r}, are rejected: {count:,}."
                 )
                 aggregate.remark("sum", text)
-            if settings.get("type") == "float":
+            if settings.get("type") == "float" and column.declared_kind != "float":
                 aggregate.remark("sum", f"Assumed: {column.name} holds doubles. For money, use decimal with round.")
-        if any(isinstance(one, dict) and "scale" in one for one in aggregate.settings["sum"]):
+        scaled = [
+            one
+            for one, used in zip(sums, aggregate.settings["sum"], strict=True)
+            if isinstance(used, dict) and "scale" in used
+        ]
+        if any(column.declared_scale is None for column in scaled):
             aggregate.remark("sum", "Each scale is the most decimals in the sample. A value with more is rejected.")
 
     def _window(self, times: Times | None) -> int:
@@ -268,9 +277,9 @@ class _Guess:
             self._aggregate.remark("window", f"Assumed{why}. Windows are aligned to UTC.")
         self._aggregate.settings["window"] = window
         try:
-            return parse_duration(window)
-        except ValueError as error:
-            raise SurecountError(f"--window: {error}") from error
+            return Aggregate(name="a", key=[], window=window).windows.length_ms
+        except ValidationError as error:
+            raise SurecountError(f"--window: {error.errors()[0]['msg'].removeprefix('Value error, ')}") from error
 
 
 def _style(time_format: str | None, unit: str) -> dict[str, Any]:

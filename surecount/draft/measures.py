@@ -70,6 +70,8 @@ def keys(columns: Sequence[Column]) -> list[Column]:
 def sums(columns: Sequence[Column]) -> list[Column]:
     """Return the fields to sum: those whose names say so, or else the first few numbers."""
     numbers = [one for one in columns if one.is_numeric and not is_label(one) and _RATIO_WORDS.isdisjoint(one.words)]
+    # A text of digits is an amount only if its name says so.
+    numbers = [one for one in numbers if one.declared_kind != "string" or is_amount(one)]
     return [*filter(is_amount, numbers)][:_MOST_AMOUNTS] or numbers[:_MOST_OTHER_NUMBERS]
 
 
@@ -77,29 +79,36 @@ def key_settings(column: Column) -> tuple[dict[str, Any], bool]:
     """Return the settings of a key or an id besides its place, and whether it needs ``source.lenient``."""
     types = {type(value) for value in column.counts}
     settings: dict[str, Any] = {}
-    if types == {bool}:
+    if not types and column.declared_kind in ("int", "bool"):
+        settings["type"] = column.declared_kind
+    elif types == {bool}:
         settings["type"] = "bool"
     elif types == {bytes} and column.kind == "int" and all(abs(number) < 2**63 for number in column.numbers.values()):
         settings["type"] = "int"
-    return settings | ({"optional": True} if column.nulls else {}), not settings and bool(types & {bytes, bool})
+    return settings | ({"optional": True} if column.is_optional else {}), not settings and bool(types & {bytes, bool})
 
 
 def sum_settings(column: Column, *, is_whole: bool) -> tuple[dict[str, Any], bool]:
     """Return the settings of a sum besides its place, and whether it needs ``source.lenient``.
 
-    Numbers with decimals are summed as they are written, unless that takes too many digits. In a part of the input,
-    numbers that look like printed doubles are floats, since the next one may have more decimals.
+    A schema decides first. Other numbers with decimals are summed as they are written, unless that takes too many
+    digits. In a part of the input, numbers that look like printed doubles are floats, since the next one may have more
+    decimals.
     """
     numbers = column.numbers.values()
     digits = max((number.adjusted() + 1 for number in numbers), default=0) + column.scale
     are_doubles = column.scale and any(len(n.normalize(_EXACT).as_tuple().digits) >= _DOUBLE_DIGITS for n in numbers)
     settings: dict[str, Any] = {}
-    if digits > MAX_DIGITS or (are_doubles and (column.scale > _LARGEST_SCALE or not is_whole)):
+    if column.declared_kind == "float":
+        settings, is_lenient = {"type": "float"}, False
+    elif (scale := column.declared_scale) is not None and scale <= MAX_DIGITS:
+        settings, is_lenient = {"type": "decimal", "scale": scale} if scale else {}, False
+    elif digits > MAX_DIGITS or (are_doubles and (column.scale > _LARGEST_SCALE or not is_whole)):
         settings = {"type": "float"}
         is_lenient = any(isinstance(value, str) for value in column.numbers)
-    elif column.scale:
+    elif column.scale or column.declared_kind == "decimal":
         settings, is_lenient = {"type": "decimal", "scale": column.scale}, False
     else:
         is_lenient = not all(isinstance(value, bytes) and value.lstrip(b"-").isdigit() for value in column.numbers)
     has_empty = "" in column.counts
-    return settings | ({"optional": True} if column.nulls or has_empty else {}), is_lenient or has_empty
+    return settings | ({"optional": True} if column.is_optional or has_empty else {}), is_lenient or has_empty

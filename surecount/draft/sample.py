@@ -10,6 +10,8 @@ from itertools import islice
 from pathlib import Path
 
 from surecount.config import Kafka
+from surecount.config.schemas import Registry
+from surecount.draft import schemas
 from surecount.draft.columns import NULL_WORDS, Column, columns_of
 from surecount.errors import SurecountError
 from surecount.kafka.first_records import first_records
@@ -33,6 +35,7 @@ class Sample:
     - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give
     - ``objects``: how many records are JSON objects; only these are in ``columns``
     - ``partitions``, ``timestamps_ms``: of each record of a topic
+    - ``format``, ``registry``: the settings for records in Confluent's wire format
     """
 
     name: str
@@ -46,6 +49,8 @@ class Sample:
     is_table: bool = False
     partitions: list[int] | None = None
     timestamps_ms: list[int] | None = None
+    format: str = ""
+    registry: Registry | None = None
 
     @property
     def has_marks(self) -> bool:
@@ -70,12 +75,23 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
             return replace(_of_form(again, better), notes=notes)
 
 
-def of_topic(kafka: Kafka, topic: str) -> Sample:
-    """Read a topic from its start. Raises SurecountError if it cannot be read or has no JSON objects."""
+def of_topic(kafka: Kafka, topic: str, registry: Registry | None = None) -> Sample:
+    """Read a topic from its start. Raises SurecountError if it cannot be read or has no objects."""
     messages = first_records(kafka, [topic], most_bytes=_MOST_BYTES, patience_s=_PATIENCE_S)
     read = [(one.value() or b"", partition_of(one), one.timestamp()[1]) for one in islice(messages, _MOST_RECORDS)]
-    sample = _of_records(f"the topic {topic}", [value for value, _, _ in read], is_whole=False)
+    sample = of_values(f"the topic {topic}", [value for value, _, _ in read], registry)
     return replace(sample, partitions=[number for _, number, _ in read], timestamps_ms=[ms for _, _, ms in read])
+
+
+def of_values(name: str, values: list[bytes], registry: Registry | None) -> Sample:
+    """Read the values of a topic: as JSON, or with a registry if most are in Confluent's wire format."""
+    if not schemas.are_in_wire_format(values):
+        notes = ("the records have no schema's id in front, so the registry is not used",) if registry else ()
+        return replace(_of_records(name, values, is_whole=False), notes=notes)
+    read = schemas.read(name, values, registry)
+    return Sample(
+        name, values, read.columns, read.objects, False, read.description, format=read.format, registry=registry
+    )
 
 
 def _of_form(form: Form, reading: Reading) -> Sample:

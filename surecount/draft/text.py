@@ -20,7 +20,10 @@ def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
     options = f" Send such files with{sample.reading}." if str(sample.reading) else ""
     lines = ["#:schema ./pipeline.schema.json", *_comment(f"Drafted from {sample}.{options}"), f"name = {_toml(name)}"]
     lines += _table("[kafka]", Table({"bootstrap_servers": servers}))
-    lines += _table("[source]", draft.source) + _table("[[aggregate]]", draft.aggregate)
+    lines += _table("[source]", draft.source)
+    if sample.registry is not None:
+        lines += _table("[source.registry]", Table(sample.registry.model_dump(exclude_none=True)))
+    lines += _table("[[aggregate]]", draft.aggregate)
     if others := listed(sample, draft):
         rows = [("Other fields", "type", "null", "values"), *(row[:4] for row in others if not row[4])]
         width = max(len(row[0]) for row in rows)

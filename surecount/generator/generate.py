@@ -18,12 +18,12 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from surecount.config import Kafka, Pathway, Pipeline, format_duration
 from surecount.errors import SurecountError
-from surecount.generator import bad
+from surecount.generator import bad, schemas
 from surecount.generator.answers import Expected, expected
 from surecount.generator.filtered import Filtered
 from surecount.generator.layout import Layout
 from surecount.generator.options import Options, parse_start
-from surecount.generator.plan import Plan, plan
+from surecount.generator.plan import Plan
 from surecount.generator.rows import Batch, Batches, Headers, PathwayTopics, Row
 from surecount.generator.stream import COPY, LATE, ON_TIME, Chances, Records, stream
 from surecount.generator.tally import Tally
@@ -120,21 +120,22 @@ def generate(
     stop = stop or threading.Event()
     now_ms = time.time_ns() // 1_000_000
     pathways = _chosen(pipeline, options.pathway)
-    run = plan(pipeline, options, now_ms)
+    encoder = schemas.encoder_for(pipeline, options)
+    run = schemas.plan_for(pipeline, options, now_ms, encoder)
     raw = [(pathway, _raw_topics(pipeline, pathway, options.partitions)) for pathway in pathways]
     if any(one.place.kind == "partition" for one in run.spec.used):
         fewest = min(topic.partitions for _, found in raw for topic in found)
-        run = plan(pipeline, replace(options, partitions=fewest), now_ms)
+        run = schemas.plan_for(pipeline, replace(options, partitions=fewest), now_ms, encoder)
     tally = None if run.is_even else Tally(run)
     layout = Layout(run, options.seed)
-    kinds = bad.kinds(layout, huge=options.huge, spooled=options.spool is not None)
+    kinds = schemas.kinds_for(encoder, layout, bad.kinds(layout, huge=options.huge, spooled=options.spool is not None))
     filtered = Filtered(run, tally, len(pathways))
     for topic in (topic for _, found in raw for topic in found):
         _check_times(pipeline, topic, run.start_ms, now_ms)
     counts: Counter[int] = Counter()
     late_at_end = 0
     ways = _Pathways(pipeline, raw) if options.spool is None else ToSpool(options.spool)
-    batches = Batches(pipeline, layout, kinds, options)
+    batches = Batches(pipeline, layout, kinds, options, encoder)
     began = time.monotonic()
     with _interrupts_set(stop):
         for records in _paced(run, options, ways.poll):

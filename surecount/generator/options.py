@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from surecount.config import format_duration, parse_duration
+from surecount.encoders.encoder import Writing
 from surecount.errors import SurecountError
 
 MAX_EVENTS = 10**12
@@ -32,6 +33,7 @@ class Options:
     - ``skew_ms``: clock error of two producers in three, one ahead and one behind. It changes Kafka timestamps, not
       event times.
     - ``spool``: send to the spool at this address, instead of to Kafka.
+    - ``writing``: which schema of a registry to write with.
     """
 
     events: int
@@ -50,6 +52,7 @@ class Options:
     skew_ms: int = 0
     spool: str | None = None
     pace_ms: int = 10
+    writing: Writing = field(default_factory=Writing)
 
     def __post_init__(self) -> None:
         _within("--events", self.events, 1, MAX_EVENTS)

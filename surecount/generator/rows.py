@@ -10,8 +10,9 @@ from typing import Any
 import numpy as np
 
 from surecount.config import Pipeline
+from surecount.encoders.encoder import Encoder
 from surecount.engine.spec import Place
-from surecount.generator import bad
+from surecount.generator import bad, schemas
 from surecount.generator.layout import Layout
 from surecount.generator.options import Options
 from surecount.generator.plan import Ints
@@ -48,7 +49,15 @@ class Batch:
 class Batches:
     """Make values, keys and timestamps, which are the same for all pathways."""
 
-    def __init__(self, pipeline: Pipeline, layout: Layout, kinds: tuple[bad.Kind, ...], options: Options) -> None:
+    def __init__(
+        self,
+        pipeline: Pipeline,
+        layout: Layout,
+        kinds: tuple[bad.Kind, ...],
+        options: Options,
+        encoder: Encoder | None = None,
+    ) -> None:
+        self._encoder = encoder
         self._layout = layout
         self._kinds = kinds
         self._seed = options.seed
@@ -62,7 +71,7 @@ class Batches:
 
     def of(self, records: Records) -> Batch:
         """Make a batch of some records."""
-        values: list[bytes | None] = [*self._layout.values(records.event)]
+        values: list[bytes | None] = [*schemas.encoded(self._encoder, self._layout.values(records.event))]
         for row in np.flatnonzero(records.kind >= 0).tolist():
             kind = self._kinds[self.kind_of(int(records.kind[row]))]
             values[row] = kind.sample(self._layout, int(records.event[row]))

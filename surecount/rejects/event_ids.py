@@ -13,13 +13,14 @@ import orjson
 import pyarrow as pa
 from confluent_kafka import Message
 
-from surecount.engine import arrow_columns, reasons
+from surecount.engine import arrow_columns, failures, reasons
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.headers import PREFIX
 from surecount.engine.id_log import Ids
 from surecount.engine.ids import of_fields, of_origins
-from surecount.engine.spec import Aggregate, EventTime, Field, Spec
+from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate, EventTime, Field, Spec
+from surecount.errors import Retry, SurecountError
 from surecount.rejects.reading import Reject
 
 _JSON_TYPES = {"string": str, "int": int}
@@ -31,13 +32,18 @@ class EventIds:
 
     def __init__(self, spec: Spec) -> None:
         self._fields = spec.event_id
-        self._is_json = spec.decode is None and all(field.place.kind == "value" for field in spec.event_id)
+        is_plain = spec.format.kind == "json" and not spec.transform
+        self._is_json = is_plain and all(field.place.kind == "value" for field in spec.event_id)
         if not self._fields:
             return  # the id is the origin, so nothing is decoded
         # A clean record keeps its id even if it breaks a rule that the pipeline got later.
         count_all = (Aggregate("all", (), (), 1),)
         rules: dict[str, Any] = {"checks": (), "where": (), "max_value_bytes": sys.maxsize}
-        self._only_ids = Decoder(replace(spec, aggregates=count_all, event_time=EventTime(), **rules))
+        # A timestamp in an id has the unit of the event time, if it is that, too.
+        time_field, places = spec.event_time.field, {field.place for field in spec.event_id}
+        has_time = spec.schemas is not None and time_field is not None and time_field.place in places
+        rules |= {"max_ahead_ms": MAX_EVENT_TIME_MS} if has_time else {"event_time": EventTime()}
+        self._only_ids = Decoder(replace(spec, aggregates=count_all, **rules))
         self._all_rules = Decoder(spec)
 
     def of(self, records: Sequence[Reject]) -> list[bytes | None]:
@@ -63,6 +69,9 @@ class EventIds:
         ids: list[bytes | None] = [None] * len(records)
         try:
             columns, _ = decoder(_batch(records, kafka_ms))
+        except Retry as error:  # without the ids, a replay would count events twice
+            cause = error.message if isinstance(error, SurecountError) else failures.printable(failures.text_of(error))
+            raise SurecountError(f"event ids cannot be read now: {cause}") from error
         except Exception:  # noqa: BLE001  # as in the job, one record must not stop the others
             if len(records) <= 1:
                 return ids

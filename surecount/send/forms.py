@@ -50,7 +50,9 @@ class Expected:
     @classmethod
     def of(cls, pipeline: Pipeline) -> Expected:
         """The field is the event time, or else the first that the pipeline needs."""
-        paths = [field.place.parts for field in pipeline.spec().fields if field.place.kind == "value"]
+        data = pipeline.spec()
+        # A transform may compute any of these fields.
+        paths = [field.place.parts for field in data.fields if field.place.kind == "value" and not data.transform]
         return cls(pipeline.source.decode is not None, paths[0] if paths else None)
 
 

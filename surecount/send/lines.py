@@ -18,6 +18,7 @@ from hashlib import blake2b
 from itertools import islice
 from pathlib import Path
 
+from surecount.encoders.values import MisfitError
 from surecount.errors import SurecountError
 from surecount.kafka.line_records import BLANK, key_of, value_of
 from surecount.versions import version_of
@@ -104,7 +105,7 @@ class Chunk:
     """Whole lines of an input from ``start`` on, and their records as (key, value).
 
     ``size`` is in bytes. ``too_large`` is the part read so far of a next line that is too large to send; such a chunk
-    is the last one.
+    is the last one. With ``misfit``, that line is whole, but does not fit the pipeline's schema.
     """
 
     start: Position
@@ -114,6 +115,7 @@ class Chunk:
     blank: int = 0
     without_key: int = 0
     too_large: bytes = b""
+    misfit: str = ""
 
     @property
     def end(self) -> Position:
@@ -286,11 +288,12 @@ def chunks(
     key: tuple[str, ...] | None,
     largest: int,
     stopped: Callable[[], bool],
+    encode: Callable[[bytes], bytes] | None = None,
 ) -> Iterator[Chunk]:
     """Group lines into chunks that are full or about a second old, until the input ends or ``stopped()`` is true.
 
     ``key`` is the path of the JSON field with the record's key. A record of more than ``largest`` bytes ends the last
-    chunk.
+    chunk, and so does one that ``encode`` refuses.
     """
     chunk = Chunk(start)
     due = 0.0
@@ -298,12 +301,17 @@ def chunks(
         if line is not None:
             value = value_of(line)
             found = key_of(value, key) if key else None
+            is_blank = not value.strip(BLANK)
+            try:
+                value = value if encode is None or is_blank or len(value) > largest else encode(value)
+            except MisfitError as error:
+                chunk.misfit = error.message
             # Before the check for blank lines, since this may be a piece of a line.
-            if len(value) + len(found or b"") > largest:
+            if chunk.misfit or len(value) + len(found or b"") > largest:
                 chunk.too_large = line
                 yield chunk
                 return
-            if value.strip(BLANK):
+            if not is_blank:
                 chunk.records.append((found, value))
                 chunk.without_key += key is not None and found is None
             else:

@@ -17,6 +17,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from surecount.config import Pathway, Pipeline, format_duration
 from surecount.config.names import FieldPath
+from surecount.encoders.encoder import Encoder, Writing, encoder_of
 from surecount.errors import SurecountError
 from surecount.kafka import topics
 from surecount.kafka.admin import NoBrokerError
@@ -29,6 +30,7 @@ from surecount.kafka.positioned_producer import (
 )
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Record
+from surecount.send.encoding import check_fit
 from surecount.send.forms import Expected
 from surecount.send.lines import Chunk, Converted, Input, Position, chunks, opened
 from surecount.send.reading import Reading
@@ -59,6 +61,7 @@ class Options:
     partitions: int | None = None
     """Create a missing topic with this many partitions; with None a missing topic is an error."""
     reading: Reading = field(default_factory=Reading)
+    writing: Writing = field(default_factory=Writing)
 
     @property
     def needs_new_id(self) -> bool:
@@ -135,7 +138,7 @@ def send(
     pathway, name = _chosen(pipeline, options)
     run_id = options.id or default_id(options.file)
     group = pipeline.group_id(f"send.{run_id}")
-    stop = Stop()
+    stop, encoder = Stop(), _encoder(pipeline, name, options, on_step)
     with opened(options.file) as raw, ExitStack() as stack:
 
         def read(known: Position | None) -> Source:
@@ -178,12 +181,22 @@ def send(
 
         began = time.monotonic()
         with stop.deferred():
-            unsent = _send_all(producer, source.input, start, topic, options, stop, sent)
+            unsent = _send_all(producer, source.input, start, topic, options, stop, sent, encoder)
         summary.elapsed_s = time.monotonic() - began
         summary.stopped_by = stop.number
         if unsent is not None and not stop():
             raise _failure(unsent, options, run_id)
     return summary
+
+
+def _encoder(pipeline: Pipeline, topic: str, options: Options, on_step: OnStep) -> Encoder | None:
+    """Return the encoder of a pipeline that has schemas, after checking that all of a file fits."""
+    if (encoder := encoder_of(pipeline, topic, options.writing)) is None:
+        return None
+    if options.file is not None and not options.resume:
+        check_fit(options.file, options.reading, Expected.of(pipeline), encoder)
+    on_step(f"writing {encoder.kind} with {encoder}")
+    return encoder
 
 
 def _send_all(
@@ -194,6 +207,7 @@ def _send_all(
     options: Options,
     stop: Stop,
     sent: Callable[[Chunk], None],
+    encoder: Encoder | None = None,
 ) -> _Unsent | None:
     """Send all chunks; return the rest if sending ended before the input did."""
     largest = topic.max_message_bytes - OVERHEAD_BYTES
@@ -202,7 +216,7 @@ def _send_all(
     lines = source.lines(largest + 1)
     chunk = Chunk(start)
     try:
-        for chunk in chunks(lines, start, key=key, largest=largest, stopped=stop):
+        for chunk in chunks(lines, start, key=key, largest=largest, stopped=stop, encode=encoder):
             if chunk.lines:
                 _send_chunk(producer, topic, chunk)
                 sent(chunk)
@@ -222,6 +236,7 @@ def _send_all(
             f"line {end.line + 1:,}, at byte {end.byte:,}, makes a record of more than {largest:,} bytes: "
             f"too large for {topic.name} (max.message.bytes={topic.max_message_bytes})"
         )
+        why = f"line {end.line + 1:,} does not fit the schema: {chunk.misfit}" if chunk.misfit else why
         return _Unsent(why, end, chain([chunk.too_large], lines))
     return None
 
@@ -340,7 +355,7 @@ def _failure(unsent: _Unsent, options: Options, run_id: str) -> SurecountError:
     if options.file is None:
         rest = write_rest(Path(f"{run_id}.rest"), unsent.rest)
         resume = f" --resume --starts-at {sent.byte}" if resumes else ""
-        go_on = f"surecount send PIPELINE {rest} --id {run_id}{resume} sends it"
+        go_on = f"surecount send PIPELINE {rest} --id {run_id}{resume}{options.writing} sends it"
         text += f"; the rest is in {rest}"
     elif unsent.gave_up:
         rest = write_rest(options.file.with_name(f"{options.file.name}.rest"), unsent.rest)
@@ -354,7 +369,7 @@ def _nothing_sent(error: SurecountError, source: Input, options: Options, run_id
         return SurecountError(f"{error.message}\nsent: nothing", f"{error.hint}, and send again", exit_code=1)
     rest = write_rest(Path(f"{run_id}.rest"), source.blocks())
     resume = " --resume" if options.resume else ""
-    go_on = f"surecount send PIPELINE {rest} --id {run_id}{resume}{options.reading} sends it"
+    go_on = f"surecount send PIPELINE {rest} --id {run_id}{resume}{options.reading}{options.writing} sends it"
     return SurecountError(f"{error.message}\nsent: nothing; all of the input is in {rest}", go_on, exit_code=1)
 
 

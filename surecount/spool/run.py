@@ -66,6 +66,7 @@ class Spool:
         chosen(pipeline)
         pipeline = _fitted(pipeline, options.max_bytes)
         _check_limit(pipeline, options)
+        _check_format(pipeline, options)
         self._pipeline, self._options = pipeline, options
         self._ended = threading.Event()
         self._failure: SurecountError | None = None
@@ -162,6 +163,16 @@ def _fitted(pipeline: Pipeline, max_bytes: int) -> Pipeline:
         return pipeline
     largest = max(LONGEST_LINE, min(pipeline.spool.max_request, max_bytes // 2))
     return pipeline.model_copy(update={"spool": pipeline.spool.model_copy(update={"max_request": largest})})
+
+
+def _check_format(pipeline: Pipeline, options: Options) -> None:
+    """Raise SurecountError for lines as input, if the pipeline's values are binary: the spool encodes nothing."""
+    format_ = pipeline.source.schemas
+    if (options.follow or options.reads_stdin) and format_ and (format_.registry or format_.kind != "json-schema"):
+        raise SurecountError(
+            f'the spool keeps lines as they are, but {pipeline.name} has format = "{format_.kind}", and rejects them',
+            "post each serialized value as application/octet-stream, or write JSON Lines with `surecount send`",
+        )
 
 
 def _check_limit(pipeline: Pipeline, options: Options) -> None:

@@ -27,6 +27,7 @@ from surecount.ops.submit import submit
 from surecount.rejects.reading import Reject as StoredReject
 from surecount.rejects.reading import committed_ranges
 from surecount.testing import Outcome, Record, Reject, run
+from surecount.testing.written import writer
 from surecount.waiting import wait_until
 
 _STALLED_S = 60.0
@@ -58,7 +59,7 @@ class LocalStack:
             )
         with tempfile.TemporaryDirectory(prefix="surecount-testing-") as folder:
             file = _write(given, Path(folder), self.stack.bootstrap_servers)
-            return self._run(config.load(file), file, sent)
+            return self._run(config.load(file), file, [*map(writer(loaded), sent)])
 
     def _run(self, pipeline: Pipeline, file: Path, sent: Sequence[Record]) -> Outcome:
         topics.ensure_source(pipeline, 1)

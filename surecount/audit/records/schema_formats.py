@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+import json
+from collections.abc import Callable, Collection, Iterator, Sequence
 from decimal import Decimal
 from itertools import repeat
 from math import isfinite
@@ -86,6 +87,34 @@ class SchemaFormat:
         except MalformedError:
             return _MALFORMED[self._format.kind]
         return content if isinstance(content, dict | bytes) else reasons.NOT_AN_OBJECT
+
+
+def shown_documents(format_: Format, values: Sequence[bytes]) -> Iterator[object]:
+    """Yield the whole document of each value, for ``json.dumps``; None if it has none. Raises UnavailableError.
+
+    Decimals are strings, as in results. So are NaN and the infinities.
+    """
+    for content in SchemaFormat(format_).contents(values):
+        try:
+            document = json.loads(content, parse_float=_exact) if isinstance(content, bytes) else content
+            yield _shown(document) if isinstance(document, dict) else None
+        except (ValueError, ArithmeticError, RecursionError):
+            yield None
+
+
+def _exact(text: str) -> float | str:
+    """A JSON number as a float if that prints as the same number, else as its text."""
+    return float(text) if Decimal(repr(float(text))) == Decimal(text) else text
+
+
+def _shown(value: Any) -> object:
+    if isinstance(value, dict):
+        return {name: _shown(member) for name, member in value.items()}
+    if isinstance(value, list):
+        return [*map(_shown, value)]
+    if isinstance(value, float) and not isfinite(value):
+        return json.dumps(value)
+    return f"{value:f}" if isinstance(value, Decimal) else value
 
 
 class DocumentPaths:

@@ -225,6 +225,9 @@ def test_every_reason_that_depends_only_on_the_value_is_covered() -> None:
     # They need a user's function, a bug, ingest's watermark, a wrong Kafka timestamp, or a full memory.
     others = {reasons.DECODE_FAILED, reasons.INTERNAL_ERROR, reasons.BEYOND_HORIZON, reasons.KAFKA_TIMESTAMP}
     others |= {reasons.OUT_OF_MEMORY, reasons.RECORD_TOO_LARGE}
+    others |= {
+        code for code in codes if code.endswith(("_schema", "_avro", "_protobuf", "_format", "transform_failed"))
+    }
     assert {kind.reason for kind in (*bad.KINDS, bad.HUGE)} == codes - others
 
 
