@@ -83,7 +83,8 @@ def test(
         raise typer.Exit(1)
 
 
-def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record], *, update: bool) -> Case:
+def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | None = None, *, update: bool) -> Case:
+    written = written or writer(pipeline)
     expected = file.with_name(EXPECTED)
     if not expected.exists() and not update:
         raise SurecountError(f"{expected} does not exist", "write it, or create it with --update")
