@@ -73,11 +73,11 @@ class Accounts:
             if sign > 0 and not finder.needs_more(topic_partition):
                 continue
             wanted, event_times = judged.wanted[:, rows], judged.times[rows]
-            windows = {
-                (index, start)
-                for index, plan in self._plans.by_version[version]
-                for start in windows_of(plan).start_of(event_times[wanted[plan.number]]).tolist()
-            }
+            windows: set[tuple[int, int]] = set()
+            for own, plan in self._plans.by_version[version]:
+                starts = windows_of(plan).start_of(event_times[wanted[plan.number]])
+                for index, chosen in self._plans.homes(own, plan, starts):
+                    windows.update((index, start) for start in (starts if chosen is None else starts[chosen]).tolist())
             if sign > 0:
                 finder.add_records(topic_partition, int(wanted.any(axis=0).sum()), windows)
             else:

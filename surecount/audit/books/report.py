@@ -24,6 +24,8 @@ class Span:
     latest: str
 
     def __str__(self) -> str:
+        if self.windows == 1:
+            return f"1 window, from {self.latest}"
         return f"{self.windows:,} windows, the last one from {self.latest}"
 
 
@@ -221,6 +223,24 @@ class Report:
         spools = all(books.balanced for books in self.spools)
         return not self.difference_count and ingest and spools and all(books.balanced for books in self.books)
 
+    @property
+    def unproven_windows(self) -> int:
+        """The number of windows that cannot be compared, since Kafka has deleted their input or their outputs."""
+        spans = (span for books in self.books for span in (books.before_cut_windows, books.outputs_deleted_windows))
+        return sum(span.windows for span in spans if span)
+
+    def unproven(self) -> list[str]:
+        """A line for each aggregate and cause of unproven windows."""
+        return [
+            f"unproven: {books.aggregate}: {span}: Kafka {cause}. `surecount audit --follow` proves windows before that"
+            for books in self.books
+            for span, cause in (
+                (books.before_cut_windows, "has deleted input"),
+                (books.outputs_deleted_windows, "may have deleted outputs"),
+            )
+            if span
+        ]
+
     def verdict(self) -> str:
         """Whether the books balance. One line if all aggregates have the same books, else one for each."""
         lines = [(f"spool {books.spool}: ", books.equation()) for books in self.spools]
@@ -232,7 +252,9 @@ class Report:
             lines += [(f"{books.aggregate}: ", books.equation()) for books in self.books]
         views = map(str, self.views)
         if self.balanced:
-            return "\n".join([*(f"{prefix}books balance: {equation}" for prefix, equation in lines), *views])
+            unproven = f"; {self.unproven_windows:,} window{' is' if self.unproven_windows == 1 else 's are'} unproven"
+            text = "\n".join([*(f"{prefix}books balance: {equation}" for prefix, equation in lines), *views])
+            return text + (unproven if self.unproven_windows else "")
         texts = [*(f"{prefix}books do not balance: {equation}" for prefix, equation in lines), *views]
         differ = "differs" if self.difference_count == 1 else "differ"
         return "\n".join(texts) + (f"; {self.difference_count:,} {differ}" if self.difference_count else "")
@@ -254,6 +276,7 @@ class Report:
             "ingest": self.ingest.to_dict() if self.ingest else None,
             "books": [books.to_dict() for books in self.books],
             "rejected_by_reason": dict(self.rejected_by_reason),
+            **({"unproven_windows": self.unproven_windows} if self.unproven_windows else {}),
             "difference_count": self.difference_count,
             "differences": [difference.to_dict() for difference in self.differences],
             "views": [asdict(one) for one in self.views],
@@ -276,9 +299,11 @@ class Report:
             console.print(table, "", sep="\n")
         for note in self.notes:
             console.print(Text(f"note: {note}", style="yellow"))
+        for line in self.unproven():
+            console.print(Text(line, style="yellow"))
         for difference in self.differences:
             console.print(Text(str(difference), style="red"))
-        style = "green" if self.balanced else "bold red"
+        style = "bold red" if not self.balanced else "yellow" if self.unproven_windows else "green"
         if console.is_terminal:
             console.print(Text(self.verdict(), style=style))
         else:

@@ -262,24 +262,27 @@ class RunningRecount:
 
     def _count(self, runs: Sequence[Run], judged: Judged, version: int, sign: int) -> None:
         """Expect accepted records in outputs. With the ``sign`` -1, they are found, as the job has failed on them."""
-        for index, plan in self._plans.by_version[version]:
-            table, filtered = self._tables[index], judged.filtered(plan.number)
+        for own, plan in self._plans.by_version[version]:
+            filtered = judged.filtered(plan.number)
             self._state.filtered += sign * filtered
             times = judged.times[judged.wanted[plan.number]]
-            starts, keys = table.windows.start_of(times), plan.key_columns(judged)
-            # The version may lack measures that a later one adds.
-            fields = dict(zip(self._plans.all[index].indexes_of(plan), plan.measures, strict=True))
-            measures = [
-                measure.of_records(plan.column(judged, fields[at].field), times) if at in fields else {}
-                for at, measure in enumerate(table.measures)
-            ]
-            rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)
-            if self._accounts:
-                self._accounts.accept(index, rows, filtered, sign)
-            if sign > 0:
-                table.expect(self._shared(index, rows))
-            else:
-                table.give_up(self._shared(index, rows))
+            starts, keys = self._tables[own].windows.start_of(times), plan.key_columns(judged)
+            for index, chosen in self._plans.homes(own, plan, starts):
+                table = self._tables[index]
+                # The version may lack measures that a later one adds.
+                fields = dict(zip(self._plans.all[index].indexes_of(plan), plan.measures, strict=True))
+                measures = [
+                    measure.of_records(plan.column(judged, fields[at].field), times) if at in fields else {}
+                    for at, measure in enumerate(table.measures)
+                ]
+                rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)
+                rows = rows if chosen is None else rows.only(chosen)
+                if self._accounts:
+                    self._accounts.accept(index, rows, filtered if index == own else 0, sign)
+                if sign > 0:
+                    table.expect(self._shared(index, rows))
+                else:
+                    table.give_up(self._shared(index, rows))
         if self._accounts:
             self._accounts.sample(runs, judged, version, sign)
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from surecount.audit.offsets.retention import Moment
 from surecount.audit.records.plans import AggregatePlan, plan
+from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -127,6 +128,20 @@ class Plans:
                     found[identity] = len(self.all)
                     self.all.append(one)
                 self.by_version[-1].append((found[identity], one))
+
+    def homes(self, index: int, plan: AggregatePlan, starts: Ints) -> Iterator[tuple[int, Mask | None]]:
+        """Divide windows of a version's plan among the first plans that have them. None stands for all of them.
+
+        Windows in two zones, or by two sets of rules, may have the same bounds. The job then writes one result.
+        """
+        left = None
+        for home, earlier in enumerate(self.all[:index]):
+            if earlier.is_continued_by(plan) and not (earlier.window.is_fixed and plan.window.is_fixed):
+                theirs, ends = windows_of(earlier), windows_of(plan).end_of(starts)
+                shared = (theirs.start_of(starts) == starts) & (theirs.end_of(starts) == ends)
+                yield home, shared if left is None else shared & left
+                left = ~shared if left is None else ~shared & left
+        yield index, left
 
     def versions_of(self, index: int) -> list[int]:
         """The numbers of the versions that have a plan."""
