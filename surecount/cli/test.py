@@ -23,12 +23,12 @@ from surecount.engine import times
 from surecount.engine.reasons import RejectedError
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
-from surecount.testing import Record, Watermark, run
+from surecount.testing import Outcome, Record, Watermark, run
 from surecount.testing.written import writer
 
 RECORDS, EXPECTED = "records.jsonl", "expected.jsonl"
 _ENVELOPE = ("timestamp", "key", "headers", "topic", "partition")
-_FILTERED = '{"filtered": '
+_FILTERED, _TOTAL, _OUTPUTS = '{"filtered": ', '{"total": ', ('{"result": ', '{"correction": ')
 _STYLES = {"+": "green", "-": "red", "@": "cyan"}
 
 
@@ -58,7 +58,8 @@ def test(
     A case is a folder with records.jsonl and expected.jsonl. A line of records.jsonl is the value of a record, or
     {"$record": {"value": ...}} with any of "timestamp", "key", "headers", "topic" and "partition" beside "value",
     {"$record": {"base64": "..."}} for bytes, or {"$watermark": TIME}. Times are in ms since 1970, or RFC 3339. After
-    the last line all windows close. Filtered records are compared only if expected.jsonl names one.
+    the last line all windows close. Filtered records, and totals of results and corrections, are compared only if
+    expected.jsonl names one. If it has totals alone, results and corrections are not compared.
 
     For Avro, Protobuf and JSON Schema, values are JSON, too, and are written in that format. Bytes stay as they are.
     """
@@ -89,9 +90,7 @@ def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | N
     if not expected.exists() and not update:
         raise SurecountError(f"{expected} does not exist", "write it, or create it with --update")
     wanted = _read_expected(expected) if expected.exists() else []
-    found = run(pipeline, _read(file, pipeline, written)).lines()
-    if not update and not any(line.startswith(_FILTERED) for line in wanted):
-        found = [line for line in found if not line.startswith(_FILTERED)]
+    found = _compared(pipeline, run(pipeline, _read(file, pipeline, written)), wanted, update=update)
     if not update and sorted(found) == sorted(wanted):
         return Case(file.parent.name, [])
     # Cases of earlier versions have blank lines as empty records, and expect their rejects.
@@ -102,6 +101,22 @@ def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | N
         expected.write_bytes("".join(line + "\n" for line in found).encode())
     diff = [*unified_diff(wanted, found, "expected", "found", lineterm="", n=1)]
     return Case(file.parent.name, diff)
+
+
+def _compared(pipeline: Pipeline, outcome: Outcome, wanted: list[str], *, update: bool) -> list[str]:
+    """Return the output of the kinds that a case expects. An update adds totals unless all measures are sums."""
+
+    def expects(kind: str | tuple[str, ...]) -> bool:
+        return any(line.startswith(kind) for line in wanted)
+
+    found = outcome.lines()
+    if not update and not expects(_FILTERED):
+        found = [line for line in found if not line.startswith(_FILTERED)]
+    if expects(_TOTAL) and not expects(_OUTPUTS):
+        found = [line for line in found if not line.startswith(_OUTPUTS)]
+    if expects(_TOTAL) or (update and any(aggregate.others for aggregate in pipeline.spec().aggregates)):
+        found += [json.dumps({"total": total}, ensure_ascii=False) for total in outcome.totals()]
+    return found
 
 
 def _print(case: Case, *, update: bool) -> None:

@@ -115,7 +115,7 @@ class Outcome:
 
     ``results`` and ``corrections`` are JSON objects as in docs/records.md, in the order of writing. ``accepted`` and
     ``duplicates`` are indexes of records. ``filtered`` has, by aggregate, those that a ``where`` has kept from it. A
-    record that no aggregate wants is not among the accepted.
+    record that no aggregate wants is not among the accepted. ``spec`` describes the pipeline.
     """
 
     accepted: list[int] = field(default_factory=list)
@@ -124,6 +124,15 @@ class Outcome:
     results: list[dict[str, Any]] = field(default_factory=list)
     corrections: list[dict[str, Any]] = field(default_factory=list)
     filtered: dict[str, list[int]] = field(default_factory=dict)
+    spec: Spec | None = field(default=None, compare=False, repr=False)
+
+    def totals(self) -> list[dict[str, Any]]:
+        """Return each window of each key with its corrections merged, as ``surecount query --json`` shows it."""
+        from surecount.testing.totals import totals  # the view's modules take long to import
+
+        if self.spec is None:
+            raise ValueError("totals need the spec of the pipeline")
+        return totals(self.spec, [*self.results, *self.corrections])
 
     def lines(self) -> list[str]:
         """Return the output as lines of JSON, as in the expected.jsonl of ``surecount test``."""
@@ -194,7 +203,7 @@ class _Simulation:
         self._windows = WindowLog(self._spec, _MemoryStore())
         self._watermark = NO_WATERMARK
         self._processed = 0
-        self.outcome = Outcome()
+        self.outcome = Outcome(spec=self._spec)
 
     def process(self, record: Record) -> None:
         """Process one record, and advance the watermark."""

@@ -143,7 +143,7 @@ def _write(file: Path, folder: Path, servers: str) -> Path:
 
 def _outcome(pipeline: Pipeline, sent: int, filtered: dict[str, list[int]]) -> Outcome:
     """Read the output topics."""
-    outputs, found = pipeline.topics, Outcome(filtered=filtered)
+    outputs, found = pipeline.topics, Outcome(filtered=filtered, spec=pipeline.spec())
     found.results = _objects(_read(pipeline, outputs.results))
     found.corrections = _objects(_read(pipeline, outputs.corrections))
     rejects = [StoredReject.of(message) for message in _read(pipeline, outputs.rejects)]
