@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from types import TracebackType
 from typing import Annotated, Any, Self
 
@@ -18,9 +17,12 @@ from rich.live import Live
 from rich.text import Text
 
 from surecount import config
+from surecount.cli.closed_windows import ClosedWindows as ClosedWindows
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
 from surecount.config import Job, Pipeline
+from surecount.config.describe import window_text
+from surecount.engine import times, window_bounds
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.kafka import clients, topics
@@ -29,6 +31,8 @@ from surecount.local.stack import DEFAULT_DIRECTORY
 _SHOWN_WINDOWS = 8
 # Several subtasks commit the results of one window within about this time.
 _SETTLED_S = 2.0
+# Nobody waits for windows of this length, so the end of the present one is shown.
+_LONG_MS = 3_600_000
 
 
 def watch(
@@ -60,50 +64,6 @@ def show(watched: Watch, go_on: Callable[[float], bool]) -> None:
             live.update(watched.view(), refresh=True)
 
 
-@dataclass
-class ClosedWindows:
-    """Totals of the results read so far: keys and records by (aggregate, start)."""
-
-    windows: dict[tuple[str, str], list[int]] = field(default_factory=dict)
-    unreadable: int = 0
-    _changed: set[tuple[str, str]] = field(default_factory=set)
-    """Windows with results since the last call of ``settled``."""
-    _changed_before: set[tuple[str, str]] = field(default_factory=set)
-    """Windows with results between the two last calls."""
-
-    def add(self, value: bytes | None) -> None:
-        """Add one result; a record that is not a result counts as ``unreadable``."""
-        try:
-            result = json.loads(value or b"")
-            window, count = (str(result["aggregate"]), str(result["start"])), int(result["count"])
-        except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
-            self.unreadable += 1
-            return
-        entry = self.windows.setdefault(window, [0, 0])
-        entry[0] += 1
-        entry[1] += count
-        self._changed.add(window)
-
-    def settled(self) -> list[tuple[str, str, int, int]]:
-        """Return aggregate, start, keys and count of windows whose results seem complete.
-
-        Those are windows that had results before the last call, and none since.
-        """
-        done = self._changed_before - self._changed
-        self._changed_before, self._changed = self._changed, set()
-        return [row for row in self.newest(len(self.windows)) if row[:2] in done]
-
-    def newest(self, number: int) -> list[tuple[str, str, int, int]]:
-        """Return aggregate, start, keys and count of the newest windows, the newest last."""
-        rows = [(name, start, keys, count) for (name, start), (keys, count) in self.windows.items()]
-        return sorted(rows, key=lambda row: row[1])[-number:]
-
-    def keep_newest(self, number: int) -> None:
-        """Drop all but the newest windows, and those not yet settled."""
-        keep = {(name, start) for name, start, _, _ in self.newest(number)} | self._changed | self._changed_before
-        self.windows = {key: entry for key, entry in self.windows.items() if key in keep}
-
-
 @dataclass(frozen=True)
 class JobProgress:
     """What a job has done. ``read`` is None if it does not run; without a checkpoint, its age and size are None."""
@@ -123,7 +83,7 @@ class Watch:
     def __init__(self, pipeline: Pipeline, flink: Flink) -> None:
         self._pipeline = pipeline
         self._flink = flink
-        self._closed = ClosedWindows()
+        self._closed = ClosedWindows(aggregates=pipeline.spec().by_name)
         self._counts = {"corrections": 0, "rejects": 0}
         self._progress: dict[str, deque[tuple[float, int]]] = {}
         self._reported: dict[str, str] = {}
@@ -178,8 +138,10 @@ class Watch:
     def news(self) -> Iterator[str]:
         """Yield a line for each change since the last call: closed windows, job states, corrections and rejects."""
         for name, start, keys, count in self._closed.settled():
-            yield f"{start} {name} {keys:,} keys {count:,} records"
+            line = f"{self._closed.local_start(name, start)} {name} {keys:,} keys {count:,} records"
+            yield f"{line}: {measures}" if (measures := self._closed.measures(name, start)) else line
         now = {**self._states(), **{kind: f"{number:,}" for kind, number in self._counts.items() if number}}
+        now |= _open_windows(self._closed)
         yield from (f"{name}: {value}" for name, value in now.items() if self._reported.get(name) != value)
         self._reported = now
 
@@ -220,9 +182,23 @@ def view(jobs: Sequence[JobProgress] | str, counts: Mapping[str, int], closed: C
     if closed.unreadable:
         read.append(f", {closed.unreadable:,} unreadable records in the results topic", style="red")
     windows = table("closed window", "aggregate", numbers=["keys", "records"])
-    for name, start, keys, count in closed.newest(_SHOWN_WINDOWS):
-        windows.add_row(start, name, f"{keys:,}", f"{count:,}")
-    return Group(Text(jobs, style="yellow") if isinstance(jobs, str) else _jobs(jobs), "", windows, "", read)
+    newest = closed.newest(_SHOWN_WINDOWS)
+    for name, start, keys, count in newest:
+        windows.add_row(closed.local_start(name, start), name, f"{keys:,}", f"{count:,}")
+    last = {name: closed.measures(name, start) for name, start, _, _ in newest}
+    notes = [Text(f"{name}, last window: {measures}") for name, measures in last.items() if measures]
+    notes += [Text(f"{name}: {text}") for name, text in _open_windows(closed).items()]
+    return Group(Text(jobs, style="yellow") if isinstance(jobs, str) else _jobs(jobs), "", windows, "", *notes, read)
+
+
+def _open_windows(closed: ClosedWindows) -> dict[str, str]:
+    """Say when the present window of each aggregate with long windows ends."""
+    found = {}
+    for name, aggregate in closed.aggregates.items():
+        if aggregate.window_ms >= _LONG_MS:
+            end = times.to_rfc3339(window_bounds.end(aggregate.window, time.time_ns() // 1_000_000))
+            found[name] = f"the present window of {window_text(aggregate.window)} ends {closed.local_start(name, end)}"
+    return found
 
 
 def _jobs(jobs: Sequence[JobProgress]) -> RenderableType:

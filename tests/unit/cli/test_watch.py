@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from surecount import config
 from surecount.cli import watch
 from surecount.cli.watch import ClosedWindows, JobProgress
 from tests.support.terminal import printed
@@ -58,3 +60,26 @@ def test_a_watch_counts_invalid_results_and_goes_on(value: bytes | None) -> None
     closed.add(value)
     closed.add(b'{"aggregate":"a","start":"s","count":2}')
     assert (closed.unreadable, closed.newest(1)) == (1, [("a", "s", 1, 2)])
+
+
+def test_measures_are_shown_over_all_keys_on_the_local_clock_and_distinct_counts_are_not_added() -> None:
+    month = {"name": "month", "key": ["k"], "window": "1 month", "zone": "Europe/Berlin"}
+    month |= {"max": ["n"], "avg": ["n"], "latest": [{"field": "plan", "type": "string"}], "distinct": ["user"]}
+    source = {"topics": ["in"], "event_time": "kafka"}
+    pipeline = config.parse({"name": "p", "source": source, "aggregate": [month]}, "p.toml")
+    closed = ClosedWindows(aggregates=pipeline.spec().by_name)
+    for day in range(10, 20):  # short windows that begin later than the month, and end earlier
+        closed.add(
+            json.dumps({"aggregate": "day", "start": f"2025-03-{day}", "end": "2025-03-21", "count": 1}).encode()
+        )
+    for key, n, day in (("a", 7, 9), ("b", 2, 3)):
+        result = {
+            "aggregate": "month", "key": {"k": key}, "start": "2025-02-28T23:00:00Z", "end": "2025-03-31T22:00:00Z",
+            "count": 9, "sum": {}, "max": {"n": n}, "avg": {"n": {"sum": n, "count": 9}}, "latest": {"plan": key},
+            "latest_time": {"plan": f"2025-03-0{day}T00:00:00Z"}, "distinct": {"user": n},
+        }  # fmt: skip
+        closed.add(json.dumps(result).encode())
+    output = " ".join(" ".join(printed(watch.view([], {"corrections": 0, "rejects": 0}, closed))).split())
+    assert "2025-03-01T00:00:00+01:00 month 2 18" in output
+    assert "month, last window: max n 7, avg n 0.5, latest plan a, distinct user 7 at most in a key" in output
+    assert re.search(r"month: the present window of 1 month in Europe/Berlin ends \d+-\d+-01T00:00:00\+0", output)
