@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import subprocess
@@ -24,6 +25,7 @@ from surecount.send.forms import Expected
 from surecount.send.lines import opened
 from surecount.send.reading import LONGEST, Reading
 from surecount.send.sources import checked
+from tests.support import one_brc
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
 pytestmark = pytest.mark.skipif(
@@ -32,15 +34,22 @@ pytestmark = pytest.mark.skipif(
 
 
 @pytest.fixture
-def counted(tmp_path):
-    """Run both commands, check the books, and return the rows of each aggregate."""
+def surecount(tmp_path):
+    """Run a command in a folder of its own, and return its output."""
 
-    def surecount(*arguments):
+    def command_output(*arguments):
         command = [sys.executable, "-m", "surecount.cli.main", *map(str, arguments)]
         environment = {**os.environ, "TMPDIR": str(tmp_path)}
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
         return done.stdout
+
+    return command_output
+
+
+@pytest.fixture
+def counted(tmp_path, surecount):
+    """Run both commands, check the books, and return the rows of each aggregate."""
 
     def count(records, *names, more=""):
         files = [DATA / name for name in names]
@@ -117,3 +126,15 @@ def test_the_cars_give_arroyos_answers(counted):
     assert ours(drafted, "start") == answers("hourly_by_event_type", "hour", "event_type")
     assert ours(hours, "end") == answers("tight_watermark", "timestamp")
     assert ours(months, "start") == answers("month_loose_watermark", "month")
+
+
+def test_the_twelve_samples_of_the_one_billion_row_challenge_give_their_authors_answers(tmp_path, surecount):
+    records = [*one_brc.records()]
+    with (tmp_path / "all.csv").open("w", encoding="utf-8", newline="") as file:
+        writer = csv.DictWriter(file, [*records[0]], delimiter=";")
+        writer.writeheader()
+        writer.writerows(records)
+    (tmp_path / "brc.toml").write_text(one_brc.PIPELINE, encoding="utf-8")
+    output = json.loads(surecount("run", "brc.toml", "all.csv", "--json"))
+    assert output["audit"]["balanced"] and not output["audit"]["rejected_by_reason"]
+    assert one_brc.ours(output["results"]["stations"]) == one_brc.theirs()
