@@ -14,6 +14,7 @@ from numpy.typing import NDArray
 
 from surecount.config import format_duration
 from surecount.config.describe import window_text
+from surecount.config.zones import zone_info
 from surecount.engine import spec, window_bounds
 from surecount.errors import SurecountError
 
@@ -115,7 +116,8 @@ def _set_back(zone: tzinfo, days: list[int]) -> Iterator[tuple[int, int]]:
 
 
 def _forms(time: spec.EventTime) -> tuple[tuple[str, tzinfo], ...]:
-    own = ZoneInfo(time.zone) if time.zone else UTC
+    # Like the jobs: the zone of windows has the rules of the tzdata package, any other those of the machine.
+    own = (zone_info if time.rules else ZoneInfo)(time.zone) if time.zone else UTC
     if time.format is None:
         return (*_ISO_FORMS, (_ISO_LOCAL, own)) if time.zone else _ISO_FORMS
     if "z" in codes(time) and precision_ms(time) <= 60_000:

@@ -31,10 +31,10 @@ PARTIAL_S = 3.8e-6
 """For each key and window in a batch: 5,000,000 records over 1,000,000 keys."""
 AGGREGATE_S = 0.5e-6
 """For each aggregate after the first: 5,000,000 records by three keys."""
-MEASURE_S = 0.05e-6
-"""For each min, max, avg and latest: batches of 100,000 records over 1,000 keys, outside of Flink."""
-DISTINCT_S = 0.6e-6
-"""For each distinct count, measured in the same way."""
+MEASURE_S = 0.03e-6
+"""The mean of min, max, avg and latest: 1,000,000 records over 1,000 keys, outside of Flink."""
+DISTINCT_S = 0.22e-6
+"""For each distinct count, in the same way, with a new value in each record."""
 INGEST_S = 8.2e-6
 """In the ingest job: 5,500,000 records, of which 10 % are duplicates."""
 _MEASURED_BYTES = 60
