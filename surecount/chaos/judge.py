@@ -75,7 +75,8 @@ def judge(
     _judge_live(expected, live, read, reader, found)
     _judge_order(expected.answers, windows, found)
     outputs = Counter(record.output for record in final)
-    return Verdict(found.named, found.count, outputs["results"], outputs["corrections"], outputs["rejects"])
+    marked = sum(bool(window.lower_bound) for _, window in windows)
+    return Verdict(found.named, found.count, outputs["results"], outputs["corrections"], outputs["rejects"], marked)
 
 
 def _is_part(one: _Read) -> TypeGuard[_Part]:

@@ -64,7 +64,8 @@ LOST = {"lost", "rejected"}
 class Verdict:
     """The judge's findings: the first ``violations`` of each kind, and the ``count`` of all.
 
-    ``results``, ``corrections`` and ``rejects`` are the numbers of records judged.
+    ``results``, ``corrections`` and ``rejects`` are the numbers of records judged. ``lower_bounds`` is the number of
+    corrections that mark a distinct count as a lower bound.
     """
 
     violations: tuple[Violation, ...]
@@ -72,6 +73,7 @@ class Verdict:
     results: int
     corrections: int
     rejects: int
+    lower_bounds: int = 0
 
     @property
     def passed(self) -> bool:

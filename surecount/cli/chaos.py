@@ -93,6 +93,8 @@ def _print(account: Account, page: Path) -> None:
         out.print(account.books.summary(), soft_wrap=True)
     for violation in account.verdict.violations:
         out.print(f"{violation.kind}: {violation.detail}", style="red", soft_wrap=True)
+    if marked_late := account.verdict.lower_bounds:
+        out.print(f"{marked_late:,} of {account.verdict.corrections:,} corrections have a lower bound of distinct")
     if account.failure is not None:
         out.print(account.failure, style="red", soft_wrap=True)
     if account.passed and not account.verdict.passed:

@@ -46,19 +46,23 @@ def ran():
     return Expected(expected(planned).answers, planned.end_ms, {}, 0, spec=spec), job.outputs
 
 
-def violations(wanted, outputs):
+def verdict(wanted, outputs):
     records = []
     for offset, output in enumerate(outputs):
         kind = "corrections" if "late_by_ms" in output else "results"
         records.append(Record(kind, (kind, 0), offset, 0, json.dumps(output, separators=(",", ":")).encode()))
-    return {one.kind: one.detail for one in judge(wanted, [], records).violations}
+    return judge(wanted, [], records)
+
+
+def violations(wanted, outputs):
+    return {one.kind: one.detail for one in verdict(wanted, outputs).violations}
 
 
 def test_the_jobs_output_passes_with_exact_corrections_and_lower_bounds(ran):
     wanted, outputs = ran
     assert violations(wanted, outputs) == {}
     late = [one for one in outputs if "late_by_ms" in one]
-    assert any("lower_bound" in one for one in late)
+    assert verdict(wanted, outputs).lower_bounds == sum("lower_bound" in one for one in late) > 0
     assert {one["distinct"]["user"] for one in late if "lower_bound" not in one} == {0, 1}
     assert [*unjudged(wanted)] == [
         "monthly is not judged: no window of 1 month in Europe/Berlin began and closed during the run; only the audit "
