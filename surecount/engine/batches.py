@@ -94,8 +94,9 @@ class BatchDecoder:
         times = self._event_times(records, arrived, columns, len(batch.source))
         decoded = DecodedBatch(dict(self._to_pieces(columns, arrived)), [], times, len(records.size))
         decoded.reasons.update(one.reason for one in refused)
-        decoded.filtered = len(columns.filtered_rows)
-        decoded.unwanted.update({name: np.count_nonzero(~wanted) for name, wanted in columns.wanted.items()})
+        whole = columns.of_records()
+        decoded.filtered = len(whole.filtered_rows)
+        decoded.unwanted.update({name: np.count_nonzero(~wanted) for name, wanted in whole.wanted.items()})
         if refused:
             values_at = OriginalValues(records.record_batch, records.starts()) if originals is None else originals
             decoded.rejected = rejected.of_batch(refused, arrived, values_at, records.size)

@@ -303,6 +303,7 @@ def by_bucket(
     if pc.any(pc.equal(arrived.headers.keys, WITHHELD_HEADER)).as_py():
         detail = f"its key and headers have over {MAX_KEY_AND_HEADERS >> 20} MiB, which ingest cannot copy"
         raise RejectedError(RECORD_TOO_LARGE, detail)
+    columns = columns.of_records()
     in_order = np.argsort(columns.rows, kind="stable")
     rows = columns.rows[in_order]
     topic_number, partition, offset = arrived.topic_number[rows], arrived.partition[rows], arrived.offset[rows]

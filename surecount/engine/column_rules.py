@@ -60,7 +60,7 @@ class ColumnRules:
         for field in spec.event_id:
             self._require(field, is_wanted, may_be_absent=False)
         is_checked = self._meeting(spec.checks, is_wanted)
-        time_ms, has_time = self._times()
+        time_ms, has_time = self.times()
         is_accepted = self._is_decided & is_checked & has_time
         return Sorted(is_accepted, self._is_decided & ~is_wanted, wanted, np.where(has_time, time_ms, -1))
 
@@ -90,7 +90,7 @@ class ColumnRules:
             rows = rows & checks.passing(condition, self.column(condition.field).values)
         return rows
 
-    def _times(self) -> tuple[Int64s, Bools]:
+    def times(self) -> tuple[Int64s, Bools]:
         """Return the event times in ms, and which are valid."""
         time, kafka_ms = self._spec.event_time, self._kafka_ms
         if time.field is None:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import strict_json, tokens, verdicts
+from surecount.engine import document_columns, strict_json, tokens, verdicts
 from surecount.engine.column_rules import ColumnSource
 from surecount.engine.encodings import logical
 from surecount.engine.encodings.paths import Node
@@ -74,7 +74,9 @@ class _Json:
             )
 
     def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
-        if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT and not self._needs_whole:
+        if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT:
+            if self._needs_whole:
+                return document_columns.parse_scanned(value, self._spec)
             return batch.tokens.document(self._nodes, row)
         return strict_json.parse(value, self._spec)
 

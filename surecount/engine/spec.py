@@ -262,7 +262,7 @@ class Transform:
     function: str
     inputs: tuple[Input, ...]
 
-    @property
+    @cached_property
     def reads_arrays(self) -> bool:
         """Whether it needs whole arrays, which formats give only in documents."""
         return any(one.is_array for one in self.inputs)

@@ -1,8 +1,8 @@
-"""Read the Arrow table that a user's decode function returns: as columns of the pipeline's fields, or row by row."""
+"""Read the Arrow table that a user's function returns: as columns of the pipeline's fields, or row by row."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -34,12 +34,34 @@ def conform(table: pa.Table, rows: int, spec: Spec) -> UserColumns | None:
         if name not in table.column_names:
             columns[field] = TokenColumn(np.full(rows, MISSING, np.uint8), pa.repeat("", rows))
             continue
-        column = table.column(name)
-        column = column.combine_chunks() if isinstance(column, pa.ChunkedArray) else column
-        # Without this, invalid UTF-8 would only be noticed when a window closes.
-        column.validate(full=True)
-        columns[field] = _typed(column, field) or _tokens(column)
+        columns[field] = read(_whole(table.column(name)), field)
     return columns
+
+
+def by_dotted_name(table: pa.Table, names: Collection[str]) -> dict[str, pa.Array]:
+    """Return the columns and members of structs that have one of these names. Of two, the later one counts."""
+    found = {}
+    left = [*zip(table.column_names, table.columns, strict=True)][::-1]
+    while left:
+        name, column = left.pop()
+        if name in names:
+            found[name] = _whole(column)
+        if pa.types.is_struct(column.type):
+            members = zip(column.type, column.flatten(), strict=True)
+            left += [(f"{name}.{member.name}", values) for member, values in members][::-1]
+    return found
+
+
+def _whole(column: pa.Array | pa.ChunkedArray) -> pa.Array:
+    column = column.combine_chunks() if isinstance(column, pa.ChunkedArray) else column
+    # Without this, invalid UTF-8 would only be noticed when a window closes.
+    column.validate(full=True)
+    return column.dictionary_decode() if pa.types.is_dictionary(column.type) else column
+
+
+def read(column: pa.Array, field: Field) -> TypedColumn | TokenColumn:
+    """Return a user's column for a field."""
+    return _typed(column, field) or _tokens(column)
 
 
 def _is_inside(path: str, other: str) -> bool:
@@ -67,6 +89,8 @@ def _tokens(column: pa.Array) -> TokenColumn:
         kinds, texts = STRING, column.cast(pa.string())
     elif pa.types.is_integer(kind) or pa.types.is_decimal(kind):
         kinds, texts = INTEGER if pa.types.is_integer(kind) else NUMBER, column.cast(pa.string())
+    elif pa.types.is_float64(kind):
+        kinds, texts = np.where(to_mask(pc.is_finite(column)), NUMBER, UNREAD), column.cast(pa.string())
     return TokenColumn(np.where(to_mask(column.is_valid()), kinds, NULL).astype(np.uint8), texts.fill_null(""))
 
 

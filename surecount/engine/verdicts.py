@@ -24,12 +24,13 @@ class Record:
     """A parsed value, with Kafka's timestamp.
 
     ``envelope`` has the key, headers, topic and partition that the pipeline uses, as bytes or None. An absent header is
-    left out.
+    left out. ``columns`` are those of an event that a transform has made of the record; they hide its fields.
     """
 
     document: Mapping[str, Any]
     kafka_ms: int
     envelope: Mapping[Place, bytes | None]
+    columns: Mapping[str, Any] | None = None
 
 
 @dataclass(frozen=True)
@@ -46,7 +47,7 @@ class Verdict:
 
 def verdict(record: Record, spec: Spec) -> Verdict:
     """Return what becomes of a record; raises RejectedError."""
-    reader = _Reader(record, spec)
+    reader = FieldReader(record, spec)
     aggregates = tuple(one for one in spec.aggregates if reader.meets(one.where)) if reader.meets(spec.where) else ()
     if not aggregates:
         return filtered(record, spec)
@@ -64,14 +65,14 @@ def verdict(record: Record, spec: Spec) -> Verdict:
 
 def filtered(record: Record, spec: Spec) -> Verdict:
     """Return the verdict on a record that no aggregate wants."""
-    reader, time_field = _Reader(record, spec), spec.event_time.field
+    reader, time_field = FieldReader(record, spec), spec.event_time.field
     try:
         return Verdict((), reader.time_ms(None if time_field is None else reader.time_value(time_field)), {})
     except RejectedError:
         return Verdict((), None, {})
 
 
-class _Reader:
+class FieldReader:
     """Reads the fields of one record. Details of rejects name the setting that would accept it."""
 
     def __init__(self, record: Record, spec: Spec) -> None:
@@ -114,7 +115,12 @@ class _Reader:
 
     def _find(self, field: Field) -> Any:
         if field.place.kind == "value":
-            return values.find(self._record.document, field)
+            columns = self._record.columns
+            if not columns or field.place.name not in columns:
+                return values.find(self._record.document, field)
+            if (value := columns[field.place.name]) is None:
+                raise RejectedError(reasons.NULL_FIELD, f"{values.label(field)} is null after the transform")
+            return value
         if field.place not in self._record.envelope:
             raise RejectedError(reasons.MISSING_FIELD, f"{values.label(field)} is missing")
         content = self._record.envelope[field.place]

@@ -170,6 +170,11 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
             f"source.decode = {pipeline.source.decode!r}: the format of its records is not known",
             "generate events for a pipeline that reads JSON",
         )
+    if pipeline.source.transform is not None:
+        raise SurecountError(
+            f"source.transform = {pipeline.source.transform!r}: the events that it makes of a record are not known",
+            "send records of your own with `surecount send`",
+        )
     _check_roles(data)
     routes = _routes(pipeline, options)
     passing = domains(data, routes)

@@ -50,7 +50,7 @@ def _keys_are_parts_of_values(pipeline: Pipeline) -> bool:
         places = [one.place for one in aggregate.key if one.type == "string"]
         if len(set(places)) < len(places) or any(place.kind in ("key", "header") for place in places):
             return False
-    return pipeline.source.decode is None
+    return not pipeline.source.functions
 
 
 def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -> list[Topic]:

@@ -211,9 +211,10 @@ class _Simulation:
         sent_ms = record.sent_ms(self._spec)
         columns, rejected = self._decode(_batch(record, sent_ms, self._pipeline.first_topic))
         self.outcome.rejects += [Reject(number, one.reason, one.detail) for one in rejected]
-        unwanted = [*self._spec.by_name] if len(columns.filtered_rows) else []
-        if len(columns.rows) and self._is_new(number, columns):
-            unwanted = [name for name, wanted in columns.wanted.items() if not wanted[0]]
+        whole = columns.of_records()
+        unwanted = [*self._spec.by_name] if len(whole.filtered_rows) else []
+        if len(whole.rows) and self._is_new(number, whole):
+            unwanted = [name for name, wanted in whole.wanted.items() if not wanted[0]]
             self.outcome.accepted.append(number)
             appended = self._windows.append(combine(columns, self._spec), self._watermark)
             for late in appended.late:
@@ -224,7 +225,7 @@ class _Simulation:
         if not len(event_times):
             return
         # No event time moves the watermark past its Kafka timestamp. Duplicates move it, too.
-        event_ms = int(event_times[0])
+        event_ms = int(event_times.max())
         clamped_ms = min(event_ms, sent_ms) if times.is_time(sent_ms) else event_ms
         self.advance(clamped_ms - self._pipeline.source.out_of_orderness)
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 class Parser(Protocol):
     """Takes columns from JSON texts, or from the documents of another format."""
 
-    def read(self, values: Sequence[Any]) -> tuple[dict[Parts, list[Any]], Mask]:
+    def read(self, values: Sequence[Any], /) -> tuple[dict[Parts, list[Any]], Mask]:
         """Returns a column for each path, and whether each record is doubtful."""
 
 

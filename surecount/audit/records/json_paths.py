@@ -20,11 +20,16 @@ _NOTHING = b"{}"
 
 
 class JsonPaths:
-    """Parses records for the values at ``paths``. With ``lenient``, a record may begin with a byte order mark."""
+    """Parses records for the values at ``paths``. With ``lenient``, a record may begin with a byte order mark.
 
-    def __init__(self, paths: Collection[Parts], max_value_bytes: int, *, lenient: bool = False) -> None:
+    ``members`` are further names that must not be twice in an object.
+    """
+
+    def __init__(
+        self, paths: Collection[Parts], max_value_bytes: int, *, lenient: bool = False, members: Collection[str] = ()
+    ) -> None:
         self._paths, self._max_value_bytes, self._lenient = paths, max_value_bytes, lenient
-        self._names = {part for parts in paths for part in parts if isinstance(part, str)}
+        self._names = {part for parts in paths for part in parts if isinstance(part, str)} | {*members}
         self._attributes: dict[Parts, str] = {}
         self._decode = msgspec.json.Decoder(self._struct(()) or dict, float_hook=str.encode).decode
         self._empty = self._decode(_NOTHING)

@@ -103,6 +103,8 @@ class Reader:
         time = spec.event_time.field
         self.time_slot = None if time is None else slot(time, is_epoch=not spec.event_time.is_text)
         self.paths = {slot.parts for slot in self.slots.values() if slot.parts is not None}
+        self.names = {slot.parts: slot.place.name for slot in self.slots.values() if slot.parts is not None}
+        """The name of a transform's column for each path."""
         self.envelope_places = {slot.place for slot in self.slots.values() if slot.parts is None}
         self._reads_key_or_header = any(
             place.kind == "key" or (place.kind == "header" and not place.name.startswith("surecount."))
@@ -141,9 +143,21 @@ class Reader:
             raise RejectedError(reasons.NOT_AN_OBJECT)
         return document.value
 
-    def read(self, record: Mapping[str, object], timestamp_ms: int, envelope: Envelope = NO_ENVELOPE) -> Row:
-        """Judge a parsed record with its Kafka timestamp. Raises RejectedError."""
-        at_path = {parts: find(record, parts) for parts in self.paths}
+    def find_all(self, record: Mapping[str, object]) -> dict[Parts, object]:
+        """What a parsed record has at each used path. Raises RejectedError if it names one twice."""
+        return {parts: find(record, parts) for parts in self.paths}
+
+    def read(
+        self,
+        record: Mapping[str, object],
+        timestamp_ms: int,
+        envelope: Envelope = NO_ENVELOPE,
+        event: Mapping[str, object] | None = None,
+    ) -> Row:
+        """Judge a parsed record with its Kafka timestamp, or an ``event`` of it. Raises RejectedError."""
+        at_path = self.find_all(record)
+        if event:
+            at_path |= {parts: event[name] for parts, name in self.names.items() if name in event}
 
         def exact(slot: Slot, *, required: bool = False) -> Any:
             value = envelope.at(slot.place) if slot.parts is None else at_path[slot.parts]

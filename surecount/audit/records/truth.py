@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 import pyarrow as pa
 
 from surecount.audit.records import fast_json, reasons, sizes
@@ -18,6 +19,7 @@ from surecount.audit.records.plans import AggregatePlan, Key, plan  # noqa: F401
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.rules import FILTERED, NO_ENVELOPE, Envelope, Reader
 from surecount.audit.records.schema_formats import DocumentPaths, SchemaFormat
+from surecount.audit.records.transform import Records, Transformer
 from surecount.audit.records.user_code import call_user_code, load, retried
 from surecount.audit.records.wanted import Wanted
 from surecount.audit.records.wide_ints import int64
@@ -43,8 +45,14 @@ class Truth:
         self._decode = None if spec.decode is None else load(spec.decode)
         self._by_batch = getattr(self._decode, "surecount_batch", False) is True
         self._reader = Reader(spec, dotted=self._by_batch)
-        self._parser = JsonPaths(self._reader.paths, spec.max_value_bytes, lenient=spec.lenient)
-        self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, Wanted.of(spec, spec.used))
+        transform = spec.transform
+        wanted = Wanted.of(spec, spec.used, whole=transform is not None and transform.reads_arrays)
+        self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, wanted)
+        self._transformer = Transformer(transform, self._reader, dotted=self._by_batch) if transform else None
+        self._parser: fast_json.Parser = DocumentPaths(self._reader.paths)
+        if self._schemas is None or self._schemas.is_json:
+            members = self._transformer.members if self._transformer else ()
+            self._parser = JsonPaths(self._reader.paths, spec.max_value_bytes, lenient=spec.lenient, members=members)
         self.fields = self._reader.kept
         """The fields whose values a verdict has."""
         self.reads_envelopes = bool(self._reader.envelope_places)
@@ -67,33 +75,60 @@ class Truth:
         judged = self._judge_contents(values, timestamps_ms, envelopes or [NO_ENVELOPE] * len(values))
         if (limit := self.spec.max_result_bytes) is not None:
             for number, aggregate in enumerate(self.spec.aggregates):
-                rows = sizes.with_large_keys(judged, number, aggregate, limit)
-                judged.wanted[:, rows] = False
-                judged.rejected |= dict.fromkeys(rows, reasons.RECORD_TOO_LARGE)
+                judged.reject(sizes.with_large_keys(judged.counted, number, aggregate, limit), reasons.RECORD_TOO_LARGE)
         return judged
 
     def _judge_contents(
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope]
     ) -> Judged:
+        if self._transformer is not None:
+            return self._judge_events(self._transformer, values, timestamps_ms, envelopes)
         if self._decode is None and self._schemas is None:
             judged, rest = fast_json.judge(self._reader, self._parser, values, int64(timestamps_ms), envelopes)
             for row in rest:
                 judged.put(row, self.judge_strictly(values[row], timestamps_ms[row], envelopes[row]))
             return judged
         by_size = list(map(self._judge_size, values, envelopes))
-        sized = [value or b"" for value, verdict in zip(values, by_size, strict=True) if verdict is None]
-        read = iter(self._contents(sized))
-        contents = [None if verdict else next(read) for verdict in by_size]
+        contents = self._contents_of(values, by_size)
         if self._schemas is None:
             judged, rest = Judged(len(values), len(self.spec.aggregates), self.fields), [*range(len(values))]
         else:
-            parser = self._parser if self._schemas.is_json else DocumentPaths(self._reader.paths)
             readable = [None if isinstance(content, str) else content for content in contents]
-            judged, rest = fast_json.judge(self._reader, parser, readable, int64(timestamps_ms), envelopes)
+            judged, rest = fast_json.judge(self._reader, self._parser, readable, int64(timestamps_ms), envelopes)
         for row in rest:
             verdict = by_size[row] or self._judge(self._document(contents[row]), timestamps_ms[row], envelopes[row])
             judged.put(row, verdict)
         return judged
+
+    def _judge_events(
+        self,
+        transformer: Transformer,
+        values: Sequence[bytes | None],
+        timestamps_ms: Sequence[int],
+        envelopes: Sequence[Envelope],
+    ) -> Judged:
+        by_size = list(map(self._judge_size, values, envelopes))
+        contents = self._contents_of(values, by_size)
+        if self._decode is None:
+            at_path, doubtful = self._parser.read([None if isinstance(one, str) else one for one in contents])
+        else:
+            at_path, doubtful = {path: [None] * len(values) for path in self._reader.paths}, np.ones(len(values), bool)
+
+        def document(row: int) -> Mapping[str, object]:
+            if isinstance(found := self._document(contents[row]), str):
+                raise RejectedError(found)
+            return found
+
+        rejected = {row: verdict for row, verdict in enumerate(by_size) if isinstance(verdict, str)}
+        are_read = np.array([verdict is None for verdict in by_size], bool)
+        return transformer.judge(
+            Records(at_path, doubtful, document, int64(timestamps_ms), envelopes, rejected, are_read)
+        )
+
+    def _contents_of(self, values: Sequence[bytes | None], by_size: Sequence[Verdict | None]) -> list[Any]:
+        """As :meth:`_contents`, with None for a record that has a verdict by its size."""
+        read = iter(self._contents([one or b"" for one, verdict in zip(values, by_size, strict=True) if not verdict]))
+        return [None if verdict else next(read) for verdict in by_size]
 
     def judge_strictly(self, value: bytes | None, timestamp_ms: int, envelope: Envelope = NO_ENVELOPE) -> Verdict:
         """Judge one record by the reference reader alone."""

@@ -73,15 +73,15 @@ def settings() -> Listed:
     schema = config.json_schema()
     listed: Listed = {}
 
-    def visit(entry: dict[str, Any], path: str) -> None:
+    def visit(entry: dict[str, Any], path: str, outer: tuple[str, ...] = ()) -> None:
         choices = entry.get("enum", [entry["const"]] if "const" in entry else [])
         listed.setdefault(path, []).extend(map(str, choices))
-        if "$ref" in entry:
-            visit(schema["$defs"][entry["$ref"].rpartition("/")[2]], path)
+        if "$ref" in entry and entry["$ref"] not in outer:  # a table may contain itself
+            visit(schema["$defs"][entry["$ref"].rpartition("/")[2]], path, (*outer, entry["$ref"]))
         for inner in (*entry.get("anyOf", ()), *([entry["items"]] if "items" in entry else ())):
-            visit(inner, path)
+            visit(inner, path, outer)
         for name, inner in entry.get("properties", {}).items():
-            visit(inner, f"{path}.{name}".lstrip("."))
+            visit(inner, f"{path}.{name}".lstrip("."), outer)
 
     visit(schema, "")
     return {path: sorted(set(choices)) for path, choices in listed.items() if path}

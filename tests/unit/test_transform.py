@@ -1,0 +1,268 @@
+"""``source.transform``: the job by columns, the job record by record, and the audit, held against a plain model."""
+
+from __future__ import annotations
+
+import dataclasses
+import io
+import json
+import sys
+from contextlib import suppress
+from decimal import Decimal
+
+import fastavro
+import numpy as np
+import pyarrow as pa
+import pytest
+
+from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
+from surecount import config
+from surecount.audit.records.truth import Truth
+from surecount.engine import verdicts
+from surecount.engine.decode import Batch, Decoder
+from surecount.engine.record_batches import read_batch, read_records
+from surecount.errors import Retry, SurecountError
+from tests.support import orders_transform as orders
+from tests.support.orders_transform import NOW
+from tests.support.topics_in_memory import dump
+
+FUNCTIONS = ["items", "items_without_record", "shelf"]
+
+
+@pytest.fixture(scope="module")
+def scanner():
+    if not CLASSES.exists():
+        pytest.skip("needs the jars: run `make setup`")
+    with Scanner() as running:
+        yield running
+
+
+def plain(values):
+    return Batch(pa.array(values, pa.binary()), np.full(len(values), NOW + 10**6))
+
+
+def scanned(scanner, spec, values):
+    records = [KafkaRecord(value, NOW + 10**6) for value in values]
+    read = read_records(*read_batch(scanner.batch(spec, records)[0]).columns)
+    return Batch(read.values, read.kafka_ms, read.size, read.tokens)
+
+
+def by_record(size, rejected, rows, times, fields, wanted):
+    found = [rejected.get(row, []) for row in range(size)]
+    for at, row in enumerate(rows):
+        if wanted["top"][at]:
+            found[row].append(("top", times[at], (fields["customer"][at], fields["shelf"][at]), fields["price"][at]))
+        if wanted["ada"][at]:
+            found[row].append(("ada", times[at], (), None))
+    return [one if isinstance(one, str) else sorted(one) for one in found]
+
+
+def of_job(spec, batch):
+    columns, rejected = Decoder(spec)(batch)
+    records = columns.of_records()
+    assert sorted([*records.rows, *records.filtered_rows, *(one.row for one in rejected)]) == [
+        *range(len(batch.values))
+    ]
+    fields = {name: column.to_pylist() for name, column in columns.fields.items()}
+    reasons = {one.row: one.reason for one in rejected}
+    return by_record(len(batch.values), reasons, columns.rows, columns.time_ms, fields, columns.wanted)
+
+
+def of_audit(pipeline, values):
+    judged = Truth(pipeline).judge_columns(values, [NOW + 10**6] * len(values))
+    events = judged.events
+    fields = {field.name: column for field, column in events.columns.items()}
+    wanted = dict(zip(("top", "ada"), events.wanted, strict=True))
+    return by_record(len(values), judged.rejected, judged.of_events, events.times, fields, wanted)
+
+
+@pytest.mark.parametrize("function", FUNCTIONS)
+@pytest.mark.parametrize("seed", range(2))
+def test_job_and_audit_make_the_events_of_the_model(scanner, function, seed):
+    pipeline = config.parse(orders.content(function), "test")
+    values = [*orders.orders(seed, 80 if function == "items_without_record" else 400)]
+    expected = [orders.model(function, value) for value in values]
+    assert of_job(pipeline.spec(), scanned(scanner, pipeline.spec(), values)) == expected
+    assert of_job(pipeline.spec(), plain(values)) == expected
+    assert of_audit(pipeline, values) == expected
+    assert "null_field" in expected
+    assert "transform_failed" in expected or len(values) < 100
+
+
+@pytest.mark.parametrize("function", ["items", "shelf"])
+def test_valid_events_are_not_read_one_by_one(scanner, function, monkeypatch):
+    spec = config.parse(orders.content(function), "test").spec()
+    values = [value for value in orders.orders(3, 300) if not isinstance(orders.model(function, value), str)]
+    monkeypatch.setattr(verdicts, "verdict", None)
+    assert of_job(spec, scanned(scanner, spec, values)) == [orders.model(function, value) for value in values]
+
+
+def with_function(monkeypatch, function, fields=("a",), aggregate=(), **source):
+    monkeypatch.setattr(sys.modules[__name__], "under_test", function, raising=False)
+    source = {"topics": ["in"], "transform": f"{__name__}:under_test", "fields": [*fields], **source}
+    aggregates = [{"name": "all", "key": [], "window": "1 min", **dict(aggregate)}]
+    return config.parse({"name": "p", "source": source, "aggregate": aggregates}, "test")
+
+
+def reasons(pipeline, *values):
+    """The reason of each record's reject, or None. Job and audit must agree."""
+    values = [value if isinstance(value, bytes) else dump(value) for value in values]
+    found = {one.row: one.reason for one in Decoder(pipeline.spec())(plain(values))[1]}
+    assert Truth(pipeline, spec=pipeline.spec()).judge_columns(values, [NOW + 10**6] * len(values)).rejected == found
+    return [found.get(row) for row in range(len(values))]
+
+
+def test_job_and_audit_give_the_function_the_same_table(monkeypatch, scanner):
+    inner = [{"path": ["n", 0], "name": "n", "type": "int"}, {"field": "f", "type": "float", "array": True}]
+    fields = [
+        {"field": "d", "type": "decimal", "scale": 1, "round": "half-up"},
+        {"field": "b", "type": "bool", "optional": True},
+        {"field": "spans", "optional": True, "each": [{"field": "points", "each": inner}]},
+    ]
+    got = []
+    pipeline = with_function(monkeypatch, lambda table: got.append(table) or table, fields)
+    record = {"d": "1" * 36 + ".25", "spans": [{"points": [{"n": [5], "f": [1.5, 2]}]}, None]}
+    assert reasons(pipeline, record) == [None]
+    spans = [{"points": [{"n": 5, "f": [1.5, 2.0]}]}, None]
+    assert got[0].to_pylist() == [{"d": Decimal("1" * 36 + ".3"), "b": None, "spans": spans, "_record": 0}]
+    Decoder(pipeline.spec())(scanned(scanner, pipeline.spec(), [dump(record)]))
+    assert [table.equals(got[0]) for table in got] == [True] * 3
+
+
+@pytest.mark.parametrize(
+    ("value", "reason"),
+    [
+        (b'{"l":[{"n":1}]}', None),
+        (b'{"l":{"n":1}}', "mistyped_field"),
+        (b'{"l":"n"}', "mistyped_field"),
+        (b'{"l":[1]}', "mistyped_field"),
+        (b'{"l":[null]}', "null_field"),
+        (b'{"l":null}', "null_field"),
+        (b'{"l":[{}]}', "missing_field"),
+        (b'{"l":[{"n":1,"n":2}]}', "duplicate_field"),
+        (b'{"l":[{"n":1,"\\u006e":2}],"t":"\\u003a"}', "duplicate_field"),
+        (b'{"l":[{"n":1,"m":1,"m":2}]}', None),
+        (b'{"l":[{"n":true}]}', "mistyped_field"),
+        (b'{"l":[{"n":1.0}]}', "mistyped_field"),
+        (b'{"l":[],"l":[]}', "duplicate_field"),
+        (b'{"l":[{"n":9223372036854775808}]}', "integer_too_large"),
+    ],
+)
+def test_arrays_follow_the_rules_of_fields(monkeypatch, scanner, value, reason):
+    pipeline = with_function(
+        monkeypatch, lambda table: table, [{"field": "l", "each": [{"field": "n", "type": "int"}]}]
+    )
+    assert reasons(pipeline, value) == [reason]
+    rejected = Decoder(pipeline.spec())(scanned(scanner, pipeline.spec(), [value]))[1]
+    assert [one.reason for one in rejected] == [reason] * bool(reason)
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda _table: None,
+        lambda _table: sys.exit(1),
+        lambda _table: pa.table({"_record": [99]}),
+        lambda _table: pa.table({"_record": [0.0]}),
+        lambda _table: pa.table({"_record": pa.array([None], pa.int64())}),
+        lambda table: table.append_column("k", pa.array([b"\xff"] * len(table)).view(pa.string())),
+    ],
+)
+def test_a_function_that_returns_no_events_fails_each_record(monkeypatch, function):
+    pipeline = with_function(monkeypatch, function, aggregate={"key": ["k"]})
+    assert reasons(pipeline, {"a": "1"}, {"a": "2"}) == ["transform_failed"] * 2
+
+
+def test_a_retry_is_no_reject(monkeypatch):
+    def down(_table):
+        raise Retry("the database is down")
+
+    with pytest.raises(Retry):
+        Decoder(with_function(monkeypatch, down).spec())(plain([b'{"a":"1"}']))
+
+
+def test_columns_hide_fields_and_may_be_structs_dictionaries_or_doubles(monkeypatch, scanner):
+    def made(table):
+        place = pa.StructArray.from_arrays([table["a"].combine_chunks().dictionary_encode()], ["city"])
+        return table.append_column("place", place).append_column("n", pa.repeat(0.1, len(table)))
+
+    aggregate = {"key": ["place.city"], "sum": [{"field": "n", "type": "decimal", "scale": 1}]}
+    pipeline = with_function(monkeypatch, made, aggregate=aggregate)
+    record = {"a": "Oslo", "n": "hidden", "place": 1}
+    assert reasons(pipeline, record) == [None]
+    for batch in (plain([dump(record)]), scanned(scanner, pipeline.spec(), [dump(record)])):
+        fields = Decoder(pipeline.spec())(batch)[0].fields
+        assert [column.to_pylist() for column in fields.values()] == [["Oslo"], [1]]
+
+
+def test_the_events_of_a_record_have_one_id(monkeypatch):
+    def each(table):
+        rows = table.take(pa.compute.list_parent_indices(table["ids"]))
+        return rows.append_column("id", pa.compute.list_flatten(table["ids"]))
+
+    pipeline = with_function(monkeypatch, each, [{"field": "ids", "array": True}], event_id="id")
+    assert reasons(pipeline, {"ids": ["1", "1"]}, {"ids": ["1", "2"]}) == [None, "transform_failed"]
+
+
+def test_a_large_key_rejects_all_events_of_its_record(monkeypatch):
+    def each(table):
+        rows = table.take(pa.compute.list_parent_indices(table["n"]))
+        return rows.append_column("k", pa.compute.binary_repeat("x", pa.compute.list_flatten(table["n"])))
+
+    pipeline = with_function(monkeypatch, each, [{"field": "n", "type": "int", "array": True}], {"key": ["k"]})
+    spec = dataclasses.replace(pipeline.spec(), max_result_bytes=1 << 20)
+    values = [dump({"n": [1, 1 << 20]}), dump({"n": [2]})]
+    columns, rejected = Decoder(spec)(plain(values))
+    assert (columns.rows.tolist(), [(one.row, one.reason) for one in rejected]) == ([1], [(0, "record_too_large")])
+    judged = Truth(pipeline, spec=spec).judge_columns(values, [NOW, NOW])
+    assert (judged.of_events.tolist(), judged.rejected) == ([1], {0: "record_too_large"})
+
+
+@pytest.mark.parametrize("function", ["items", "shelf"])
+def test_avro_records_give_the_events_of_the_model(function):
+    money = {"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": 2}
+    item = {
+        "type": "record",
+        "name": "Item",
+        "fields": [{"name": "sku", "type": "string"}, {"name": "price", "type": money}],
+    }
+    types = {
+        "ts": "long",
+        "customer": "string",
+        "main": "string",
+        "total": money,
+        "items": {"type": "array", "items": item},
+    }
+    schema = {
+        "type": "record",
+        "name": "Order",
+        "fields": [{"name": name, "type": kind} for name, kind in types.items()],
+    }
+    pipeline = config.parse(orders.content(function, format="avro", schema_text=json.dumps(schema)), "test")
+    values, expected = [], []
+    for value in orders.orders(7, 200):
+        with suppress(ValueError, TypeError, KeyError):  # it does not fit the schema
+            order = json.loads(value)
+            order |= {"total": Decimal(order["total"])}
+            order["items"] = [{**one, "price": Decimal(one["price"])} for one in order["items"]]
+            fastavro.schemaless_writer(written := io.BytesIO(), schema, order)
+            values.append(written.getvalue())
+            expected.append(orders.model(function, value))
+    assert len(values) > 100
+    assert of_job(pipeline.spec(), plain(values)) == of_audit(pipeline, values) == expected
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        ({"fields": []}, "list what the transform reads"),
+        ({"transform": None}, "there is no transform"),
+        ({"fields": ["a", "a"]}, "names the field 'a' twice"),
+        ({"fields": ["_record"]}, "'_record' is taken"),
+        ({"fields": [{"field": "a", "type": "int", "each": ["b"]}]}, "remove array and type"),
+        ({"fields": [{"field": "a", "each": [{"kafka": "key"}]}]}, "go into source.fields"),
+        ({"fields": [{"header": "a", "array": True}]}, "only a field of the value"),
+    ],
+)
+def test_wrong_settings_are_explained(source, message):
+    with pytest.raises(SurecountError, match=message):
+        config.parse(orders.content("items", **source), "test")
