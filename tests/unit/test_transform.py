@@ -15,15 +15,17 @@ import pyarrow as pa
 import pytest
 
 from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
-from surecount import config
+from surecount import config, testing
 from surecount.audit.records.truth import Truth
+from surecount.audit.recount import Recount
 from surecount.engine import verdicts
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.record_batches import read_batch, read_records
 from surecount.errors import Retry, SurecountError
 from tests.support import orders_transform as orders
 from tests.support.orders_transform import NOW
-from tests.support.topics_in_memory import dump
+from tests.support.shop_topics import CONTENT, empty_shop
+from tests.support.topics_in_memory import MemoryReader, dump
 
 FUNCTIONS = ["items", "items_without_record", "shelf"]
 
@@ -249,6 +251,25 @@ def test_avro_records_give_the_events_of_the_model(function):
             expected.append(orders.model(function, value))
     assert len(values) > 100
     assert of_job(pipeline.spec(), plain(values)) == of_audit(pipeline, values) == expected
+
+
+@pytest.mark.parametrize("error", [0, 1])
+def test_the_books_count_the_events_beyond_each_first(error):
+    pipeline = config.parse({**orders.content("items"), "topics": CONTENT["topics"]}, "test")
+    values = [value for value in orders.orders(5, 60) if not isinstance(orders.model("items", value), str)]
+    outcome = testing.run(pipeline, [testing.Record(value, NOW + 10**6) for value in values])
+    topics = empty_shop()
+    for value in values:
+        topics.put("in", value, timestamp=(1, NOW + 10**6))
+    outcome.results[0]["count"] += error
+    for result in outcome.results:
+        topics.put("results", dump(result), dump({name: result[name] for name in ("aggregate", "key", "start")}))
+    recount = Recount(pipeline, timeout_s=1, open_reader=lambda ranges: MemoryReader(topics, ranges, 0))
+    report = recount.report(topics.cut(), bounded=True)
+    more = sum(max(0, len(json.loads(value)["items"]) - 1) for value in values)
+    assert report.balanced == (not error)
+    assert [(books.records_in, books.to_dict()["more_events"]) for books in report.books] == [(len(values), more)] * 2
+    assert f"{len(values)} records in + {more} more events " in report.books[0].equation()
 
 
 @pytest.mark.parametrize(

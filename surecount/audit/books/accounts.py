@@ -45,6 +45,7 @@ class Accounts:
             for measures in self._measures
         ]
         self._filtered: Counter[int] = Counter()
+        self._more_events: Counter[int] = Counter()
         self.rejects = RejectDigests()
         self.reasons: Counter[str] = Counter()
         # Rejects by account and version of the configuration. An aggregate's books add up the versions that have it.
@@ -55,8 +56,9 @@ class Accounts:
         self._orders: dict[TopicPartition, ResultOrder] = {}
         self.differences = Differences()
 
-    def accept(self, index: int, rows: Rows, filtered: int, sign: int) -> None:
-        """Add input records that count in an aggregate, and the number of those that it filters."""
+    def accept(self, index: int, rows: Rows, filtered: int, more_events: int, sign: int) -> None:
+        """Add what counts in an aggregate, how much it filters, and how many events a transform has added."""
+        self._more_events[index] += sign * more_events
         self._book(index, "accepted", rows, sign)
         self._filtered[index] += sign * filtered
 
@@ -72,7 +74,9 @@ class Accounts:
             self.records[topic_partition[0]] += len(messages) if sign > 0 else 0
             if sign > 0 and not finder.needs_more(topic_partition):
                 continue
-            wanted, event_times = judged.wanted[:, rows], judged.times[rows]
+            if judged.events is not None:
+                rows = slice(*np.searchsorted(judged.of_events, [rows.start, rows.stop]))
+            wanted, event_times = judged.counted.wanted[:, rows], judged.counted.times[rows]
             windows: set[tuple[int, int]] = set()
             for own, plan in self._plans.by_version[version]:
                 starts = windows_of(plan).start_of(event_times[wanted[plan.number]])
@@ -134,7 +138,8 @@ class Accounts:
         books = tuple(map(self._books, range(len(verdicts)), verdicts))
         deleted = sum(self.begin.values())
         for one in books:
-            if one.before_cut > deleted:
+            # Nothing limits the events that a transform has made of a deleted record.
+            if one.before_cut > deleted and not (deleted and self._plans.has_transform):
                 detail = (
                     f"outputs have {one.before_cut:,} records more than the remaining input, but only {deleted:,} are "
                     "deleted"
@@ -157,7 +162,11 @@ class Accounts:
             aggregate=f"{plan.name} by {windows_of(plan)}" if self._plans.has_namesake(index) else plan.name,
             filtered=self._filtered[index],
             filters=any(self._plans.by_version[version][0][1].filters for version in versions),
-            records_in=totals["accepted"].count + self._filtered[index] + rejects["expected"],
+            records_in=totals["accepted"].count
+            + self._filtered[index]
+            + rejects["expected"]
+            - self._more_events[index],
+            more_events=self._more_events[index],
             results=totals["results"].count,
             corrections=totals["corrections"].count,
             rejected=rejects["found"],

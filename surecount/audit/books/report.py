@@ -104,6 +104,7 @@ class Books:
     """The books of one aggregate, in records.
 
     - ``filtered``: records that fail a ``where``, also in ingest; ``filters`` says whether the pipeline has one
+    - ``more_events``: events beyond the first of each record, from a transform. The accounts count them, too.
     - ``before_cut``: records in outputs whose input is deleted
     - ``outputs_deleted``: records of the input whose outputs may be deleted
     - ``before_cut_windows``, ``outputs_deleted_windows``: in which windows these are
@@ -125,6 +126,7 @@ class Books:
     outputs_deleted_windows: Span | None = None
     filtered: int = 0
     filters: bool = False
+    more_events: int = 0
 
     @property
     def accounted(self) -> int:
@@ -135,16 +137,17 @@ class Books:
     @property
     def balanced(self) -> bool:
         """Whether each record is in an account. Differences tell if it is the wrong one."""
-        return self.records_in + self.before_cut == self.accounted
+        return self.records_in + self.more_events + self.before_cut == self.accounted
 
     def equation(self) -> str:
         """The books in one line. Accounts of deleted records are left out if they are empty."""
         filtered = f" + {self.filtered:,} filtered" if self.filters or self.filtered else ""
         sign = "=" if self.balanced else "≠"
         before = f" + {self.before_cut:,} before the cut" if self.before_cut else ""
+        more = f" + {self.more_events:,} more events" if self.more_events else ""
         gone = f" + {self.outputs_deleted:,} in deleted outputs" if self.outputs_deleted else ""
         return (
-            f"{self.records_in:,} records in{before} {sign} {self.results:,} in results"
+            f"{self.records_in:,} records in{more}{before} {sign} {self.results:,} in results"
             f" + {self.corrections:,} in corrections{filtered} + {self.rejected:,} rejected"
             f" + {self.duplicates:,} duplicates + {self.open:,} in open windows{gone}"
         )
@@ -154,6 +157,7 @@ class Books:
         return {
             "aggregate": self.aggregate,
             "records_in": self.records_in,
+            "more_events": self.more_events,
             "results": self.results,
             "corrections": self.corrections,
             "filtered": self.filtered,
@@ -294,7 +298,9 @@ class Report:
             pathways: list[tuple[str, object]] = [*self.ingest.pathways.items()]
             total = [("all", self.ingest.total)] if len(pathways) > 1 else []
             tables += _tables([*pathways, *total], _FLOW, console.width)
-        tables += _tables([(books.aggregate, books) for books in self.books], _BOOKS, console.width)
+        more = ["more events"] if any(books.more_events for books in self.books) else []
+        accounts = [_BOOKS[0], *more, *_BOOKS[1:]]
+        tables += _tables([(books.aggregate, books) for books in self.books], accounts, console.width)
         for table in tables:
             console.print(table, "", sep="\n")
         for note in self.notes:

@@ -193,7 +193,7 @@ class RunningRecount:
         clocks: dict[TopicPartition, int] = {}
         for version, several, messages, timestamps, judged in self._judged(runs):
             if self._left_out:
-                judged.wanted[:, [_record_id(message) in self._left_out for message in messages]] = False
+                judged.leave_out(np.array([_record_id(message) in self._left_out for message in messages]))
             self._count(several, judged, version, 1)
             for row, reason in judged.rejected.items():
                 reject = self._reject_of(messages[row], reason)
@@ -262,17 +262,18 @@ class RunningRecount:
 
     def _count(self, runs: Sequence[Run], judged: Judged, version: int, sign: int) -> None:
         """Expect accepted records in outputs. With the ``sign`` -1, they are found, as the job has failed on them."""
+        counted = judged.counted
         for own, plan in self._plans.by_version[version]:
-            filtered = judged.filtered(plan.number)
+            filtered = counted.filtered(plan.number)
             self._state.filtered += sign * filtered
-            times = judged.times[judged.wanted[plan.number]]
-            starts, keys = self._tables[own].windows.start_of(times), plan.key_columns(judged)
+            times = counted.times[counted.wanted[plan.number]]
+            starts, keys = self._tables[own].windows.start_of(times), plan.key_columns(counted)
             for index, chosen in self._plans.homes(own, plan, starts):
                 table = self._tables[index]
                 # The version may lack measures that a later one adds.
                 fields = dict(zip(self._plans.all[index].indexes_of(plan), plan.measures, strict=True))
                 measures = [
-                    measure.of_records(plan.column(judged, fields[at].field), times) if at in fields else {}
+                    measure.of_records(plan.column(counted, fields[at].field), times) if at in fields else {}
                     for at, measure in enumerate(table.measures)
                 ]
                 rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)

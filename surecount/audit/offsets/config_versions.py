@@ -115,6 +115,7 @@ class Plans:
         self.all: list[AggregatePlan] = []
         self.by_version: list[list[tuple[int, AggregatePlan]]] = []
         """The plans of each version, each with its index in ``all``."""
+        self.has_transform = any(version.pipeline.source.transform for version in versions)
         for version in versions:
             self.by_version.append([])
             for one in plan(version.pipeline.aggregate_spec()):
