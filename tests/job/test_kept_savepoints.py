@@ -18,6 +18,7 @@ from surecount.ops.life import Life
 from surecount.waiting import wait_until
 from tests.savepoints import records
 from tests.savepoints.make import HERE, count, produce, running
+from tests.support import measures_model
 from tests.support.pipelines import Running
 
 MINUTE = 60_000
@@ -87,22 +88,32 @@ def test_jobs_continue_from_a_savepoint_of_an_earlier_release(version: str, stac
     open_windows = {window: totals(group) for window, group in by_window(events).items() if window[0] > 0}
     people = Counter(event["who"] for event in events)
     results = count(run, f"{name}.results")
-    wait_until(lambda: results() == len(open_windows) + len(people), 120, "all results", 1, seen=results)
+    measures = [aggregate for aggregate in run.pipeline.spec().aggregates if aggregate.others]
+    whole = measures_model.expected(events, measures)
+    later = {window: row for window, row in whole.items() if window[2] > records.T0}
+    wait_until(lambda: results() == len(open_windows) + len(people) + len(later), 120, "all results", 1, seen=results)
     assert len(run.read(f"{name}.duplicates")) == records.READ - records.KNOWN
     assert run.read(f"{name}.rejects") == []
 
     found: dict[str, dict[Any, Any]] = {"results": {}, "corrections": {}, "counts": {}}
+    measured = []
     for topic in ("results", "corrections"):
         for message in run.read(f"{name}.{topic}"):
             value = json.loads(message.value())
             key, content = value["key"], {"count": value["count"], "sum": value["sum"]}
             if value["aggregate"] == "counts":
                 found["counts"][key["who"]] = value["count"]
+            elif value["aggregate"] == "measures":
+                measured.append(value)
             else:
                 minute = (int(value["start"][14:16]) - 15) % 60
                 window = (minute, key["who"], key["shard"])
                 assert topic == "corrections" or window not in found[topic]
                 found[topic][window] = added(found[topic].get(window), content)
+    # The late events have new ids, and shards that the kept sets of their window have already.
+    of_late = measures_model.expected(late, measures)
+    of_late = {window: row | {("distinct", "shard"): 0} for window, row in of_late.items()}
+    assert measures_model.merged(measured, measures) == later | of_late
     assert found["counts"] == people
     assert found["results"] == open_windows
     # A window can have several corrections. Each rounds its float, so their sum is only approximate.

@@ -41,9 +41,8 @@ def main(version: str) -> None:
         for first, end in ((0, records.KNOWN), (records.KNOWN, records.READ)):
             produce(run, values[first:end])
             wait_until(lambda end=end: clean() == end, 120, f"{end} clean records", 2, seen=clean)
-        closed = len(
-            {(event["who"], event["shard"]) for event in records.before() if event["ts"] < records.T0 + 60_000}
-        )
+        keys = {(event["who"], event["shard"]) for event in records.before() if event["ts"] < records.T0 + 60_000}
+        closed = len(keys) + len({who for who, _ in keys})
         results = count(run, run.pipeline.topics.results)
         wait_until(lambda: results() == closed, 120, "the results of the first minute", 2, seen=results)
         committed = completed(run)
@@ -65,7 +64,8 @@ def running(stack: Stack, folder: Path, version: str) -> Running:
     """The kept pipeline on a stack; its file is written into ``folder``. Each version has its own name."""
     file, name = folder / "kept.toml", "kept" if version == "1" else f"kept{version}"
     kafka = f'[kafka]\nbootstrap_servers = "{stack.bootstrap_servers}"\n\n[source]'
-    file.write_text((HERE / "kept.toml").read_text().replace('"kept', f'"{name}').replace("[source]", kafka, 1))
+    text = (HERE / "kept.toml").read_text() + ((HERE / "measures.toml").read_text() if int(version) >= 3 else "")
+    file.write_text(text.replace('"kept', f'"{name}').replace("[source]", kafka, 1))
     return Running(config.load(file), file, stack)
 
 

@@ -67,6 +67,25 @@ def test_job_and_audit_reject_the_same_keys_and_all_other_results_fit(character:
     assert max(2 * len(json.dumps(one, ensure_ascii=False).encode()) for one in outcome.results) < room(LIMIT)
 
 
+def test_latest_texts_from_different_records_fit_into_one_result() -> None:
+    latest = [{"field": name, "type": "string", "optional": True} for name in "xy"]
+    aggregate = {"name": "a", "key": ["k"], "latest": latest, "distinct": ["x"], "window": "1 h"}
+    source = {"topics": ["in"], "event_time": {"field": "ts"}}
+    settings = {"name": "shop", "source": source, "aggregate": [aggregate], "sink": {"max_record": "128 KiB"}}
+    shop, longest = config.parse(settings, "test"), 62_166
+    values = [value(**{name: "z" * length}) for length in (longest, longest + 1) for name in "xy"]
+    values += [value(k="kk", x="z" * longest), value(x="\x01" * 11_000)]
+
+    outcome = testing.run(shop, [testing.Record(one) for one in values])
+
+    rejected = {reject.record: reject.reason for reject in outcome.rejects}
+    assert rejected == dict.fromkeys(range(2, 6), "record_too_large")
+    assert "a text for latest in a has 62169 bytes; a result with its key can hold 62168" in outcome.rejects[0].detail
+    assert 2 * longest < len(json.dumps(*outcome.results)) < room(LIMIT) - 200
+    truth = Truth(shop, spec=replace(shop.spec(), max_result_bytes=LIMIT))
+    assert rejected == truth.judge_columns(values, [NOW_MS] * len(values)).rejected
+
+
 def test_ingest_rejects_what_it_cannot_copy_and_does_not_remember_its_id() -> None:
     half = "x" * (LIMIT // 2)
     records = [

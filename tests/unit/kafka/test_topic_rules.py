@@ -84,6 +84,15 @@ def test_jobs_take_the_limits_of_topics_and_requests() -> None:
     assert limits(shop, short_requests) == {"shop.rejects": (8 << 20) - (64 << 10)}
 
 
+def test_results_with_latest_texts_always_have_a_limit() -> None:
+    latest = [{"field": "note", "type": "string"}]
+    aggregate = {"name": "a", "key": [], "latest": latest, "window": "1 min"}
+    source = {"topics": ["in"], "event_time": "kafka"}
+    shop = config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "test")
+    found = limits(shop, cluster(*wanted_outputs(shop, cluster(), [])))
+    assert found == dict.fromkeys((shop.topics.results, shop.topics.corrections), (2 << 20) + (64 << 10))
+
+
 def test_a_timestamp_limit_blocks_only_if_raw_topics_allow_more() -> None:
     def blocks(limit: int, raw_limit: int) -> list[bool]:
         clean, raw = (

@@ -18,7 +18,7 @@ from surecount.flink.snapshots import Snapshot
 from surecount.flink.storage import Folder
 from surecount.flink.transactions import Transaction
 from surecount.kafka.partition import TopicPartition
-from surecount.ops.restore_rules import EARLIEST, check_restore
+from surecount.ops.restore_rules import EARLIEST, check_restore, refused_successor
 from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
 
 JOB = pipeline().aggregate_job
@@ -281,3 +281,26 @@ def test_records_deleted_from_a_partition_that_was_not_read_yet_are_refused(
 ) -> None:
     snapshot = replace(NEWEST, offsets={("in", 0): EARLIEST}, run=replace(NEWEST.run, begins=begins))
     assert ("records_gone" in codes(snapshot, {("in", 0): (low, 100)})) == refused
+
+
+def test_a_measure_goes_only_when_a_failed_upgrade_is_undone() -> None:
+    def with_max(*fields: Any) -> Pipeline:
+        return pipeline(aggregate=[{**CONTENT["aggregate"][0], "max": [*fields]}, CONTENT["aggregate"][1]])
+
+    def check(now: Pipeline, last: Run) -> None:
+        snapshot = checkpoint(last, 9)
+        check_restore(now, JOB, snapshot, snapshot, HELD, 1, ACCEPTABLE, [RUN, last])
+
+    added = replace(run(2, NEWEST.path), config=config_of(with_max("y", "z")))
+    check(with_max("w", "z", "y"), added)
+    check(pipeline(), added)
+    stopped = replace(added, stopped_with=checkpoint(added, 9).path)
+    for now, last in (
+        (pipeline(), stopped),
+        (with_max("y"), added),
+        (with_max("y", {"field": "z", "type": "float"}), added),
+    ):
+        with pytest.raises(SurecountError, match=r"had max = .* can be added, but not removed or given another type"):
+            check(now, last)
+    refusals = refused_successor(pipeline(), JOB, added, [RUN, added], 1)
+    assert [refusal.code for refusal in refusals] == ["aggregate_measure"]

@@ -135,3 +135,14 @@ def test_code_of_an_earlier_version_can_read_a_pipeline_without_security() -> No
     content = pipeline(source={"pathway": [far]}).model_dump(mode="json")
     assert "security" not in content["kafka"]
     assert "security" not in content["source"]["pathway"][0]
+
+
+def test_measures_can_be_added_anywhere_and_the_plan_says_what_they_lack() -> None:
+    first, second = CONTENT["aggregate"]
+    more = planned(pipeline(aggregate=[{**first, "sum": ["y", "x"], "max": ["x"]}, second]))
+    effect = "is added: it is null in closed windows, and marked as partial in open ones"
+    assert more.refusals == ()
+    assert more.changes[:2] == (
+        f"aggregate 'a': sum of y (int) {effect}; records without the field are rejected",
+        f"aggregate 'a': max of x (int) {effect}",
+    )
