@@ -35,7 +35,7 @@ def flink_settings(spec: Spec, changes: AggregateChanges = NO_CHANGES) -> dict[s
     """
     if not any(map(measures.distinct_of, (*spec.aggregates, *changes.removed))):
         return {}
-    return {"python.map-state.read-cache-size": "1", "python.map-state.write-cache-size": "32"}
+    return {"python.map-state.read-cache-size": "1", "python.map-state.write-cache-size": "8"}
 
 
 class Windows(BucketState):

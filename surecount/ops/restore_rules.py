@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from types import MappingProxyType
 
 from surecount.config import Job, Pipeline
 from surecount.config.describe import field_text
@@ -22,6 +23,9 @@ from surecount.kafka.partition import TopicPartition
 
 EARLIEST = -2
 """The connector's marker for a partition without a record read, if the source began at the earliest offset."""
+
+_Aggregates = Mapping[str, Aggregate]
+_NONE: _Aggregates = MappingProxyType({})
 
 _ABORTED = ("PrepareAbort", "CompleteAbort")
 
@@ -265,7 +269,7 @@ def refused_successor(
     yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
-def _before_upgrade(run: Run, runs: Sequence[Run]) -> Mapping[str, Aggregate]:
+def _before_upgrade(run: Run, runs: Sequence[Run]) -> _Aggregates:
     """The aggregates of the run before ``run``, unless ``run`` was stopped: a failed upgrade goes back to them."""
     if run.stopped_with is not None or run.snapshot is None:
         return {}
@@ -273,9 +277,7 @@ def _before_upgrade(run: Run, runs: Sequence[Run]) -> Mapping[str, Aggregate]:
     return earlier[-1].pipeline().spec().by_name if earlier else {}
 
 
-def _changes(
-    was: Pipeline, now: Pipeline, job: Job, before: Mapping[str, Aggregate] | None = None
-) -> Iterator[Refusal]:
+def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates = _NONE) -> Iterator[Refusal]:
     """Refuse changes of settings that the stored state depends on: buckets, keys, measures, event id and outputs."""
     if not job.is_relay and was.state.buckets != now.state.buckets:
         yield Refusal(
@@ -284,7 +286,7 @@ def _changes(
             f"set state.buckets = {was.state.buckets}; to change it, give the pipeline another name",
         )
     if job.kind == "aggregate":
-        yield from _aggregates(was, now, before or {})
+        yield from _aggregates(was, now, before_upgrade)
     if job.kind == "ingest" and was.source.id_fields != now.source.id_fields:
         yield Refusal(
             "event_id",
@@ -321,7 +323,7 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
             )
 
 
-def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: Mapping[str, Aggregate]) -> Iterator[Refusal]:
+def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: _Aggregates = _NONE) -> Iterator[Refusal]:
     before = was.spec().by_name
     for aggregate in now.spec().aggregates:
         if (name := aggregate.name) not in before:
