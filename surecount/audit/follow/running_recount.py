@@ -279,7 +279,8 @@ class RunningRecount:
                 rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)
                 rows = rows if chosen is None else rows.only(chosen)
                 if self._accounts:
-                    self._accounts.accept(index, rows, filtered if index == own else 0, sign)
+                    others = (filtered, judged.more_events) if index == own else (0, 0)
+                    self._accounts.accept(index, rows, *others, sign)
                 if sign > 0:
                     table.expect(self._shared(index, rows))
                 else:
