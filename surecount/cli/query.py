@@ -55,10 +55,16 @@ def query(
     all_rows: Annotated[bool, typer.Option("--all", help="Show all rows.")] = False,
     directory: Directory = DEFAULT_DIRECTORY,
     flink: FlinkUrl = None,
+    zone: Annotated[
+        str | None,
+        typer.Option("--zone", metavar="ZONE", help="Read times and group in this zone; default: the aggregate's."),
+    ] = None,
 ) -> None:
     """Show counts and measures from the database of a view.
 
-    They include corrections. Times are in UTC. While the primary database is down, the alternate one answers.
+    They include corrections. While the primary database is down, the alternate one answers.
+
+    Times without an offset, and spans such as days, are in the zone. JSON and CSV have start and end in UTC.
 
     Notes on standard error say up to which event time windows are closed, and if a job is not running.
     """
@@ -74,7 +80,7 @@ def query(
     answers = Answers(loaded)
     asked = queries.parse(
         loaded, aggregate, key=key or (), since=since, until=until, group_by=group_by or (), order=order,
-        limit=100 if limit is None else limit, after=after, former=answers.former,
+        limit=100 if limit is None else limit, after=after, former=answers.former, zone=zone,
     )  # fmt: skip
     if all_rows or (as_csv and limit is None):  # in one snapshot, which pages would not have
         answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT))
@@ -100,6 +106,6 @@ def query(
 def _print_rows(asked: Query, answer: Answer, *, as_csv: bool) -> None:
     if as_csv:
         columns = columns_of(asked, answer.rows)
-        print_csv([*columns], cells_of(answer.rows, columns))
+        print_csv([*columns], cells_of(answer.rows, columns, asked.zone_name))
     else:
         print_table(*table_of(asked, answer.rows))

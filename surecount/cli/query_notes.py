@@ -18,6 +18,7 @@ from surecount.view.answers import FRESH_S, Answer, Answers
 from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import Query
 from surecount.view.sheets import marked
+from surecount.view.spans import local_time
 
 NOT_RUNNING, NO_ANSWER = "not running", "unknown"
 _FLINK_S = 3.0
@@ -55,7 +56,8 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
     if missing := answer.as_of.missing:
         yield f"the database lacks {missing:,} record{'s' * (missing > 1)}: see `surecount doctor`"
     if (covers := answer.covers) is not None and (covers.since, covers.until) != (query.since, query.until):
-        limits = " ".join(f"{word} {at}" for word, at in (("from", covers.since), ("to", covers.until)) if at)
+        bounds = (("from", covers.since), ("to", covers.until))
+        limits = " ".join(f"{word} {local_time(at, answer.zone)}" for word, at in bounds if at)
         is_empty = covers.since is not None and covers.since == covers.until
         covered = "no window starts between them" if is_empty else f"the answer covers the time {limits}"
         yield f"the bounds cut windows: {covered}"

@@ -149,7 +149,8 @@ def print_results(pipeline: Pipeline, results: Results, *, as_csv: bool) -> None
     ordered = sorted(heads, key=lambda column: not is_text(column))
     shown = {column if taken.count(heads[column]) > 1 else heads[column]: column for column in ordered}
     first = 0 if len(results) > 1 else 1
-    lines = ([name, *cells][first:] for name, rows in results.items() for cells in cells_of(rows, shown))
+    cells = {name: cells_of(rows, shown, asked[name].zone_name) for name, rows in results.items()}
+    lines = ([name, *row][first:] for name, rows in cells.items() for row in rows)
     print_csv(["aggregate", *shown][first:], lines)
 
 

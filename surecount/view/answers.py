@@ -12,6 +12,7 @@ import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
+from itertools import islice
 from typing import Any
 
 from sqlalchemy import Connection, select
@@ -23,19 +24,24 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.view.database import Database, RefusedDataError, TooLongError, UnavailableError
 from surecount.view.entries import shape_of
+from surecount.view.fitting import check_range
 from surecount.view.former import read_former
 from surecount.view.layout import read_entries
 from surecount.view.measures import LOWER_BOUND, NOT_MERGED, parts_of
 from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
 from surecount.view.records import Shape, format_ms, moment
-from surecount.view.statements import Selection, around, corrections_of, rows_of
+from surecount.view.spans import Run, runs
+from surecount.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
 from surecount.view.store import read_clock, read_missing, read_positions
 from surecount.view.tables import Entry, Namespace, Tables
+from surecount.view.values import ms_of
 from surecount.view.windows import Windows
 
 FRESH_S = 15.0
 """A database that is behind by less is current."""
 QUERY_S = 10.0
+_MAX_RUNS = 2_000
+"""Enough for the months of 160 years."""
 _NOTES = {
     NOT_MERGED: "distinct is null in rows that cover several keys or windows, as a value may be in more than one; "
     + HOW_TO_ASK,
@@ -99,6 +105,7 @@ class Answer:
     as_of: AsOf
     next: str | None = None
     covers: Range | None = None
+    zone: str = "UTC"
 
     @property
     def notes(self) -> list[str]:
@@ -108,7 +115,8 @@ class Answer:
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
         covers = self.covers and {"from": self.covers.since, "to": self.covers.until}
-        content = {"rows": self.rows, "as_of": asdict(self.as_of), "next": self.next, "covers": covers}
+        content: dict[str, Any] = {"rows": self.rows, "as_of": asdict(self.as_of), "next": self.next, "covers": covers}
+        content |= {} if self.zone == "UTC" else {"zone": self.zone}
         return content | ({"notes": notes} if (notes := self.notes) else {})
 
 
@@ -292,14 +300,31 @@ def _rows(snapshot: Snapshot, query: Query) -> Answer:
     entry = _entry(snapshot, query)
     # Without a key, both tables have the same rows, but only one has distinct counts.
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
-    return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since))
+    spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
+    return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since, spans))
+
+
+def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
+    """The spans of the stored windows that a question is about."""
+    assert query.span is not None
+    first, last = snapshot.connection.execute(starts_of(query, snapshot.tables.all_keys(entry))).one()
+    if first is None:
+        return [Run(0, 1_000)]  # there are no rows
+    check_range(query.aggregate, query.span, query.zone_name, ms_of(first), ms_of(last))
+    spans = list(islice(runs(query.span, query.zone_name, ms_of(first), ms_of(last)), _MAX_RUNS + 1))
+    if len(spans) > _MAX_RUNS:
+        raise BadQueryError(
+            f"group by {query.span}: there are windows from {first} to {last}", "ask for a shorter time"
+        )
+    return spans
 
 
 def _page(snapshot: Snapshot, query: Query, selection: Selection) -> Answer:
     rows = snapshot.connection.execute(selection.statement).all()
     shown = rows[: query.limit]
     more = selection.position(shown[-1]) if len(rows) > len(shown) else None
-    return Answer([selection.to_dict(query, row) for row in shown], snapshot.as_of, more, _covered(snapshot, query))
+    written = [selection.to_dict(query, row) for row in shown]
+    return Answer(written, snapshot.as_of, more, _covered(snapshot, query), query.zone_name)
 
 
 def _covered(snapshot: Snapshot, query: Query) -> Range:

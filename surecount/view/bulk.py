@@ -7,7 +7,7 @@ client is gone.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -48,16 +48,18 @@ class Staged:
             execute(self.connection, f"{where} {source}{conflict}")
             return
         end = self.names.index(END)
-        is_sum = [isinstance(self.table.c[name].type, Exact) for name in self.names]
+        exact = [at for at, name in enumerate(self.names) if isinstance(self.table.c[name].type, Exact)]
+
+        def converted() -> Iterator[list[Any]]:
+            for row in self.rows:
+                if row[end] > kept_since:
+                    values = list(row)
+                    for at in exact:
+                        values[at] = lite_number(row[at])
+                    yield values
+
         driver: Any = self.connection.connection.driver_connection
-        driver.executemany(
-            f"{where} VALUES ({', '.join('?' * len(self.names))}){conflict}",
-            (
-                [lite_number(value) if exact else value for value, exact in zip(row, is_sum, strict=True)]
-                for row in self.rows
-                if row[end] > kept_since
-            ),
-        )
+        driver.executemany(f"{where} VALUES ({', '.join('?' * len(self.names))}){conflict}", converted())
 
     def _conflict(self) -> str:
         """The clause that adds to a window. Its numbers follow its end in ``names``."""

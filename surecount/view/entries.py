@@ -8,6 +8,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from types import NoneType
+from typing import Any
 
 from surecount.engine.spec import Aggregate
 from surecount.view.key_types import BY_CLASS, BY_NAME
@@ -31,6 +32,7 @@ class Entry:
     - ``identity``: if keys may be null, the unique index that takes the place of the primary key.
     - ``types``: type and scale of the measured fields, as the last pipeline file with this aggregate had them.
     - ``parts``: the columns of the measures besides sums, and of marks.
+    - ``calendar``: the aggregate's windows in that file, if they follow a calendar; the zone by its name.
     """
 
     name: str
@@ -41,6 +43,7 @@ class Entry:
     identity: str | None = None
     types: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     parts: Mapping[Part, str] = field(default_factory=dict)
+    calendar: Mapping[str, Any] | None = None
 
     def column(self, role: str, name: str) -> str | None:
         """The column of a part, or with the role ``sum`` that of a sum. None if the tables lack it."""
@@ -49,8 +52,9 @@ class Entry:
     def to_json(self) -> str:
         """Write shape and columns as JSON."""
         fields = [(name, kind.__name__, column) for (name, kind), column in zip(self.shape.key, self.key, strict=True)]
-        content = {"aggregate": self.shape.aggregate, "key": fields, "sum": dict(self.sums)}
+        content: dict[str, Any] = {"aggregate": self.shape.aggregate, "key": fields, "sum": dict(self.sums)}
         content["parts"] = [(*part, column) for part, column in self.parts.items()]
+        content["calendar"] = self.calendar
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
     @classmethod
@@ -61,7 +65,15 @@ class Entry:
         types = {field: (kind, scale) for field, (kind, scale) in content.get("types", {}).items()}
         key = tuple(column for *_, column in content["key"])
         parts = {(role, field): column for role, field, column in content.get("parts", ())}
-        return cls(name, shape, key, content["sum"], content.get("partial"), content.get("identity"), types, parts)
+        partial, identity, calendar = map(content.get, ("partial", "identity", "calendar"))
+        return cls(name, shape, key, content["sum"], partial, identity, types, parts, calendar)
+
+    def described(self, aggregate: Aggregate) -> Entry:
+        """Return the entry with what only the pipeline file tells of an aggregate."""
+        types = {one.name: (one.type, one.scale) for one in aggregate.measured}
+        window = aggregate.calendar
+        calendar = None if window is None else {**vars(window), "zone": window.zone_name}
+        return replace(self, types={**self.types, **types}, calendar=calendar)
 
     def with_sums(self, names: Iterable[Wanted]) -> Entry:
         """Return the entry with columns for these sums and parts, too."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from sqlalchemy import ColumnElement, case, func, literal_column, type_coerce
@@ -9,10 +10,14 @@ from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.sql.functions import FunctionElement
 
 from surecount.view.measures import Role
+from surecount.view.spans import Run
 from surecount.view.tables import COLUMN_TYPES, POSTGRES, Exact, Moment
+from surecount.view.values import format_ms
 
-_LENGTHS = {"minute": 16, "hour": 13, "day": 10, "month": 7}
+_LENGTHS = {"minute": 16, "hour": 13, "day": 10, "month": 7, "year": 4}
 """Times in one span have this number of characters in common."""
+UTC_SPANS = frozenset(_LENGTHS)
+"""The units of :class:`Span`."""
 _REST = "0000-01-01T00:00:00.000Z"
 _DIGITS = 11
 """SQLite adds numbers of so few digits itself. No sum of 90 million of these overflows."""
@@ -35,6 +40,11 @@ _SQL = {
     "greatest number": (f"exact_greatest(max({{0}}) {_INTEGERS}, exact_max({{0}}) {_TEXTS})", "max({0})"),
     "greatest time": ("max({0})", "max({0})"),
     "greatest flag": ("max({0})", "bool_or({0})"),
+    # The start of the step that has the time {0}, if steps of {2} seconds begin {1} seconds after 1970.
+    "step": (
+        "strftime('%Y-%m-%dT%H:%M:%S.000Z', {1} + (strftime('%s', {0}) - ({1})) / {2} * {2}, 'unixepoch')",
+        "to_timestamp({1} + floor((extract(epoch FROM {0}) - ({1})) / {2}) * {2})",
+    ),
     # With 40 more digits than the sum, two different averages never get the same quotient.
     "quotient": ("exact_quotient({0}, {1})", f"{{0}} * 1.{'0' * 40} / nullif({{1}}, 0)"),
 }
@@ -76,6 +86,20 @@ def is_any(flag: ColumnElement[Any]) -> ColumnElement[Any]:
 def average(total: ColumnElement[Any], count: ColumnElement[Any]) -> ColumnElement[Any]:
     """A number that is sorted like the exact average. NULL over no values."""
     return type_coerce(_Sql("quotient", total, count), Exact())
+
+
+def span_start(runs: Sequence[Run], time: ColumnElement[Any]) -> ColumnElement[Any]:
+    """The start of the span of a time, by a binary search in ``runs``. No time is before the first one."""
+
+    def search(low: int, high: int) -> ColumnElement[Any]:
+        # Without parameters: PostgreSQL would not know that GROUP BY has the same ones.
+        if high - low == 1:
+            return _Sql("step", time, *(literal_column(str(ms // 1000)) for ms in runs[low]))
+        middle = (low + high) // 2
+        is_before = time < literal_column(f"'{format_ms(runs[middle].begin_ms)}'")
+        return case((is_before, search(low, middle)), else_=search(middle, high))
+
+    return type_coerce(search(0, len(runs)), Moment())
 
 
 class _Sql(FunctionElement[Any]):
@@ -139,7 +163,7 @@ def _sortable_in_postgres(element: Sortable, compiler: Any, **how: Any) -> str:
 
 
 class Span(FunctionElement[Any]):
-    """The start of the minute, hour, day or month of a time."""
+    """The start of the minute, hour, day, month or year of a time, in UTC."""
 
     type = Moment()
     inherit_cache = True

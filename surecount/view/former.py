@@ -7,11 +7,14 @@ from typing import cast
 
 from sqlalchemy import Connection, select
 
-from surecount.engine.spec import Aggregate, Field, FieldType, Measure
+from surecount.config.zones import zone_names
+from surecount.engine.spec import Aggregate, Field, FieldType, Measure, Window
 from surecount.view.entries import END, START, Entry, age_order
 from surecount.view.key_types import BY_CLASS
 from surecount.view.measures import KINDS
+from surecount.view.spans import span_window
 from surecount.view.tables import Tables
+from surecount.view.values import ms_of
 from surecount.view.windows import Windows
 
 
@@ -25,8 +28,17 @@ def read_former(
             table = tables.all_keys(entry)
             newest = select(table.c[START], table.c[END]).order_by(table.c[START].desc()).limit(1)
             if (window := connection.execute(newest).first()) is not None:
-                former[entry.shape.aggregate] = _aggregate(entry, Windows.like(*window))
+                former[entry.shape.aggregate] = _aggregate(entry, _windows(entry, *window))
     return dict(sorted(former.items()))
+
+
+def _windows(entry: Entry, start: str, end: str) -> Windows:
+    """The calendar that was noted, if the newest window is one of its windows. Or else windows of that length."""
+    if entry.calendar is not None and (name := entry.calendar["zone"]) in zone_names():
+        calendar = Window(**{**entry.calendar, "zone": span_window("day", name).zone})
+        if (noted := Windows(calendar.length_ms, calendar)).around(ms_of(start)) == (ms_of(start), ms_of(end)):
+            return noted
+    return Windows.like(start, end)
 
 
 def _aggregate(entry: Entry, windows: Windows) -> Aggregate:
@@ -45,4 +57,6 @@ def _aggregate(entry: Entry, windows: Windows) -> Aggregate:
         if role == kind.presence
     )
     sums = tuple(map(field, entry.sums))
-    return Aggregate(entry.shape.aggregate, tuple(key), sums, windows.length_ms, others=tuple(others))
+    return Aggregate(
+        entry.shape.aggregate, tuple(key), sums, windows.length_ms, others=tuple(others), calendar=windows.calendar
+    )

@@ -10,9 +10,10 @@ from types import NoneType
 from sqlalchemy import Connection, Table, func, insert, inspect, select, text, update
 from sqlalchemy.schema import CreateSchema, SetColumnComment
 
+from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.view.bulk import execute, identity, quoted
-from surecount.view.entries import home_of
+from surecount.view.entries import home_of, shape_of
 from surecount.view.records import Shape, Wanted
 from surecount.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
 
@@ -122,10 +123,12 @@ def grow(
     return entries
 
 
-def note_types(connection: Connection, tables: Tables, types: Mapping[Shape, Mapping[str, tuple[str, int]]]) -> None:
-    """Keep type and scale of measured fields, for questions about aggregates that the pipeline file no longer has."""
-    for shape, old in _locked_entries(connection, tables).items():
-        _change(connection, tables, old, replace(old, types={**old.types, **types.get(shape, {})}))
+def note_types(connection: Connection, tables: Tables, aggregates: Iterable[Aggregate]) -> None:
+    """Keep types and calendars, for questions about aggregates that the pipeline file no longer has."""
+    entries = _locked_entries(connection, tables)
+    for aggregate in aggregates:
+        if (old := entries.get(shape_of(aggregate))) is not None:
+            _change(connection, tables, old, old.described(aggregate))
 
 
 def _locked_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:

@@ -7,6 +7,7 @@ Columns are called ``ROLE.FIELD``, as the parts of :mod:`surecount.view.measures
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from sqlalchemy import ColumnElement, Table, case, cast, false, func, literal_column, null, or_, true
@@ -25,6 +26,7 @@ from surecount.view.measures import (
     mark_of,
 )
 from surecount.view.tables import Exact
+from surecount.view.values import number
 
 Columns = dict[str, ColumnElement[Any]]
 
@@ -32,11 +34,12 @@ _MARKS = (LOWER_BOUND, NOT_MERGED, PARTIAL_MEASURES)
 _ONE: ColumnElement[Any] = literal_column("1")
 
 
-def selected(aggregate: Aggregate, table: Table, entry: Entry, *, is_grouped: bool) -> Columns:
+@lru_cache(maxsize=64)  # building them takes longer than a small question
+def selected(aggregate: Aggregate, table: Table, *, is_grouped: bool) -> Mapping[str, ColumnElement[Any]]:
     """The columns of all measures of an aggregate."""
     columns: Columns = {}
     for measure in aggregate.measures:
-        stored = _stored(measure, table, entry)
+        stored = _stored(measure, table, table.info["entry"])
         if not KINDS[measure.kind].is_mergeable and is_grouped:
             values, marks = _of_one_row(measure, stored)
         else:
@@ -50,8 +53,8 @@ def selected(aggregate: Aggregate, table: Table, entry: Entry, *, is_grouped: bo
 
 def members(aggregate: Aggregate, values: Mapping[str, Any], marks: list[str]) -> dict[str, Any]:
     """Write the columns of a row as its members ``sum``, ``min`` and so on. ``marks`` are from :func:`marks_in`."""
-    row: dict[str, Any] = {"sum": {}}
-    for measure in aggregate.measures:
+    row: dict[str, Any] = {"sum": {field.path: number(values[f"sum.{field.path}"], field) for field in aggregate.sums}}
+    for measure in aggregate.others:
         kind, name = KINDS[measure.kind], measure.field.name
         for member, value in kind.shown(
             measure.field, *[values[f"{role}.{name}"] for role in kind.shown_roles]

@@ -9,7 +9,7 @@ from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate, Field
 from surecount.view.key_types import BY_NAME
 from surecount.view.measures import AVERAGE_DECIMALS, LATEST_TIME, LOWER_BOUND, NOT_MERGED, PARTIAL_MEASURES
-from surecount.view.queries import MAX_CSV_ROWS, MAX_ROWS
+from surecount.view.queries import MAX_CSV_ROWS, MAX_ROWS, UNITS
 from surecount.view.windows import Windows
 
 _VALUES: dict[str, dict[str, Any]] = {
@@ -92,17 +92,19 @@ def _operation(summary: str, schema: dict[str, Any]) -> dict[str, Any]:
 def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]]:
     fields = [field.path for field in aggregate.key]
 
+    zone, spans = {**_TEXT, "default": aggregate.window.zone_name}, ", ".join(Windows.of(aggregate).spans)
+    groups = {"type": "array", "items": {"enum": [*dict.fromkeys([*fields, *UNITS])]}}
+
     def parameter(name: str, text: str, schema: dict[str, Any]) -> dict[str, Any]:
         return {"name": name, "in": "query", "description": text, "schema": schema}
 
     found = [
         parameter("key", f"FIELD=VALUE, with a field of {', '.join(fields)}", {"type": "array", "items": _TEXT}),
-        parameter("from", "windows that start at this time or later", _TIME),
-        parameter("to", "windows that start before this time", _TIME),
-        parameter(
-            "group_by", "add up by these", {"type": "array", "items": {"enum": [*fields, *Windows.of(aggregate).spans]}}
-        ),
-        parameter("order", "a column; with - the largest first", _TEXT),
+        parameter("from", "windows that start at this time or later; a date or a time", _TEXT),
+        parameter("to", "windows that start before this time; a date or a time", _TEXT),
+        parameter("zone", "the time zone of spans, and of times without an offset", zone),
+        parameter("group_by", f"merge by these; in the aggregate's zone, these spans fit: {spans}", groups),
+        parameter("order", "a column, such as count or max.FIELD; with - the largest first", _TEXT),
         parameter("limit", "rows", {"type": "integer", "minimum": 1, "maximum": MAX_ROWS, "default": 1000}),
         parameter("after", "`next` of the page before", _TEXT),
     ]
@@ -128,7 +130,8 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
     rows = {"type": "array", "items": {"type": "object", "properties": row, "additionalProperties": False}}
     parts = {"rows": rows, "as_of": _AS_OF, "next": {"type": ["string", "null"]}, "covers": _COVERS}
     notes = {"type": "array", "items": _TEXT, "description": "why measures are null or not exact, and how to ask"}
-    return {"type": "object", "properties": parts | {"notes": notes}}
+    zone = {**_TEXT, "description": "the zone of the question, unless it is UTC; times in answers are always in UTC"}
+    return {"type": "object", "properties": parts | {"zone": zone, "notes": notes}}
 
 
 def _measures(aggregate: Aggregate) -> dict[str, dict[str, Any]]:

@@ -8,26 +8,24 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 from surecount.config import Pipeline
+from surecount.config.zones import check_zone
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
+from surecount.view.fitting import BadQueryError, check_bound, check_span
 from surecount.view.key_types import BY_NAME, KeyValue
 from surecount.view.measures import KINDS
 from surecount.view.records import UnreadableError, is_cut, key_text, stored_key
+from surecount.view.spans import UNITS, instant
 from surecount.view.tables import COUNT, LATE, moment_of
-from surecount.view.windows import UNITS, Windows
 
 __all__ = ["MAX_CSV_ROWS", "MAX_ROWS", "UNITS", "BadQueryError", "Query", "columns", "not_mergeable", "parse"]
 
 MAX_ROWS = 10_000
 MAX_CSV_ROWS = 100_000
 """The limit of a download over HTTP, which has no pages."""
-
-
-class BadQueryError(SurecountError):
-    """A question that cannot be answered. The hint says what would be right."""
 
 
 @dataclass(frozen=True)
@@ -41,6 +39,7 @@ class Query:
     - ``order``, ``descending``: the column to sort by, as in :func:`columns`. By default, rows are in order of time and
       key.
     - ``after``: the text that marks the end of the page before.
+    - ``zone``: the zone of ``span``; None is the aggregate's. ``since`` and ``until`` are in UTC.
     """
 
     aggregate: Aggregate
@@ -53,6 +52,12 @@ class Query:
     descending: bool = False
     limit: int = 1_000
     after: str | None = None
+    zone: str | None = None
+
+    @property
+    def zone_name(self) -> str:
+        """The zone of spans and local times."""
+        return self.zone or self.aggregate.window.zone_name
 
     @property
     def is_grouped(self) -> bool:
@@ -116,10 +121,12 @@ def parse(
     limit: int = 1_000,
     after: str | None = None,
     former: Callable[[], Mapping[str, Aggregate]] = dict,
+    zone: str | None = None,
 ) -> Query:
     """Read a question: ``key`` has texts like ``customer=ada``. Raises BadQueryError.
 
     ``aggregate`` may be None if the pipeline has only one. For a name that it does not have, ``former`` is asked.
+    Spans, and times without an offset, are in ``zone``, or else in the aggregate's zone.
     """
     found = _aggregate(pipeline, aggregate, former)
     fields, span = _groups(found, group_by)
@@ -130,10 +137,17 @@ def parse(
         name, value = _key_value(found, text)
         if values.setdefault(name, value) != value:
             raise BadQueryError(f"key {name}: two values", "ask for one, or leave the field out and group by it")
+    zone = _zone(zone) or found.window.zone_name
+    since, until = _time("from", since, zone), _time("to", until, zone)
+    if span is not None:
+        check_span(found, span, zone, since, until)
+    for name, bound in (("from", since), ("to", until)):
+        if bound is not None:
+            check_bound(found, name, bound, zone)
     query = Query(
-        found, values, _time("from", since), _time("to", until), fields, span,
+        found, values, since, until, fields, span,
         None if order is None else _order(found, order.removeprefix("-"), has_times=span is not None or not fields),
-        (order or "").startswith("-"), limit, after,
+        (order or "").startswith("-"), limit, after, zone,
     )  # fmt: skip
     if query.is_grouped and not query.is_order_mergeable and len({*values, *fields}) < len(found.key):
         raise not_mergeable(query, "keys")
@@ -170,13 +184,17 @@ def _groups(aggregate: Aggregate, group_by: Sequence[str]) -> tuple[tuple[str, .
     spans = {name for name in group_by if name not in fields}
     if len(spans) > 1:
         raise BadQueryError(f"group by {' and '.join(sorted(spans))}: two spans of time", "choose one of them")
-    span, windows = next(iter(spans), None), Windows.of(aggregate)
-    if span is not None and span not in windows.spans:
-        raise BadQueryError(
-            f"group by {span}: {aggregate.name} has {windows}, which do not fit into {span}s",
-            f"group by {' or '.join(windows.spans)}, or add an aggregate with shorter windows",
-        )
-    return tuple(dict.fromkeys(name for name in group_by if name in fields)), span
+    return tuple(dict.fromkeys(name for name in group_by if name in fields)), next(iter(spans), None)
+
+
+def _zone(name: str | None) -> str | None:
+    if name is not None:
+        try:
+            check_zone(name[:100])
+        except ValueError as error:
+            problem, _, hint = str(error).rpartition("; ")
+            raise BadQueryError(f"zone: {problem}", hint) from None
+    return name
 
 
 def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:
@@ -220,12 +238,12 @@ def _key_value(aggregate: Aggregate, text: str) -> tuple[str, KeyValue]:
         raise BadQueryError(f"key {name}: not a valid text", "write it in UTF-8") from error
 
 
-def _time(name: str, text: str | None) -> str | None:
+def _time(name: str, text: str | None, zone: str) -> str | None:
     if text is None:
         return None
     try:
         at = datetime.fromisoformat(text)
-        return moment_of(at if at.tzinfo else at.replace(tzinfo=UTC))
+        return moment_of(at) if at.tzinfo else instant(at, zone)
     except (ValueError, OverflowError) as error:
         raise BadQueryError(
             f"{name} {text!r}: not a time", "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"

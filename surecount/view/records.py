@@ -12,7 +12,7 @@ import re
 from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache
-from itertools import chain
+from itertools import chain, repeat
 from types import NoneType
 from typing import Any, NamedTuple
 
@@ -40,6 +40,8 @@ _MAX_INT64 = (1 << 63) - 1
 _MAX_COUNT = 1 << 48
 """No job counts so many records in one window. A larger count would soon overflow the totals, which have 64 bits."""
 _INDEX_BYTES = 2_400
+_PLAIN_MEMBERS = 6
+"""A result with only count and sums has so many members. It is read without a look for other measures."""
 
 Key = tuple[KeyValue, ...]
 Wanted = str | Part
@@ -102,10 +104,11 @@ class Total:
         if not self.count:
             self.sums, self.parts = other.sums, other.parts
         else:
-            mine, theirs, self.sums = self.sums, other.sums, {}  # a correction may share the old dict
-            for name in mine:
-                if name in theirs:
-                    self.sums[name] = add(mine[name], theirs[name])
+            sums, theirs = {}, other.sums  # a new dict: a correction may share the old one
+            for name, mine in self.sums.items():
+                if (more := theirs.get(name)) is not None:
+                    sums[name] = mine + more if type(mine) is int and type(more) is int else EXACT.add(mine, more)
+            self.sums = sums
             if self.parts or other.parts:
                 self.parts = merged(self.parts, other.parts)
         self.count += other.count
@@ -228,10 +231,10 @@ def read(value: bytes | None) -> Window:
             raise UnreadableError("its late_by_ms is not an integer of 64 bits")
         if type(is_partial := record.get("partial", False)) is not bool:
             raise UnreadableError("its partial is not a boolean")
-        values = tuple([stored_key(part, len(key)) for part in key.values()])
+        values = tuple(map(stored_key, key.values(), repeat(len(key))))
         amounts = {name: value if type(value) is int else amount(value) for name, value in sums.items()}
         parts: Parts = {}
-        if not MEMBERS.isdisjoint(record):
+        if len(record) > _PLAIN_MEMBERS and not MEMBERS.isdisjoint(record):
             parts = read_parts(record)
             _check_names(*{name for _, name in parts})
             is_partial = is_partial and not record.get(PARTIAL_MEASURES)
@@ -244,7 +247,8 @@ def _parse(value: bytes) -> dict[str, Any]:
     """Parse JSON with exact numbers. orjson is faster, but rounds those with a fraction or of more than 64 bits."""
     try:
         record: dict[str, Any] = orjson.loads(value)
-        if float not in map(type, record["sum"].values()) and (MEMBERS.isdisjoint(record) or not _has_float(record)):
+        is_plain = len(record) == _PLAIN_MEMBERS or MEMBERS.isdisjoint(record)
+        if not (float in map(type, record["sum"].values()) if is_plain else _has_float(record)):
             return record
     except orjson.JSONDecodeError:
         pass

@@ -20,6 +20,7 @@ from starlette.requests import Request
 from starlette.responses import FileResponse, Response
 from starlette.routing import Route
 
+from surecount.config.describe import window_text
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.http_server import LOCAL
@@ -40,7 +41,17 @@ _HEADERS = {
     "Cache-Control": "no-cache",
 }
 _FILES = {"/": "index.html"} | {
-    f"/{name}": name for name in ("page.js", "show.js", "chart.js", "page.css", "uPlot.iife.min.js", "uPlot.min.css")
+    f"/{name}": name
+    for name in (
+        "page.js",
+        "show.js",
+        "chart.js",
+        "clock.js",
+        "measures.js",
+        "page.css",
+        "uPlot.iife.min.js",
+        "uPlot.min.css",
+    )
 }
 
 
@@ -137,6 +148,9 @@ def _described(aggregate: Aggregate) -> dict[str, Any]:
             for kind, measures in groupby(aggregate.others, attrgetter("kind"))
         },
         "window_ms": aggregate.window_ms,
+        "window": window_text(aggregate.window),
+        "zone": aggregate.window.zone_name,
+        "types": {field.name: field.type for field in aggregate.measured},
         "spans": Windows.of(aggregate).spans,
     }
 
@@ -156,7 +170,7 @@ def _csv(answers: Answers, query: queries.Query) -> Response:
             "ask for a shorter time or a longer span, or run `surecount query --csv`",
         )
     columns = columns_of(query, answer.rows)
-    text = csv_line(columns) + "".join(map(csv_line, cells_of(answer.rows, columns)))
+    text = csv_line(columns) + "".join(map(csv_line, cells_of(answer.rows, columns, query.zone_name)))
     headers = {"Content-Disposition": f'attachment; filename="{query.aggregate.name}.csv"'}
     if answer.covers is not None:
         bounds = {"Covers-From": answer.covers.since, "Covers-To": answer.covers.until}
@@ -177,7 +191,7 @@ def _check_token(request: Request, token: str | None) -> None:
 
 def _parse(answers: Answers, request: Request, *, without: Collection[str] = ()) -> queries.Query:
     given = request.query_params
-    known = {"key", "from", "to", "limit", "after", "group_by", "order"} - {*without}
+    known = {"key", "from", "to", "limit", "after", "group_by", "order", "zone"} - {*without}
     if unknown := [name for name in given if name not in known]:
         raise queries.BadQueryError(f"{unknown[0]!r}: no such parameter", f"choose from {', '.join(sorted(known))}")
     limit = given.get("limit", "1000")
@@ -185,7 +199,7 @@ def _parse(answers: Answers, request: Request, *, without: Collection[str] = ())
         answers.pipeline, request.path_params["aggregate"], key=given.getlist("key"), since=given.get("from"),
         until=given.get("to"), group_by=given.getlist("group_by"), order=given.get("order"),
         limit=int(limit) if limit.isdecimal() and len(limit) < 9 else 0, after=given.get("after"),
-        former=answers.former,
+        former=answers.former, zone=given.get("zone"),
     )  # fmt: skip
 
 

@@ -11,11 +11,13 @@ from surecount.view import queries
 from surecount.view.entries import PARTIAL
 from surecount.view.measures import LATEST_TIME, LOWER_BOUND, PARTIAL_MEASURES
 from surecount.view.queries import Query
+from surecount.view.spans import local_time
 
 Row = Mapping[str, Any]
 Rows = Sequence[Row]
 
 _MARKS = (LOWER_BOUND, PARTIAL_MEASURES, PARTIAL)
+_LOCAL_START = "local_start"
 _DETAILS = {"avg": ("avg_sum", "avg_count"), "latest": (LATEST_TIME,)}
 """The columns that CSV has beside a measure."""
 
@@ -41,6 +43,8 @@ def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> d
         kind, _, field = column.partition(".")
         for role in _DETAILS.get(kind, ()) if with_details else ():
             add(f"{role}.{field}")
+    if with_details and query.zone_name != "UTC" and "start" in known.values():
+        add(_LOCAL_START)
     for mark in _MARKS:
         if any(mark in row for row in rows):
             add(mark)
@@ -52,30 +56,35 @@ def is_text(column: str, aggregate: Aggregate | None = None) -> bool:
     kind, _, name = column.partition(".")
     if kind == "latest" and aggregate is not None:
         return any(field.name == name and field.type in ("string", "bool", "any") for field in aggregate.measured)
-    return kind in ("start", "end", "key", *_MARKS)
+    return kind in ("start", "end", "key", _LOCAL_START, *_MARKS)
 
 
 def table_of(query: Query, rows: Rows) -> tuple[list[str], list[str], list[list[Cell]]]:
-    """The heads of texts, the heads of numbers, and the cells of a table for people."""
+    """The heads of texts, the heads of numbers, and the cells of a table for people, with local times."""
     columns = columns_of(query, rows, with_details=False)
     texts = {head: column for head, column in columns.items() if is_text(column, query.aggregate)}
     numbers = {head: column for head, column in columns.items() if head not in texts}
-    return [*texts], [*numbers], list(cells_of(rows, texts | numbers, no_marks="-"))
+    shown = {head: f"local_{column}" if column in ("start", "end") else column for head, column in texts.items()}
+    return [*texts], [*numbers], list(cells_of(rows, shown | numbers, query.zone_name, no_marks="-"))
 
 
-def cells_of(rows: Rows, columns: Mapping[str, str], *, no_marks: Cell = None) -> Iterator[list[Cell]]:
+def cells_of(
+    rows: Rows, columns: Mapping[str, str], zone: str = "UTC", *, no_marks: Cell = None
+) -> Iterator[list[Cell]]:
     """The cells of each row. A column that a row lacks is None."""
-    readers = [_reader(column, no_marks) for column in columns.values()]
+    readers = [_reader(column, zone, no_marks) for column in columns.values()]
     for row in rows:
         yield [read(row) for read in readers]
 
 
-def _reader(column: str, no_marks: Cell) -> Callable[[Row], Cell]:
+def _reader(column: str, zone: str, no_marks: Cell) -> Callable[[Row], Cell]:
     member, _, field = column.partition(".")
     if member in _DETAILS["avg"]:
         return lambda row: (row.get("avg_of", {}).get(field) or {}).get(member.removeprefix("avg_"))
     if member in (LOWER_BOUND, PARTIAL_MEASURES):
         return lambda row: " ".join(marked(row, member)) or no_marks
+    if member.startswith("local_"):
+        return lambda row: local_time(row[member.removeprefix("local_")], zone)
     if field:
         return lambda row: row.get(member, {}).get(field)
     return lambda row: row.get(member, False)

@@ -30,16 +30,16 @@ from sqlalchemy import (
 )
 
 from surecount.engine.reasons import RejectedError
-from surecount.view.expressions import Sortable, Span, Total, average, is_any
+from surecount.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, span_start
 from surecount.view.measure_columns import Columns, marks_in, members, selected
 from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import BadQueryError, Query, not_mergeable
 from surecount.view.records import UnreadableError, amount, int64, moment, shown_key
+from surecount.view.spans import Run, leaves_span
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Exact, Moment
 from surecount.view.values import number
-from surecount.view.windows import leaves_span
 
-__all__ = ["Selection", "around", "corrections_of", "number", "rows_of"]
+__all__ = ["Selection", "around", "corrections_of", "needs_runs", "number", "rows_of", "starts_of"]
 
 _LAST_END = "last_end"
 _MOST_MERGED = "most_merged"
@@ -57,10 +57,15 @@ class Selection:
     def _marks(self) -> list[str]:
         return marks_in(self.columns)
 
+    @cached_property
+    def _key(self) -> dict[str, str]:
+        return {name.removeprefix("key."): name for name in self.columns if name.startswith("key.")}
+
     def to_dict(self, query: Query, row: Sequence[Any]) -> dict[str, Any]:
         """Convert a row to JSON. Raises BadQueryError if its windows leave its span, or its order is undefined."""
         values = dict(zip(self.columns, row, strict=True))
-        if _LAST_END in values and query.span and leaves_span(query.span, values["start"], values[_LAST_END]):
+        span = query.span if _LAST_END in values else None
+        if span and leaves_span(span, values["start"], values[_LAST_END], query.zone_name):
             raise BadQueryError(
                 f"group by {query.span}: a window that starts in the {query.span} from {values['start']} ends after "
                 f"it, at {values[_LAST_END]}",
@@ -71,7 +76,7 @@ class Selection:
         measures = members(query.aggregate, values, self._marks)
         if values.get("partial"):  # all of it
             measures.pop(PARTIAL_MEASURES, None)
-        key = {name.removeprefix("key."): shown_key(values[name]) for name in self.columns if name.startswith("key.")}
+        key = {field: shown_key(values[name]) for field, name in self._key.items()}
         return {
             **({"key": key} if key else {}),
             **{name: values[name] for name in ("start", "end") if name in values},
@@ -87,9 +92,9 @@ class Selection:
         return base64.urlsafe_b64encode(text.encode()).decode()
 
 
-def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None) -> Selection:
-    """Select the rows of a question from the windows of an aggregate."""
-    groups, numbers = _parts(query, table, entry)
+def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, runs: Sequence[Run] = ()) -> Selection:
+    """Select the rows of a question from the windows of an aggregate. ``runs`` has its spans, if :func:`needs_runs`."""
+    groups, numbers = _parts(query, table, entry, runs)
     columns = groups | numbers
     if query.order and query.order.startswith("avg."):
         field = query.order.removeprefix("avg.")
@@ -121,17 +126,31 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None) ->
     return Selection(statement.limit(literal(query.limit + 1, BigInteger)), tuple(columns), order)
 
 
-def _parts(query: Query, table: Table, entry: Entry) -> tuple[Columns, Columns]:
+def needs_runs(query: Query) -> bool:
+    """Whether the spans of a question must be computed first. Databases only compute some in UTC."""
+    return query.span not in (None, "window") and not (query.zone_name == "UTC" and query.span in UTC_SPANS)
+
+
+def starts_of(query: Query, table: Table) -> Select[Any]:
+    """Select the first and the last start of a window between the bounds of a question."""
+    start = table.c[START]
+    starts = select(start).where(*_between(query, table)).limit(1)
+    return select(*(starts.order_by(order).scalar_subquery() for order in (start, start.desc())))
+
+
+def _parts(query: Query, table: Table, entry: Entry, runs: Sequence[Run]) -> tuple[Columns, Columns]:
     """The columns that identify a row, and its numbers."""
     start: ColumnElement[Any] = table.c[START]
-    measures = selected(query.aggregate, table, entry, is_grouped=query.is_grouped)
+    measures = selected(query.aggregate, table, is_grouped=query.is_grouped)
     if not query.is_grouped:
         numbers: Columns = {COUNT: table.c[COUNT], LATE: table.c[LATE], **measures}
         if entry.partial is not None:
             numbers["partial"] = table.c[entry.partial]
         return {"start": start, **_keys(table, entry), "end": table.c[END]}, numbers
     groups: Columns = {}
-    if query.span:
+    if needs_runs(query):
+        groups["start"] = span_start(runs, start)
+    elif query.span:
         groups["start"] = start if query.span == "window" else Span(query.span, start)
     for name in query.fields:
         groups[f"key.{name}"] = _keys(table, entry)[f"key.{name}"]
@@ -147,7 +166,7 @@ def corrections_of(query: Query, table: Table, entry: Entry, kept_since: str | N
     """Select the newest corrections of the windows that a question is about."""
     columns: Columns = {
         **_keys(table, entry), "start": table.c[START], "end": table.c[END], COUNT: table.c[COUNT],
-        LATE_BY: table.c[LATE_BY], **selected(query.aggregate, table, entry, is_grouped=False),
+        LATE_BY: table.c[LATE_BY], **selected(query.aggregate, table, is_grouped=False),
         "partition": table.c.partition, "offset": table.c.kafka_offset,
     }  # fmt: skip
     order = ("start", "partition", "offset")
@@ -179,6 +198,11 @@ def _conditions(query: Query, table: Table, entry: Entry, kept_since: str | None
     where = [_keys(table, entry)[f"key.{name}"] == value for name, value in query.key.items()]
     if kept_since is not None:  # older windows may be half deleted
         where.append(table.c[END] > kept_since)
+    return [*where, *_between(query, table)]
+
+
+def _between(query: Query, table: Table) -> list[ColumnElement[bool]]:
+    where = []
     if query.since is not None:
         where.append(table.c[START] >= query.since)
     if query.until is not None:

@@ -122,11 +122,10 @@ class Store:
             return read_clock(self._connection)
 
     def note_types(self, aggregates: Iterable[Aggregate]) -> None:
-        """Keep the types of these aggregates' measured fields with their tables."""
-        types = {shape_of(one): {field.name: (field.type, field.scale) for field in one.measured} for one in aggregates}
-        if any(not fields.items() <= self.entries[shape].types.items() for shape, fields in types.items()):
+        """Keep the types of these aggregates' measured fields, and their calendars, with their tables."""
+        if changed := [one for one in aggregates if (entry := self.entries[shape_of(one)]).described(one) != entry]:
             with self._database.begin(self._connection):
-                layout.note_types(self._connection, self.tables, types)
+                layout.note_types(self._connection, self.tables, changed)
 
     def write(self, batch: Batch, was: Positions, now: Positions) -> None:
         """Add a batch, and move positions from ``was`` to ``now``.

@@ -27,7 +27,7 @@ def add(one: Amount, other: Amount) -> Amount:
     """Add two sums exactly. A decimal keeps its scale."""
     if type(one) is int and type(other) is int:
         return one + other
-    return EXACT.add(Decimal(one), Decimal(other))
+    return EXACT.add(one, other)
 
 
 def amount(value: object) -> Decimal:
@@ -79,3 +79,8 @@ def format_ms(ms: int) -> str:
     """Write a time in ms since 1970 as :func:`moment` does."""
     at = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=ms)
     return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def ms_of(time: str) -> int:
+    """Read a time in :func:`moment`'s format as ms since 1970."""
+    return round(datetime.fromisoformat(time).timestamp() * 1000)

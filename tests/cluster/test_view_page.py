@@ -25,6 +25,7 @@ from tests.support import healthy_pipeline as healthy
 from tests.support.chromium import PHONE, SCREEN, cut_off, is_light, running_chromium
 from tests.support.filled_view import fill, result, shop
 from tests.support.installed import needs_chromium
+from tests.support.measured_view import encoded, event, output
 from tests.support.pipelines import KEPT_LOGS
 from tests.support.rejects import reject
 
@@ -271,6 +272,75 @@ def test_days_are_chosen_and_downloaded_also_of_a_former_aggregate(browser: Brow
         rows = csv.DictReader(download.value.path().read_text().splitlines())
         assert [(row["amount"], row["partial"]) for row in rows] == [("20", "false"), ("300", "true")]
         page.screenshot(path=KEPT_LOGS / "view-page" / "days.png", full_page=True)
+
+
+def test_measures_are_shown_with_their_marks_in_a_zone(browser: Browser, tmp_path: Path) -> None:
+    word = {"field": "word", "type": "string"}
+    kinds = {"sum": ["n"], "min": ["n"], "max": ["n"], "avg": ["n"], "latest": [word], "distinct": [word]}
+    pipeline, markup = shop({"store": f"sqlite:///{tmp_path}/shop.db"}, **kinds), "<img src=x onerror=alert(1)>"
+    fill(pipeline, pipeline.view, [], behind_s=-3_600)
+    records = [
+        output([event(who, hour, n=n * (hour % 7 + 1), word=f"w{n}") for n in range(size)])
+        for who, size in (("ada", 4), ("bob", 2))
+        for hour in range(1, 49)
+    ]
+    records += [
+        output([event(n=10**20, word="1234")], partial=True, partial_measures={"max": ["n"]}),
+        output([event(hour=48, ms=1, n=1, word=markup)], [], distinct={"word": 0}, lower_bound={"distinct": ["word"]}),
+    ]
+    fill(pipeline, pipeline.view, encoded(*records), behind_s=-3_600)
+    with opened(browser, pipeline) as page:
+        page.get_by_role("combobox", name="Show").select_option("max of n")
+        top, history, series = (section(page, name) for name in ("Top keys", "One key", "Over time"))
+        expect(top).to_contain_text("cannot be added up")
+        assert cells(page, "Top keys")[0][4:6] == ["0", f"{10**20:,} (partial)"]
+        assert cells(page, "Top keys")[0][7:] == [markup, "–"]
+        page.get_by_role("button", name="ada").click()
+        expect(history).to_contain_text("marks a lower bound")
+        assert cells(page, "One key")[0] == ["2026-02-02 22:00", "5", "43", "0", "21", "8.6", markup, "≥ 4"]
+        assert cells(page, "One key")[-1][-2:] == ["1234", "1"]
+
+        page.get_by_role("combobox", name="Time zone").fill("Europe/Berlin")
+        page.keyboard.press("Tab")
+        page.get_by_role("combobox", name="For each").select_option("day")
+        page.get_by_label("First day").fill("2026-02-01")
+        expect(series).to_contain_text("Covers the time from 2026-02-01 00:00 Europe/Berlin")
+        expect(history).to_contain_text("2026-02-02 23:00")
+        page.get_by_text("As a table").click()
+        expect(series.get_by_role("table").last.get_by_role("row")).to_have_count(3)
+        expect(series.get_by_role("table").last).to_contain_text("2026-02-02 00:00")
+        page.screenshot(path=KEPT_LOGS / "view-page" / "measures.png", full_page=True)
+
+        page.get_by_role("combobox", name="Show").select_option("distinct word")
+        page.get_by_role("combobox", name="For each").select_option("window")
+        expect(series).to_contain_text("Only the key ada, 1")
+        expect(series).to_contain_text("≥ 4")
+        expect(top).to_contain_text("window (Europe/Berlin)")
+        page.screenshot(path=KEPT_LOGS / "view-page" / "distinct.png", full_page=True)
+
+
+def test_calendar_windows_begin_in_their_zone_and_another_one_is_refused(browser: Browser, tmp_path: Path) -> None:
+    pipeline = shop({"store": f"sqlite:///{tmp_path}/shop.db"}, window="1 month", zone="Europe/Berlin")
+    months = [result("2026-01-31T23:00", 28, 1), result("2026-02-28T23:00", 31 - 1 / 24, 20)]
+    fill(pipeline, pipeline.view, months)
+    listener = listen("127.0.0.1", 0)
+    with Server(application(Answers(pipeline)), [listener], max_connections=64), browser.new_context() as context:
+        page = context.new_page()  # not opened(): the browser logs a refusal as an error
+        page.goto(f"{listener.url}/")
+        zone = page.get_by_role("combobox", name="Time zone")
+        expect(zone).to_have_value("Europe/Berlin")
+        assert page.locator("#span option:enabled").all_inner_texts() == ["window", "month", "year"]
+        page.get_by_role("button", name="ada").click()
+        assert [row[0] for row in cells(page, "One key")] == ["2026-03-01 00:00", "2026-02-01 00:00"]
+        page.screenshot(path=KEPT_LOGS / "view-page" / "months.png", full_page=True)
+        page.get_by_role("combobox", name="For each").select_option("month")
+        for name, refusal in (
+            ("Asia/Tokyo", "do not fit into months in Asia/Tokyo"),
+            ("<b>", "'<b>' is not a time zone"),
+        ):
+            zone.fill(name)
+            zone.blur()
+            expect(section(page, "Over time")).to_contain_text(refusal)
 
 
 def test_long_keys_are_shortened_and_no_table_is_cut_on_a_phone(browser: Browser, pipeline: Pipeline) -> None:

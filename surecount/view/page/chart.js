@@ -1,15 +1,17 @@
 // The bars of the page.
-import { find, iso, marked, number } from "./show.js";
+import { local, shownZone } from "./clock.js";
+import { textOf, valueOf } from "./measures.js";
+import { find, marked, number } from "./show.js";
 
 const HEIGHT = 240;
 const state = { chart: null, rows: [] };
 
-// `amount` reads the height of a bar from a row, `label` names it, and `spanMs` is the time of one bar.
-export function draw(rows, { label, amount, spanMs, withLate }) {
+// `measure` is the height of a bar, and `spanMs` its usual time.
+export function draw(rows, { measure, spanMs, withLate }) {
   const container = find("series");
   const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  const look = JSON.stringify([label, spanMs, withLate, color("--text")]);
-  const data = [rows.map((row) => Date.parse(row.start) / 1000), rows.map((row) => Number(amount(row) ?? 0))];
+  const look = JSON.stringify([measure, spanMs, withLate, shownZone(), color("--text")]);
+  const data = [rows.map((row) => Date.parse(row.start) / 1000), rows.map((row) => valueOf(row, measure) ?? null).map((value) => value && Number(value))];
   if (withLate) data.push(rows.map((row) => row.late || null));
   state.rows = rows;
   if (state.chart?.look === look) return state.chart.plot.setData(data);
@@ -19,14 +21,14 @@ export function draw(rows, { label, amount, spanMs, withLate }) {
   const bars = uPlot.paths.bars({ size: [0.8, 60] });
   const series = (name, stroke, text) => ({
     label: name, stroke, fill: stroke, width: 0, paths: bars, points: { show: false },
-    value: (_plot, _value, _series, index) => number(text(pointed(index))),
+    value: (_plot, _value, _series, index) => text(pointed(index)),
   });
   // The row under the pointer, or else the newest.
-  const pointed = (index) => state.rows[index ?? state.rows.length - 1] ?? { sum: {} };
-  const days = (at) => iso(at * 1000).slice(0, 10);
+  const pointed = (index) => state.rows[index ?? state.rows.length - 1] ?? {};
+  const days = (at) => local(at * 1000).slice(0, 10);
   const ticks = (_plot, found, _axis, _space, step) => found.map((at, index) => {
     if (step >= 86400) return days(at);
-    return iso(at * 1000).slice(11, step < 60 ? 19 : 16) + (index && days(at) === days(found[index - 1]) ? "" : `\n${days(at)}`);
+    return local(at * 1000).slice(11, step < 60 ? 19 : 16) + (index && days(at) === days(found[index - 1]) ? "" : `\n${days(at)}`);
   });
   // Not the range that uPlot proposes: around a single time, that is 1,000 days.
   const range = ({ data: [times] }) => {
@@ -34,14 +36,14 @@ export function draw(rows, { label, amount, spanMs, withLate }) {
     return times.length ? [times[0] - room, times.at(-1) + room] : [null, null];
   };
   const plot = new uPlot({
-    width: container.clientWidth, height: HEIGHT, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), "Etc/UTC"),
+    width: container.clientWidth, height: HEIGHT, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), shownZone()),
     padding: [16, 36, 0, 0], // for the last date
     cursor: { drag: { x: false, y: false } },
     scales: { x: { range }, y: { range: (_plot, from, to) => [Math.min(0, from), Math.max(0, to) * 1.05 || 1] } },
     series: [
-      { label: "UTC", value: (_plot, _value, _series, index) => marked(pointed(index)) },
-      series(label, color("--mark"), amount),
-      ...(withLate ? [series("of these late", color("--late"), (row) => row.late)] : []),
+      { label: shownZone(), value: (_plot, _value, _series, index) => marked(pointed(index)) },
+      series(measure.text, color("--mark"), (row) => textOf(row, measure)),
+      ...(withLate ? [series("of these late", color("--late"), (row) => number(row.late))] : []),
     ],
     axes: [{ ...axis, space: 90, values: ticks }, { ...axis, size: 60, values: (_plot, values) => values.map((value) => short.format(value)) }],
   }, data, container);

@@ -1,6 +1,8 @@
 // The page of `surecount view --listen`. It asks the same HTTP API as everybody, again and again.
 import { draw } from "./chart.js";
-import { element, find, iso, keyText, marked, number, shortened, show, time, visible } from "./show.js";
+import { localTime, setZone, shownZone, spanStart } from "./clock.js";
+import { COUNT, cellOf, marksIn, measuresOf } from "./measures.js";
+import { element, find, isPartial, iso, keyText, marked, number, shortened, show, time, visible } from "./show.js";
 
 const EVERY_MS = 5000;
 const STALE_S = 30;
@@ -9,9 +11,9 @@ const POINTS = 60;
 const MOST_POINTS = 2000;
 const HOUR_MS = 3600000;
 const DAY_MS = 24 * HOUR_MS;
-const SPANS_MS = { hour: HOUR_MS, day: DAY_MS, month: 31 * DAY_MS };
+const SPANS_MS = { hour: HOUR_MS, day: DAY_MS, week: 7 * DAY_MS, month: 31 * DAY_MS, year: 366 * DAY_MS };
 const PARTIAL = "Partial: the aggregate was added, changed or removed during a window, which may lack records.";
-const state = { aggregates: [], asOf: {}, key: null, etags: new Map(), top: { question: "", notBefore: 0 } };
+const state = { aggregates: [], asOf: {}, key: null, zone: "UTC", etags: new Map(), top: { question: "", notBefore: 0 } };
 
 // Sums may have more digits than a JavaScript number, so long integers stay texts.
 const parse = (text) => JSON.parse(text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g,
@@ -49,47 +51,53 @@ async function ask(path, parameters = []) {
 }
 
 const aggregate = () => state.aggregates.find((one) => one.name === find("aggregate").value) ?? state.aggregates[0];
-const amount = (row) => { const name = find("column").value; return name === "count" ? row.count : row.sum[name.slice(4)]; };
+const measure = () => measuresOf(aggregate()).find(({ id }) => id === find("column").value) ?? COUNT;
+const zone = () => state.zone;
 // What was asked may have changed before the answer arrives.
-const question = () => ["aggregate", "column", "span", "first", "last"].map((id) => find(id).value).join(" ");
+const question = () => [zone(), ...["aggregate", "column", "span", "first", "last"].map((id) => find(id).value)].join(" ");
 const spanMs = () => SPANS_MS[find("span").value] ?? aggregate().window_ms;
-const columnText = () => find("column").selectedOptions[0].textContent;
 const keyHeads = (one) => one.key.map((name) => ` ${name}`);
+const measureHeads = (one) => [COUNT, ...measuresOf(one)].map(({ head }) => head);
+const measureCells = (one, row) => [COUNT, ...measuresOf(one)].map((each) => cellOf(row, each));
 
-// The chosen days as parameters. The last one is included.
+// The zone and the chosen days as parameters. The last day is included.
 function days() {
-  const [first, last] = [find("first").valueAsNumber, find("last").valueAsNumber + DAY_MS];
-  return [["from", first], ["to", last]].filter(([, ms]) => !Number.isNaN(ms)).map(([name, ms]) => [name, iso(ms)]);
+  const bounds = [["from", find("first").valueAsNumber], ["to", find("last").valueAsNumber + DAY_MS]];
+  return [["zone", zone()], ...bounds.filter(([, ms]) => !Number.isNaN(ms)).map(([name, ms]) => [name, iso(ms).slice(0, 10)])];
 }
 
 // Without a first day, the last spans. From the start of one, or else the first bar would show a part of it.
 function range() {
-  const chosen = new Map(days());
+  const [chosen, span] = [new Map(days()), find("span").value];
   const end = chosen.get("to") ?? aggregate().end ?? state.asOf.watermark;
   if (chosen.has("from") || !end) return [...chosen];
-  const at = new Date(Math.max(0, Date.parse(end) - POINTS * spanMs()));
-  const start = find("span").value === "month" ? Date.UTC(at.getUTCFullYear(), at.getUTCMonth()) : at - (at % spanMs());
-  return [["from", iso(start)], ...chosen];
+  const at = Math.max(0, Date.parse(end) - POINTS * spanMs());
+  // The view moves a bound to the next window. A millisecond earlier, it is never a midnight that could be refused.
+  return [["from", span === "window" ? iso(at - (at % spanMs()) - 1) : spanStart(span, at)], ...chosen];
 }
 
+// A distinct count has no total over keys, so its bars are those of the chosen key.
 async function showSeries() {
-  const [one, asked, span] = [aggregate(), question(), find("span").value];
-  const { rows, covers, next, error } = await ask(`v1/${one.name}`, [["group_by", span], ["limit", MOST_POINTS], ...range()])
+  const [one, asked, span, shown, chosen] = [aggregate(), question(), find("span").value, measure(), state.key];
+  const key = shown.kind === "distinct" ? chosen ?? [] : [];
+  const { rows, covers, next, error } = await ask(`v1/${one.name}`, [...key.map(keyParameter), ["group_by", span], ["limit", MOST_POINTS], ...range()])
     .catch((failure) => ({ rows: [], covers: {}, error: failure.message }));
-  if (asked !== question()) return;
-  const withLate = find("column").value === "count" && rows.some((row) => row.late);
-  find("series").setAttribute("aria-label", `Bars: ${columnText()} of ${one.name} for each ${span}. The table below has the numbers.`);
-  draw(rows, { label: columnText(), amount, spanMs: spanMs(), withLate });
-  const bounds = ["from", "to"].filter((name) => covers[name]).map((name) => `${name} ${time(covers[name])}`).join(" ");
+  if (asked !== question() || (shown.kind === "distinct" && chosen !== state.key)) return;
+  const withLate = shown === COUNT && rows.some((row) => row.late);
+  find("series").setAttribute("aria-label", `Bars: ${shown.text} of ${one.name} for each ${span}. The table below has the numbers.`);
+  draw(rows, { measure: shown, spanMs: spanMs(), withLate });
+  const bounds = ["from", "to"].filter((name) => covers[name]).map((name) => `${name} ${localTime(covers[name])}`).join(" ");
   find("covers").textContent = error ?? [
-    bounds && `Covers the time ${bounds} UTC.`,
+    key.length && `Only the key ${key.map(([, value]) => shortened(keyText(value))).join(", ")}.`,
+    bounds && `Covers the time ${bounds} ${shownZone()}.`,
     !rows.length && "It has no windows.",
     next && `Only the first ${number(MOST_POINTS)} bars are shown: choose fewer days or longer bars.`,
-    rows.some((row) => row.partial) && `${PARTIAL} The table marks these bars.`,
+    rows.some(isPartial) && `${PARTIAL} The table marks these bars.`,
+    marksIn(rows, [shown]),
   ].filter(Boolean).join(" ");
   find("covers").classList.toggle("fail", Boolean(error || next));
-  show("series-table", ["start (UTC)", `#${columnText()}`, "#of these late"],
-    [...rows].reverse().map((row) => ({ cells: [marked(row), amount(row), row.late] })), "No windows");
+  show("series-table", [`start (${shownZone()})`, `#${shown.text}`, "#of these late"],
+    [...rows].reverse().map((row) => ({ cells: [marked(row), cellOf(row, shown), row.late] })), "No windows");
 }
 
 // Each key and bar of the time that is shown. A link could not send the token.
@@ -112,45 +120,56 @@ async function showTop() {
   const [one, asked] = [aggregate(), question()];
   if (!one.key.length) return;
   if (asked === state.top.question && Date.now() < state.top.notBefore) return;
-  const groups = one.key.map((field) => ["group_by", field]);
+  // Only single windows have a distinct count to sort by.
+  const isByWindow = measure().kind === "distinct";
+  const groups = isByWindow ? [] : one.key.map((field) => ["group_by", field]);
   const began = Date.now();
-  const heads = [...keyHeads(one), "#records", ...one.sum.map((name) => `#${name}`)];
-  try {
-    const { rows } = await ask(`v1/${one.name}`, [...groups, ["order", `-${find("column").value}`], ["limit", "10"], ...range()]);
-    if (asked !== question()) return;
-    show("top", heads, rows.map((row) => ({ cells: [...keyCells(one, row), row.count, ...one.sum.map((name) => row.sum[name])] })), "No windows");
-  } catch (error) {
-    show("top", heads, [], error.message);
-  }
+  const heads = [...keyHeads(one), ...(isByWindow ? [`window (${shownZone()})`] : []), ...measureHeads(one)];
+  const { rows, error } = await ask(`v1/${one.name}`, [...groups, ["order", `-${measure().id}`], ["limit", "10"], ...range()])
+    .catch((failure) => ({ rows: [], error: failure.message }));
+  if (asked !== question()) return;
+  const cells = (row) => [...keyCells(one, row), ...(isByWindow ? [localTime(row.start)] : []), ...measureCells(one, row)];
+  show("top", heads, rows.map((row) => ({ cells: cells(row) })), error ?? "No windows");
+  find("top-marks").textContent = marksIn(rows, measuresOf(one));
   state.top = { question: asked, notBefore: Date.now() + 20 * (Date.now() - began) };
 }
 
 // The first field of a key is a button that chooses it.
-function keyCells(one, { key, partial }) {
+function keyCells(one, row) {
+  const { key } = row;
   const id = JSON.stringify(key);
   const [first, ...others] = one.key.map((name) => keyText(key[name]));
   const texts = (text) => ({ textContent: shortened(text), ...(shortened(text) !== text && { title: text }) });
   const button = element("button", { type: "button", className: "link", ...texts(first || "(empty)") });
-  button.dataset.id = id;
+  button.dataset.id = id + (row.start ?? "");
   button.addEventListener("click", () => {
     for (const input of find("key").querySelectorAll("input")) {
       input.value = key[input.name] ?? "";
       input.placeholder = key[input.name] === null ? "null" : "";
     }
-    state.key = Object.entries(key);
     find("key-title").focus();
-    showKey();
+    choose(Object.entries(key));
   });
-  const notes = partial ? [element("span", { className: "warn", title: PARTIAL, textContent: " (partial)" })] : [];
+  const notes = isPartial(row) ? [element("span", { className: "warn", title: PARTIAL, textContent: " (partial)" })] : [];
   return [
-    { node: element("span", {}, button, ...notes), text: id + notes.length },
+    { node: element("span", {}, button, ...notes), text: button.dataset.id + notes.length },
     ...others.map((text) => ({ node: element("span", texts(text)), text })),
   ];
 }
 
+function choose(key) {
+  state.key = key;
+  showKey();
+  if (measure().kind === "distinct") showSeries();
+}
+
 async function showKey() {
   const one = aggregate();
-  if (!state.key) return show("history", [], [], "Choose one of the top keys, or write one.");
+  const say = (text) => {
+    show("history", [], [], text);
+    find("history-marks").textContent = "";
+  };
+  if (!state.key) return say("Choose one of the top keys, or write one.");
   const [chosen, asked] = [state.key, question()];
   const key = [...chosen.map(keyParameter), ...days()];
   let windows, corrections;
@@ -160,17 +179,18 @@ async function showKey() {
       ask(`v1/${one.name}/corrections`, [...key, ["limit", "500"]]),
     ]);
   } catch (error) {
-    return show("history", [], [], error.message);
+    return say(error.message);
   }
   if (chosen !== state.key || asked !== question()) return;
-  const row = (text, from, className) => ({ className, cells: [text, from.count, ...one.sum.map((name) => from.sum[name])] });
+  const row = (text, from, className) => ({ className, cells: [text, ...measureCells(one, from)] });
   const rows = windows.rows.flatMap((window) => [
     row(marked(window), window),
     ...corrections.rows.filter((late) => late.start === window.start && late.end === window.end)
       .map((late) => row(`with a correction, ${number((late.late_by_ms / 1000).toFixed(1))} s late`, late, "late")),
   ]);
-  show("history", ["window (UTC)", "#records", ...one.sum.map((name) => `#${name}`)], rows,
-    chosen.length ? `No window ${days().length ? "of these days " : ""}has this key.` : "No windows");
+  show("history", [`window (${shownZone()})`, ...measureHeads(one)], rows,
+    chosen.length ? `No window ${days().length > 1 ? "of these days " : ""}has this key.` : "No windows");
+  find("history-marks").textContent = marksIn(windows.rows, measuresOf(one));
 }
 
 // What is wrong with the numbers themselves, whatever the last checks have found.
@@ -240,17 +260,29 @@ function fillChoices(about) {
 
 function fillAggregate() {
   const one = aggregate();
-  const columns = [["count", "records"], ...one.sum.map((name) => [`sum.${name}`, `sum of ${visible(name)}`])];
-  find("column").replaceChildren(...columns.map(([value, text]) => element("option", { value, textContent: text })));
-  // Bars that would cut windows cannot be chosen, nor those that the API would take for a key field.
-  for (const option of find("span").options) option.disabled = !one.spans.includes(option.value) || one.key.includes(option.value);
-  if (find("span").selectedOptions[0].disabled) find("span").value = "window";
+  const columns = [COUNT, ...measuresOf(one)].filter(({ isNumber }) => isNumber);
+  find("column").replaceChildren(...columns.map(({ id, text }) => element("option", { value: id, textContent: text })));
+  find("zone").value = find("zone").placeholder = one.zone;
+  fillZone();
+  for (const id of ["top", "history"]) find(id).parentElement.classList.toggle("wide", measuresOf(one).length > 3);
   const inputs = one.key.map((name) => element("label", {}, visible(name), element("input", { name, autocomplete: "off" })));
   find("key").replaceChildren(...inputs, ...(inputs.length ? [element("button", { textContent: "Show" })] : []));
   // An aggregate without a key has one row for each window, and nothing to choose.
   find("top").parentElement.hidden = !inputs.length;
   find("key-title").textContent = inputs.length ? "One key" : "Windows";
   state.key = inputs.length ? null : [];
+}
+
+// Bars that would cut windows cannot be chosen, nor those that the API would take for a key field.
+// In another zone, the view says whether they fit.
+function fillZone() {
+  const one = aggregate();
+  state.zone = find("zone").value.trim() || one.zone;
+  setZone(zone());
+  for (const option of find("span").options) {
+    option.disabled = (zone() === one.zone && !one.spans.includes(option.value)) || one.key.includes(option.value);
+  }
+  if (find("span").selectedOptions[0].disabled) find("span").value = "window";
 }
 
 // Screen readers read a problem aloud, so it only changes when there is another one.
@@ -288,6 +320,7 @@ async function follow() {
 
 find("question").addEventListener("change", (event) => {
   if (event.target.id === "aggregate") fillAggregate();
+  if (event.target.id === "zone") fillZone();
   refresh();
 });
 find("question").addEventListener("submit", (event) => event.preventDefault());
@@ -295,14 +328,14 @@ find("question").addEventListener("submit", (event) => event.preventDefault());
 find("key").addEventListener("input", (event) => { event.target.placeholder = ""; });
 find("key").addEventListener("submit", (event) => {
   event.preventDefault();
-  state.key = [...event.target.querySelectorAll("input")].map((input) => [input.name, input.placeholder ? null : input.value]);
-  showKey();
+  choose([...event.target.querySelectorAll("input")].map((input) => [input.name, input.placeholder ? null : input.value]));
 });
 find("login").addEventListener("submit", (event) => {
   event.preventDefault();
   sessionStorage.setItem("token", find("token").value);
   refresh();
 });
+find("zones").append(...["UTC", ...Intl.supportedValuesOf("timeZone")].map((value) => element("option", { value })));
 find("download").addEventListener("click", download);
 // A hidden page asks nothing, so what it last knew about health may be old.
 document.addEventListener("visibilitychange", () => {

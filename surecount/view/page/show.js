@@ -1,4 +1,5 @@
 // Texts, numbers and tables of the page. Nothing that comes from records is ever markup.
+import { localTime } from "./clock.js";
 
 const KEY_LENGTH = 40;
 
@@ -22,7 +23,8 @@ export const number = (value) => {
   return [/^-?\d+$/.test(whole) ? whole.replace(/\B(?=(\d{3})+$)/g, ",") : whole, ...rest].join(".");
 };
 export const time = (text) => (text ?? "").replace("T", " ").replace(/(:00)?(\.\d+)?Z$/, "");
-export const marked = (row) => time(row.start) + (row.partial ? " (partial)" : "");
+export const isPartial = (row) => Boolean(row.partial && !row.partial_measures);
+export const marked = (row) => localTime(row.start) + (isPartial(row) ? " (partial)" : "");
 export const iso = (ms) => new Date(ms).toISOString();
 
 export function element(name, properties = {}, ...children) {

@@ -176,3 +176,24 @@ def test_the_database_is_found_from_any_folder_and_first_in_the_working_one(fold
     pipeline = config.load(moved)
     fill(pipeline, pipeline.view, [])
     assert "ada" not in query(str(moved))[0]
+
+
+def test_measures_are_shown_with_local_times_and_notes(file: str) -> None:
+    more = 'max = ["amount"]\navg = ["amount"]\ndistinct = ["user"]\nlatest = [{ field = "user", type = "string" }]\n'
+    Path(file).write_text(Path(file).read_text().replace("[view]", f"{more}[view]"))
+    pipeline = config.load(Path(file))
+    members = {"max": {"amount": 1_200}, "avg": {"amount": {"sum": 3_001, "count": 3}}, "distinct": {"user": 2}}
+    members |= {"latest": {"user": "1234"}, "latest_time": {"user": "2026-01-07T00:00:00Z"}}
+    records = (json.loads(window("eve", hour, 3, 3_001).replace(b"shard", b"count")) | members for hour in (48, 49))
+    fill(pipeline, pipeline.view, [json.dumps(record).encode() for record in records])
+    question = (file, "--zone", "Asia/Tokyo", "--from", "2026-01-07", "--key", "customer=eve", "--all")
+    out, note = query(*question, "--group-by", "week")
+    heads, _, row = out.splitlines()
+    cells = dict(zip(heads.split(), row.split(), strict=False))
+    assert (cells["start"], cells["latest.user"]) == ("2026-01-05T00:00:00+09:00", "1234")
+    assert (cells["max.amount"], cells["avg.amount"]) == ("1,200", "1,000.3333333333334")
+    assert "distinct.user" in heads and "distinct.user" not in cells and "distinct is null in rows that" in note
+    assert json.loads(query(*question, "--json")[0])["rows"][0]["distinct"] == {"user": 2}
+    with pytest.raises(SurecountError, match="cannot be added up") as caught:
+        query(file, "--group-by", "customer", "--order", "-distinct.user")
+    assert caught.value.exit_code == 2

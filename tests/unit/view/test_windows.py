@@ -8,7 +8,8 @@ from surecount.config.windows import window_of
 from surecount.view.answers import Answers
 from surecount.view.queries import BadQueryError, parse
 from surecount.view.records import format_ms
-from surecount.view.windows import Windows, leaves_span
+from surecount.view.spans import leaves_span
+from surecount.view.windows import Windows
 from tests.support.calendar_model import ms
 from tests.support.filled_view import fill, result, shop
 
@@ -91,4 +92,5 @@ def test_a_month_has_its_own_length():
 def test_windows_fit_the_spans_of_some_zones(window, zone, fitting, others):
     windows = Windows(0, window_of(*window))
     for unit in (*fitting.split(), *others.split()):
-        assert windows.fits(unit, zone, ms("2026-01-01T12:00Z"), ms("2026-12-30T00:00Z")) == (unit in fitting.split())
+        cut = windows.first_cut(unit, zone, ms("2026-01-01T12:00Z"), ms("2026-12-30T00:00Z"))
+        assert (cut is None) == (unit in fitting.split())

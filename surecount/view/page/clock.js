@@ -1,0 +1,45 @@
+// Local times of the page. The view computes all bounds; the browser's zone data only write them.
+
+const state = { zone: "UTC", format: null };
+
+// Times are shown in UTC if the browser does not know the zone.
+export function setZone(zone) {
+  const two = "2-digit";
+  const parts = { year: "numeric", month: two, day: two, hour: two, minute: two, second: two, hourCycle: "h23" };
+  try {
+    Object.assign(state, { format: zone === "UTC" ? null : new Intl.DateTimeFormat("en", { ...parts, timeZone: zone }), zone });
+  } catch {
+    Object.assign(state, { format: null, zone: "UTC" });
+  }
+}
+
+export const shownZone = () => state.zone;
+
+// What the zone's clock shows, as 2026-01-31T23:59:00.
+export function local(ms) {
+  if (!state.format) return new Date(ms).toISOString().slice(0, 19);
+  const { year, month, day, hour, minute, second } = Object.fromEntries(state.format.formatToParts(ms).map((part) => [part.type, part.value]));
+  return `${year.padStart(4, "0")}-${month}-${day}T${hour}:${minute}:${second}`;
+}
+
+// A time that the clock shows twice, when it is set back, has its offset.
+export function localTime(text) {
+  if (!text) return "";
+  const ms = Math.floor(Date.parse(text) / 1000) * 1000;
+  const shown = local(ms);
+  const isTwice = state.format && [-60, -30, 30, 60].some((minutes) => local(ms + minutes * 60000) === shown);
+  const offset = Date.parse(`${shown}Z`) - ms;
+  const suffix = isTwice ? ` ${offset < 0 ? "-" : "+"}${new Date(Math.abs(offset)).toISOString().slice(11, 16)}` : "";
+  return shown.replace("T", " ").replace(/:00$/, "") + suffix;
+}
+
+// The local time at which the hour, day, week, month or year of a time begins.
+export function spanStart(span, ms) {
+  const shown = local(ms);
+  if (span === "hour") return `${shown.slice(0, 13)}:00`;
+  const day = new Date(shown.slice(0, 10));
+  if (span === "week") day.setUTCDate(day.getUTCDate() - (day.getUTCDay() + 6) % 7);
+  if (span === "month") day.setUTCDate(1);
+  if (span === "year") day.setUTCMonth(0, 1);
+  return day.toISOString().slice(0, 10);
+}
