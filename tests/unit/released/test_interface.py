@@ -23,6 +23,7 @@ INTERNAL = tomllib.loads((KEPT / "internal.toml").read_text())
 
 MOVED_FIELDS: dict[str, tuple[str, ...]] = {
     "surecount.engine.window_log": ("surecount.engine.window_manifest",),
+    "surecount.view.statements": ("surecount.view.measure_columns",),
     "surecount.view.tables": ("surecount.view.entries",),
 }
 """The modules that now write JSON fields of a released module."""
