@@ -130,7 +130,7 @@ class Run:
     zones: KeptRules = field(default_factory=dict, repr=False)
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
-        """The pipeline of this run, with the ``properties`` and ``security`` of the ``present`` pipeline.
+        """The pipeline of this run, with the ``properties``, ``security`` and registry of the ``present`` pipeline.
 
         The ledger does not store ``properties``, which may hold secrets, and the files that ``security`` names may have
         moved since. Raises SurecountError if this version does not support the run's settings.
@@ -141,6 +141,8 @@ class Run:
             found = {pathway.name: _clients(pathway) for pathway in present.source.pathway}
             for pathway in config["source"]["pathway"]:
                 pathway |= found.get(pathway["name"], {})
+            if config["source"].get("registry") and present.source.registry is not None:
+                config["source"]["registry"] = present.source.registry.model_dump(mode="json")
         return following(parse(config, f"the ledger's run {self.number}", stored=True), self.zones)
 
 
