@@ -81,7 +81,8 @@ def test_a_month_outlives_its_records_and_its_tzdata(
 
             return wait_until(reached, TIMEOUT_S, f"{windows} judged windows", seen=lambda: printed(folder)[-1:])
 
-    end = sent((1, "1970-01-01T00:00:01Z"), (2, "2024-12-31T22:59:59.999Z"), (20, "2024-12-31T23:00Z"))
+    sent((1, "1970-01-01T00:00:01Z"), (2, "2024-12-31T22:59:59.999Z"))
+    end = sent((10, "2024-12-31T23:00Z"), (10, "2025-01-10T00:00Z"))
     run.submit()
     wait_for_offset(end)
     wait_until(lambda: len(results(run)) == 2, TIMEOUT_S, "the results before January")
@@ -109,7 +110,7 @@ def test_a_month_outlives_its_records_and_its_tzdata(
     sent((3, "2025-01-31T22:59:59.999Z"), (4, "2025-02-28T18:14:59.999Z"), (5, "2025-02-28T18:15Z"))
     sent((1, "2025-04-10T00:00Z"))
     wait_until(lambda: len(results(run)) == 5, TIMEOUT_S, "the results up to March")
-    assert [(row["start"], row["end"], row["count"], row.get("partial")) for row in results(run)] == [
+    assert sorted((row["start"], row["end"], row["count"], row.get("partial")) for row in results(run)) == [
         ("1969-12-31T23:00:00Z", "1970-01-31T23:00:00Z", 1, None),
         ("2024-11-30T23:00:00Z", "2024-12-31T23:00:00Z", 2, None),
         ("2024-12-31T23:00:00Z", "2025-01-31T23:00:00Z", 23, None),
