@@ -32,6 +32,10 @@ class MarkRules:
         """Note in ``wrong`` what is wrong with single outputs. Returns their rows, with what the marks say."""
         index, rows, measures = written.aggregate, written.rows, self._measures[written.aggregate]
 
+        has_marks = written.lower_bounds or written.partial_measures or written.is_partial.any()
+        if not (has_marks or self._plans.all[index].added or any(measure.needs_sets for measure in measures)):
+            return rows
+
         def note(chosen: Mask, detail: str) -> None:
             wrong.update(dict.fromkeys(written.numbers[chosen].tolist(), detail))
 
