@@ -9,6 +9,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import count
@@ -30,6 +31,7 @@ from surecount.view import reports
 from surecount.view.answers import Answers
 from surecount.view.contents import read_contents
 from surecount.view.fill import Session, check_rebuild, fill_once, rebuild
+from surecount.view.queries import parse
 from surecount.view.reports import Report
 from surecount.view.store import read_progress
 from surecount.view.stores import Filling, members
@@ -182,6 +184,47 @@ def test_the_audit_names_what_differs(shop: tuple[Pipeline, Path], postgres: Pos
     reported = {(one.aggregate, str(one.key), one.start) for one in report.differences}
     assert ("per_customer", "{'customer': 'c1'}", "2026-01-01T00:01:00.000Z") in reported
     assert any("the primary store has nothing in its windows" in one.detail for one in report.differences)
+
+
+def test_a_view_with_the_old_file_keeps_added_measures(shop: tuple[Pipeline, Path], postgres: Postgres) -> None:
+    pipeline, file = shop
+    Job(pipeline).checkpoint(100)
+    added = 'max = ["amount"]\navg = ["tax"]\nlatest = ["tax"]\ndistinct = ["user"]\nwindow ='
+    with ExitStack() as running:
+        sessions = [running.enter_context(Session(pipeline, member.database)) for member in members(pipeline)]
+        for session in sessions:
+            wait_until(lambda s=session: s.step() and s.is_complete, 120, "the earlier windows", poll_s=0)
+        producer = Producer(clients.properties(pipeline.kafka))
+        for topic, tax, late in zip(pipeline.topics.all, ("10.00", "9.50"), ({}, {"late_by_ms": 5}), strict=False):
+            value = {
+                "aggregate": "per_customer", "key": {"customer": "c1"}, "start": "2026-01-01T01:00:00Z",
+                "end": "2026-01-01T01:01:00Z", "count": 1, "sum": {"amount": 10**37, "tax": tax, "weight": 0.5},
+                "max": {"amount": 10**37}, "avg": {"tax": {"sum": tax, "count": 1}}, "latest": {"tax": tax},
+                "latest_time": {"tax": "2026-01-01T01:00:30Z"}, "distinct": {"user": 1}, **late,
+            }  # fmt: skip
+            producer.produce(topic, json.dumps(value).encode())
+        assert producer.flush(120) == 0
+        for session in sessions:
+            wait_until(lambda s=session: s.step() and has_all(s, pipeline), 120, "the new measures", poll_s=0)
+    file.write_text(file.read_text().replace("window =", added))
+    run_command(file.parent, "view", file.name, "--once")
+    upgraded = config.load(file)
+    [row] = Answers(upgraded).ask(parse(upgraded, None, key=["customer=c1"], group_by=["week"])).rows
+    assert (row["max"], row["avg"], row["latest"]) == ({"amount": 10**37}, {"tax": "9.75000000"}, {"tax": "10.00"})
+    assert row["partial_measures"] == {"max": ["amount"], "avg": ["tax"], "latest": ["tax"]}
+    audit = TableAudit(upgraded, NO_EVIDENCE, timeout_s=120)
+    primary = partial(read_contents, pipeline.name, "primary", pipeline.view)
+    assert audit.report(primary).balanced
+    assert audit.report(partial(read_contents, pipeline.name, "alternate", pipeline.view.alternate)).balanced
+    with postgres.connect() as connection:
+        connection.execute(f"UPDATE {pipeline.name}.per_customer SET latest_tax = 9.50 WHERE has_latest_tax")
+    [difference] = audit.report(primary).differences
+    assert "has latest_number.tax 9.50" in difference.detail and difference.key == {"customer": "c1"}
+
+
+def has_all(session: Session, pipeline: Pipeline) -> bool:
+    ends = topics.offsets(pipeline.kafka, pipeline.topics.all)
+    return all(session.positions[at].next_offset >= end for at, (_, end) in ends.items())
 
 
 def test_the_audit_checks_the_books(shop: tuple[Pipeline, Path], postgres: Postgres) -> None:

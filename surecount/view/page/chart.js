@@ -35,6 +35,12 @@ export function draw(rows, { measure, spanMs, withLate }) {
     const room = (times.length === 1 ? 1.5 : 0.5) * spanMs / 1000;
     return times.length ? [times[0] - room, times.at(-1) + room] : [null, null];
   };
+  // Bars of days and longer have the dates at which they begin, as many as fit.
+  const starts = ({ data: [times], width }) => times.reduce((kept, at) => {
+    const room = 100 * (times.at(-1) - times[0] + spanMs / 1000) / width;
+    return kept.length && at - kept.at(-1) < room ? kept : [...kept, at];
+  }, []);
+  const dates = spanMs >= 86400000 && { splits: starts, values: (_plot, found) => found.map(days) };
   const plot = new uPlot({
     width: container.clientWidth, height: HEIGHT, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), shownZone()),
     padding: [16, 36, 0, 0], // for the last date
@@ -45,7 +51,7 @@ export function draw(rows, { measure, spanMs, withLate }) {
       series(measure.text, color("--mark"), (row) => textOf(row, measure)),
       ...(withLate ? [series("of these late", color("--late"), (row) => number(row.late))] : []),
     ],
-    axes: [{ ...axis, space: 90, values: ticks }, { ...axis, size: 60, values: (_plot, values) => values.map((value) => short.format(value)) }],
+    axes: [{ ...axis, space: 90, values: ticks, ...dates }, { ...axis, size: 60, values: (_plot, values) => values.map((value) => short.format(value)) }],
   }, data, container);
   state.chart = { plot, look };
 }

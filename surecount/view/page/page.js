@@ -96,7 +96,7 @@ async function showSeries() {
     marksIn(rows, [shown]),
   ].filter(Boolean).join(" ");
   find("covers").classList.toggle("fail", Boolean(error || next));
-  show("series-table", [`start (${shownZone()})`, `#${shown.text}`, "#of these late"],
+  show("series-table", [`start (${shownZone()})`, `#${shown.text}`, shown === COUNT ? "#of these late" : "#late records"],
     [...rows].reverse().map((row) => ({ cells: [marked(row), cellOf(row, shown), row.late] })), "No windows");
 }
 

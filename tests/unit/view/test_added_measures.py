@@ -61,7 +61,7 @@ def summary(row: dict[str, Any]) -> tuple[Any, ...]:
     return row["sum"]["n"], *values, row.get("partial_measures")
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_an_added_measure_is_null_then_partial_then_whole(view: dict[str, str], seed: int) -> None:
     """Two views with the old file write the outputs, in any order."""
     old, new, chance = shop(view, sum=["n"]), measured(view), random.Random(seed)

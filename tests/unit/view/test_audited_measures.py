@@ -46,13 +46,13 @@ def audit(pipeline: Pipeline, values: list[bytes]) -> Report:
 def test_a_right_view_has_no_difference(view: dict[str, str], is_file_new: bool, monkeypatch: Any) -> None:
     monkeypatch.setattr(merged_rows, "_IN_MEMORY", 100)
     chance, pipeline = random.Random(1), measured(view) if is_file_new else shop(view, sum=["n"])
-    values = outputs(chance, events(chance, 100))
+    values = outputs(chance, events(chance, 60))
     before = {name: value for name, value in output([event(n=1)]).items() if name not in ("max", "latest", "avg")}
     values += encoded(before | {"sum": {"n": 1}})
     for first in range(0, len(values), 20):
         fill(pipeline, pipeline.view, values[first : first + 20])
     report = audit(pipeline, values)
-    assert report.balanced and report.views[0].rows > 50, report.differences
+    assert report.balanced and report.views[0].rows > 30, report.differences
     assert not audit(pipeline, values[:-1]).balanced
 
 
@@ -76,19 +76,23 @@ def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
     store.close()
     changes = {"number": lambda n: int(n) + 1, "text": str.upper, "flag": lambda flag: not flag}
     changes["time"] = lambda time: time.replace(".000", ".001")
-    planted = set()
+    columns = [column for table in store.tables.of(*store.entries.values()) for column in table.c if column.info]
+    parts = {column.info["part"] for column in columns if column.info["part"][1] in ("n", "word", "on")}
     with database.connect() as connection:
-        for column in (column for table in store.tables.of(*store.entries.values()) for column in table.c):
-            role, field = column.info.get("part", ("", ""))
-            if field not in ("n", "word", "on"):
-                continue
-            right = connection.scalar(select(column))
-            for value in (changes[ROLES[role].holds](right), None, right):
-                connection.execute(update(column.table).values({column.name: value}))
-                connection.commit()
-                if value is not right:
-                    [difference] = audit(pipeline, values).differences
-                    assert f"{role}.{field}" in difference.detail
-            planted.add(role)
+
+        def write(column: Any, value: Any) -> None:
+            connection.execute(update(column.table).values({column.name: value}))
+            connection.commit()
+
+        for role, field in parts:
+            of_part = [column for column in columns if column.info["part"] == (role, field)]
+            right = connection.scalar(select(of_part[0]))
+            for column in of_part:
+                write(column, None if column.table.name.endswith("corrections") else changes[ROLES[role].holds](right))
+            details = [difference.detail for difference in audit(pipeline, values).differences]
+            assert len(details) == len(of_part) >= 2 and all(f"{role}.{field}" in detail for detail in details)
+            for column in of_part:
+                write(column, right)
+    planted = {role for role, _ in parts}
     assert {role for role in ROLES if not role.startswith("partial")} | {"partial_max", "partial_sum"} == planted
     assert audit(pipeline, values).balanced

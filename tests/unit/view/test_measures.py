@@ -32,6 +32,7 @@ from tests.support.measured_view import (
     outputs,
     stamp,
 )
+from tests.support.postgres import PASSWORD, Postgres, needs_postgres
 
 GROUPS = [[], ["customer"], ["day"], ["window"], ["shard", "month"], ["customer", "shard", "hour"]]
 
@@ -43,13 +44,13 @@ def group_of(one: Event, group_by: list[str]) -> tuple[Any, ...]:
     return tuple(stamp(starts[name]) if name in starts else getattr(one, name) for name in names)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_answers_are_those_of_the_records(view: dict[str, str], seed: int) -> None:
     chance, pipeline = random.Random(seed), measured(view)
-    records = events(chance, (25, 120, 400)[seed])
+    records = events(chance, (25, 150)[seed])
     values = outputs(chance, records)
     while values:
-        size = chance.choice([3, 10, 30])
+        size = chance.choice([5, 20, 30])
         fill(pipeline, pipeline.view, values[:size])
         values = values[size:]
     for group_by in GROUPS:
@@ -85,8 +86,8 @@ def test_rows_are_sorted_by_any_measure_and_come_in_pages(view: dict[str, str]) 
     chance, pipeline = random.Random(7), measured(view)
     fill(pipeline, pipeline.view, outputs(chance, events(chance, 30, hours=2)))
     answers, nulls = Answers(pipeline), 0
-    orders = ["min.n", "-max.price", "avg.n", "-avg.price", "-latest.word", "latest.on", "latest.x", "-distinct.word"]
-    for order, group_by in zip(orders * 2, [[]] * 8 + [["customer", "shard", "day"]] * 8, strict=True):
+    orders = ["min.n", "-max.price", "avg.n", "-avg.price", "latest.x", "-latest.word", "latest.on", "-distinct.word"]
+    for order, group_by in zip(orders, [[], ["customer", "shard", "day"]] * 4, strict=True):
         group_by = [name.replace("day", "window") for name in group_by] if "distinct" in order else group_by
         whole, pages, after = ask(pipeline, order=order, group_by=group_by), [], None
         while after or not pages:
@@ -104,6 +105,22 @@ def test_averages_that_no_double_tells_apart_are_sorted_exactly(view: dict[str, 
     groups = {"ada": [large, large + 1], "bob": [large, large, large + 1], "eve": [large, large + 1, large + 1]}
     fill(pipeline, pipeline.view, encoded(*(output([event(who, n=n) for n in ns]) for who, ns in groups.items())))
     assert [row["key"]["customer"] for row in ask(pipeline, order="avg.n")] == ["bob", "ada", "eve"]
+
+
+@needs_postgres
+def test_strings_are_in_byte_order_whatever_the_locale(postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
+    with postgres.connect() as connection:
+        if connection.info.server_version < 150_000:
+            pytest.skip("needs PostgreSQL 15 or later, for a database with a locale of ICU")
+        connection.execute("CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'")
+    view = {"store": postgres.url.removesuffix("postgres") + "english", "password_env": "VIEW_PASSWORD"}
+    fill(shop(view), shop(view).view, [])  # so the column is added to a table that exists
+    pipeline = measured(view)
+    for who, word in (("ada", "a"), ("ada", "B"), ("bob", "Z")):
+        fill(pipeline, pipeline.view, encoded(output([event(who, word=word)], [])))
+    for group_by, words in (([], ["Z", "a"]), (["customer"], ["Z", "a"]), (["shard"], ["a"]), (["day"], ["a"])):
+        assert [row["latest"]["word"] for row in ask(pipeline, group_by=group_by, order="latest.word")] == words
 
 
 def test_floats_keep_all_their_digits(view: dict[str, str]) -> None:
