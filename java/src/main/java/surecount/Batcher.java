@@ -33,7 +33,8 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
  * <p>While more records wait, several batches go to Python before the task waits for its answers. The timestamp of each
  * batch is {@link #MORE}, or {@link #LAST} if the batch is not full or if enough bytes are in flight.
  *
- * <p>{@link Decoded} makes the watermarks, so this operator forwards only the final one.
+ * <p>{@link Decoded} makes the watermarks, so this operator forwards only the final one, unless it is {@link
+ * #withWatermarks}.
  */
 public final class Batcher extends AbstractStreamOperator<byte[]>
         implements OneInputStreamOperator<byte[], byte[]>, BoundedOneInput {
@@ -65,6 +66,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     private final int maxRecords;
     private final int maxBytes;
     private final long maxMs;
+    private boolean forwardsWatermarks;
 
     private transient List<byte[]> recordBatches;
     private transient int records;
@@ -83,6 +85,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
 
     private transient boolean isTimed;
 
+    /** The watermark that follows the batch, or null. */
+    private transient Watermark held;
+
     /**
      * Sets the limits of a batch: {@code maxRecords} and {@code maxBytes}, unless a single record batch has more, and
      * {@code maxMs}, the longest time that a record batch waits. Whole values count as a quarter of their size, since
@@ -92,6 +97,12 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         this.maxRecords = maxRecords;
         this.maxBytes = maxBytes;
         this.maxMs = maxMs;
+    }
+
+    /** Makes the operator forward watermarks and idleness, each after the records before it. Returns this object. */
+    public Batcher withWatermarks() {
+        forwardsWatermarks = true;
+        return this;
     }
 
     @Override
@@ -165,6 +176,14 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         wholeBytes = 0;
         number++;
         output.collect(new StreamRecord<>(batch, isLast ? LAST : MORE));
+        sendHeld();
+    }
+
+    private void sendHeld() {
+        if (held != null && recordBatches.isEmpty()) {
+            output.emitWatermark(held);
+            held = null;
+        }
     }
 
     /** Encodes record batches as one batch for Python. */
@@ -225,11 +244,19 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         if (mark.getTimestamp() == Long.MAX_VALUE) {
             flush(false);
             super.processWatermark(mark);
+        } else if (forwardsWatermarks) {
+            held = mark;
+            sendHeld();
         }
     }
 
     @Override
-    public void processWatermarkStatus(WatermarkStatus status) {}
+    public void processWatermarkStatus(WatermarkStatus status) {
+        if (forwardsWatermarks) {
+            flush(false);
+            output.emitWatermarkStatus(status);
+        }
+    }
 
     @Override
     public void prepareSnapshotPreBarrier(long checkpoint) {

@@ -1,0 +1,147 @@
+package surecount;
+
+import java.nio.ByteBuffer;
+import java.util.List;
+import org.apache.flink.api.common.state.ListState;
+import org.apache.flink.api.common.state.ListStateDescriptor;
+import org.apache.flink.api.common.typeutils.base.LongSerializer;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import org.apache.flink.runtime.state.StateInitializationContext;
+import org.apache.flink.runtime.state.StateSnapshotContext;
+import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
+import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
+import org.apache.flink.streaming.api.watermark.Watermark;
+import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
+import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
+import org.apache.flink.types.Row;
+
+/**
+ * Routes the output of decoding like {@link Decoded}, for a user's stream.
+ *
+ * <p>All that a subtask gets counts as one partition of {@link PartitionWatermarks}. Nobody can be asked for unread
+ * records, so a silent subtask is idle at once. Records that come later than that are late, and become corrections.
+ */
+public final class StreamDecoded extends AbstractStreamOperator<Row> implements OneInputStreamOperator<Row, Row> {
+
+    private static final long serialVersionUID = 1L;
+
+    private static final TopicPartition STREAM = new TopicPartition("", 0);
+
+    private final Watermarks watermarks;
+
+    private transient ListState<Long> newestState;
+    private transient PartitionWatermarks times;
+    private transient WholeValues wholes;
+    private transient int batch;
+    private transient long sent;
+    private transient boolean isOutputIdle;
+
+    /** If {@code watermarks} is null, the operator forwards those of the stream. */
+    public StreamDecoded(Watermarks watermarks) {
+        this.watermarks = watermarks;
+    }
+
+    @Override
+    public void initializeState(StateInitializationContext context) throws Exception {
+        super.initializeState(context);
+        newestState = context.getOperatorStateStore()
+                .getListState(new ListStateDescriptor<>("newest", LongSerializer.INSTANCE));
+        if (watermarks != null) {
+            times = watermarks.start();
+            newestState.get().forEach(times::restore);
+        }
+    }
+
+    @Override
+    public void snapshotState(StateSnapshotContext context) throws Exception {
+        super.snapshotState(context);
+        newestState.update(times == null ? List.of() : List.of(times.newest()));
+    }
+
+    @Override
+    public void open() throws Exception {
+        super.open();
+        wholes = WholeValues.of(getContainingTask());
+        sent = PartitionWatermarks.NONE;
+        if (times != null) {
+            // Without a partition, it would be silent sooner than source.idle_after, while a source is still starting.
+            times.observe(STREAM, PartitionWatermarks.NONE, PartitionWatermarks.NONE, now());
+            tick(0);
+        }
+    }
+
+    private long now() {
+        return getProcessingTimeService().getCurrentProcessingTime();
+    }
+
+    private void tick(long scheduledMs) {
+        if (sent < Long.MAX_VALUE) {
+            times.tick(now(), true);
+            advance();
+            getProcessingTimeService().registerTimer(now() + Decoded.TICK_MS, this::tick);
+        }
+    }
+
+    @Override
+    public void processElement(StreamRecord<Row> element) {
+        int number = (Integer) element.getValue().getField(0);
+        byte[] bytes = (byte[]) element.getValue().getField(1);
+        if (number >= 0) {
+            output.collect(element);
+        } else if (number == Decoded.REJECTS) {
+            Outgoing.rejects(
+                    bytes,
+                    (recordBatch, start, size) -> wholes.value(batch, recordBatch, start, size),
+                    reject -> output.collect(Outgoing.REJECTS, new StreamRecord<>(reject)));
+        } else if (number == Decoded.END) {
+            end(RecordBatchLayout.view(bytes));
+        }
+    }
+
+    private void end(ByteBuffer from) {
+        int ended = from.getInt();
+        if (ended != batch) {
+            throw new IllegalStateException("got the end of batch " + ended + ", but expected batch " + batch);
+        }
+        wholes.drop(batch++);
+        if (times != null) {
+            for (int entries = from.getInt(); entries > 0; entries--) {
+                from.getLong(); // topic and partition
+                times.observe(STREAM, from.getLong(), from.getLong(), now());
+            }
+            advance();
+        }
+    }
+
+    private void advance() {
+        send(times.proposal());
+        setIdle(times.isSilent());
+    }
+
+    /** Makes the output active first, because Flink drops watermarks of an idle output. */
+    private void send(long watermark) {
+        if (watermark > sent) {
+            sent = watermark;
+            setIdle(false);
+            output.emitWatermark(new Watermark(watermark));
+        }
+    }
+
+    private void setIdle(boolean isIdle) {
+        if (isIdle != isOutputIdle) {
+            isOutputIdle = isIdle;
+            output.emitWatermarkStatus(isIdle ? WatermarkStatus.IDLE : WatermarkStatus.ACTIVE);
+        }
+    }
+
+    /** {@link Batcher} has dropped the watermarks that do not count. */
+    @Override
+    public void processWatermark(Watermark watermark) {
+        send(watermark.getTimestamp());
+    }
+
+    @Override
+    public void processWatermarkStatus(WatermarkStatus status) {
+        setIdle(status.isIdle());
+    }
+}
