@@ -20,6 +20,7 @@ from benchmarks import (
     life,
     monitoring,
     outage,
+    own_job,
     pages,
     planted,
     questions,
@@ -77,6 +78,16 @@ def audit_command(
 ) -> None:
     """Measure the speed of the audit, its memory with a million keys, and how its time grows."""
     audit.run(rounds, only or list(audit.CASES), limit)
+
+
+@app.command("operator")
+def operator_command(
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
+    scale: Annotated[float, typer.Option(min=0.01, help="Multiply the numbers of events by this.")] = 1.0,
+    after_map: Annotated[bool, typer.Option(help="Also run the operator behind a map in Python.")] = False,
+) -> None:
+    """Compare surecount's operator with PyFlink's own windows, in the same job."""
+    own_job.run(rounds, scale, after_map=after_map)
 
 
 @app.command("shapes")

@@ -61,9 +61,13 @@ def read_batches(
     # Event times are known after decoding only, so watermarks are made there.
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), uid)
     source.uid(with_recovery_number(uid, arguments))
-    batcher = java.Batcher(pipeline.performance.batch_records, _MAX_BATCH_BYTES, batch_time_ms)
-    batches = source._j_data_stream.transform("batches", BYTES.get_java_type_info(), batcher)
+    batches = source._j_data_stream.transform("batches", BYTES.get_java_type_info(), batcher(pipeline, batch_time_ms))
     return DataStream(batches).uid(f"{uid}_batches")
+
+
+def batcher(pipeline: Pipeline, batch_time_ms: int) -> Any:
+    """Return the Java operator that gathers record batches into batches for Python."""
+    return get_gateway().jvm.surecount.Batcher(pipeline.performance.batch_records, _MAX_BATCH_BYTES, batch_time_ms)
 
 
 def record_batch_properties(

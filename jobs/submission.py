@@ -30,6 +30,11 @@ class Bundle:
     elements: int
     ms: int
 
+    @property
+    def settings(self) -> dict[str, str]:
+        """The same as Flink settings."""
+        return {_BUNDLE_SIZE: str(self.elements), _BUNDLE_TIME: str(self.ms)}
+
 
 Build = Callable[[StreamExecutionEnvironment, Pipeline, argparse.Namespace], None]
 
@@ -151,11 +156,6 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             **settings,
         }
     )
-
-
-def configure(environment: StreamExecutionEnvironment, settings: Mapping[str, str]) -> None:
-    """Add Flink settings to a job that is being built."""
-    environment.configure(_configuration(settings))
 
 
 def _parameters(pipeline: Pipeline) -> Iterator[tuple[str, str]]:

@@ -1,8 +1,47 @@
-"""surecount: counts and sums over Kafka that stay exact through failures and can be audited."""
+"""surecount: counts and sums over Kafka that stay exact through failures and can be audited.
+
+Workers import this package, so all that needs other libraries is imported when it is first used.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from surecount import released_names
 from surecount.engine.batchwise import batchwise as batchwise
+from surecount.errors import Retry as Retry
+from surecount.errors import SurecountError as SurecountError
+from surecount.pipelines import Pipeline as Pipeline
+from surecount.settings import *  # noqa: F403  # generated: a type for each table of a pipeline
 
 __version__ = "0.2.0"
 
 released_names.install()
+
+if TYPE_CHECKING:
+    from surecount.audit.books.report import Books as Books
+    from surecount.audit.books.report import Report as Report
+    from surecount.client import Client as Client
+    from surecount.client import Status as Status
+    from surecount.client import check as check
+    from surecount.doctor.health import JobHealth as JobHealth
+    from surecount.ops.life import Submitted as Submitted
+    from surecount.ops.upgrade_plan import Plan as Plan
+    from surecount.send.send import Summary as Summary
+    from surecount.view.answers import Answer as Answer
+    from surecount.view.answers import AsOf as AsOf
+else:  # with this in sight, a type checker would accept any name
+    _LATER = {
+        "client": ("check", "Client", "Status"),
+        "ops.life": ("Submitted",),
+        "ops.upgrade_plan": ("Plan",),
+        "doctor.health": ("JobHealth",),
+        "send.send": ("Summary",),
+        "audit.books.report": ("Report", "Books"),
+        "view.answers": ("Answer", "AsOf"),
+    }
+
+    def __getattr__(name):
+        for module, names in _LATER.items():
+            if name in names:
+                return getattr(import_module(f"{__name__}.{module}"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

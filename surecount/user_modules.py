@@ -10,6 +10,7 @@ import ast
 import importlib
 import sys
 import sysconfig
+import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -31,12 +32,22 @@ def root_of(folder: Path, module: str) -> Path | None:
 
 def _roots(folder: Path) -> Iterator[Path]:
     yield folder
-    installed = [Path(sysconfig.get_path(name)).resolve() for name in ("stdlib", "platstdlib")]
+    yield _above_packages(folder)
     for entry in ("", *sys.path):
         with suppress(OSError):  # the working directory may be deleted
             root = Path(entry).resolve()
-            if not any(map(root.is_relative_to, installed)) and not any(root.glob("*.dist-info")):
+            if not _is_installed(root) and not any(root.glob("*.dist-info")):
                 yield root
+
+
+def _above_packages(folder: Path) -> Path:
+    """The top of the project, if the pipeline file is in one of its packages, such as ``jobs``."""
+    return next((above for above in (folder, *folder.parents) if not (above / "__init__.py").is_file()), folder)
+
+
+def _is_installed(path: Path) -> bool:
+    libraries = (Path(sysconfig.get_path(name)).resolve() for name in ("stdlib", "purelib", "platlib"))
+    return any(map(path.is_relative_to, libraries))
 
 
 def _has(root: Path, module: str) -> bool:
@@ -52,9 +63,10 @@ def file_of(root: Path, module: str) -> Path | None:
 
 def add_to_path(folder: Path) -> None:
     """Let Python import from ``folder`` first, and from the working directory last."""
-    if str(folder) in sys.path:
-        sys.path.remove(str(folder))
-    sys.path.insert(0, str(folder))
+    for first in (str(_above_packages(folder)), str(folder)):
+        if first in sys.path:
+            sys.path.remove(first)
+        sys.path.insert(0, first)
     with suppress(OSError):
         if str(Path.cwd()) not in sys.path:
             sys.path.append(str(Path.cwd()))
@@ -97,6 +109,25 @@ def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
     return files
 
 
+def data_files(folder: Path, modules: Iterable[str], patterns: Iterable[str]) -> dict[str, Path]:
+    """The files that glob patterns name, by relative path. Raises FileNotFoundError for a pattern that names none.
+
+    They are searched in ``folder``, then where the modules are imported from.
+    """
+    roots = [folder, *filter(None, (root_of(folder, module) for module in modules))]
+    files: dict[str, Path] = {}
+    for pattern in patterns:
+        if not (found := next(filter(None, (_matches(root, pattern) for root in roots)), None)):
+            raise FileNotFoundError(pattern)
+        files |= found
+    return files
+
+
+def _matches(root: Path, pattern: str) -> dict[str, Path]:
+    paths = (path for path in root.glob(pattern) if path.is_file() and "__pycache__" not in path.parts)
+    return {str(path.relative_to(root)): path for path in paths}
+
+
 def in_folder(root: Path, top: str) -> dict[str, Path]:
     """The Python files of a top-level module or package in a folder, by relative path."""
     module = root / f"{top}.py"
@@ -119,3 +150,26 @@ def _imports(file: Path) -> Iterator[str]:
         if isinstance(node, ast.ImportFrom) and node.module and not node.level:
             names = [node.module]
         yield from (name for name in names if name.partition(".")[0] not in sys.stdlib_module_names)
+
+
+def place_of(error: BaseException) -> str | None:
+    """``FILE:LINE`` of the last step in the user's code that led to an exception."""
+    if isinstance(error, SyntaxError) and error.filename and Path(error.filename).is_file():
+        return f"{shown(Path(error.filename))}:{error.lineno}"
+    for frame in reversed(traceback.extract_tb(error.__traceback__)):
+        file = Path(frame.filename).absolute()
+        if file.is_file() and not _is_installed(file.resolve()) and not file.is_relative_to(Path(__file__).parent):
+            return f"{shown(file)}:{frame.lineno}"
+    return None
+
+
+def text_of(error: BaseException) -> str:
+    """The type and the message of an exception."""
+    return f"{type(error).__name__}: {error.msg if isinstance(error, SyntaxError) else error}"
+
+
+def shown(file: Path) -> Path:
+    """A path for messages: relative if it is below the working directory."""
+    with suppress(OSError, ValueError):
+        return file.relative_to(Path.cwd())
+    return file

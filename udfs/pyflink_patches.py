@@ -14,14 +14,20 @@ import threading
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from importlib.util import find_spec, module_from_spec
+from types import MappingProxyType
 from typing import Any
 
 from pyflink.common import TypeInformation
-from pyflink.datastream import DataStream, ProcessFunction, data_stream
+from pyflink.datastream import DataStream, KeyedStream, ProcessFunction, data_stream
 from pyflink.java_gateway import get_gateway
 
 SWITCH = "surecount.replace-internals"
-"""The job parameter that disables the patches if it is "false"."""
+"""The job parameter that disables the patches if it is "false".
+
+A user's job lacks it. Its workers are not patched either, since they also run the user's operators.
+"""
+
+_NO_SETTINGS: Mapping[str, str] = MappingProxyType({})
 
 _WORKER_PACKAGE = "pyflink.fn_execution"
 """PyFlink's package for workers."""
@@ -38,33 +44,50 @@ def plan_without_beam() -> None:
     sys.modules.setdefault(_WORKER_PACKAGE, module_from_spec(spec))
 
 
-def bundled(batches: DataStream, function: ProcessFunction, output: TypeInformation) -> DataStream:
-    """Return ``batches.process(function, output)``, with an operator that can end a bundle early.
+def bundled(
+    batches: DataStream, function: ProcessFunction, output: TypeInformation, settings: Mapping[str, str] = _NO_SETTINGS
+) -> DataStream:
+    """Like :func:`configured`, with an operator that can end a bundle early: ``BundledBatches.java``."""
+    return _process(batches, function, output, settings, get_gateway().jvm.surecount.BundledBatches)
 
-    The operator is ``BundledBatches.java``, with a copy of the configuration. PyFlink gives one configuration to all
-    operators of a job, so they would also share one bundle size.
 
-    PyFlink has no public way to choose the class of an operator.
+def configured(stream: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str]) -> DataStream:
+    """Return ``stream.process(function, output)``, with Flink settings that hold for this operator alone.
+
+    PyFlink gives one configuration to all operators of a job, so they would also share one bundle size. It has no
+    public way to give an operator a copy, or to choose its class.
     """
-    arguments = batches._j_data_stream.getExecutionEnvironment().getConfig().getGlobalJobParameters().toMap()
-    if arguments.get(SWITCH) == "false":
-        return batches.process(function, output)
-    from pyflink.fn_execution.flink_fn_execution_pb2 import UserDefinedDataStreamFunction
+    jvm, is_keyed = get_gateway().jvm, isinstance(stream, KeyedStream)
+    operator = jvm.ExternalPythonKeyedProcessOperator if is_keyed else jvm.ExternalPythonProcessOperator
+    return _process(stream, function, output, settings, operator)
 
-    kind = UserDefinedDataStreamFunction.PROCESS
-    theirs, j_output = data_stream._get_one_input_stream_operator(batches, function, kind, output)
-    ours = get_gateway().jvm.surecount.BundledBatches(
-        theirs.getConfiguration().clone(), theirs.getPythonFunctionInfo(), theirs.getInputTypeInfo(), j_output
-    )
-    return DataStream(batches._j_data_stream.transform("decode", j_output, ours))
+
+def _process(
+    stream: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str], operator: Any
+) -> DataStream:
+    j_stream = stream._j_data_stream
+    j_environment = j_stream.getExecutionEnvironment()
+    is_off = j_environment.getConfig().getGlobalJobParameters().toMap().get(SWITCH) == "false"
+    configuration = j_environment.getConfiguration() if is_off else j_environment.getConfiguration().clone()
+    for name, value in settings.items():
+        configuration.setString(name, value)
+    if is_off:
+        return stream.process(function, output)
+    from pyflink.fn_execution.flink_fn_execution_pb2 import UserDefinedDataStreamFunction as Kinds
+
+    kind = Kinds.KEYED_PROCESS if isinstance(stream, KeyedStream) else Kinds.PROCESS
+    j_function = data_stream._create_j_data_stream_python_function_info(function, kind)
+    j_output = output.get_java_type_info()
+    ours = operator(configuration, j_function, j_stream.getType(), j_output)
+    return DataStream(j_stream.transform("process", j_output, ours))
 
 
 def prepare_worker(context: Any) -> None:
-    """Apply the patches to this Python worker, unless the job parameter disables them.
+    """Apply the patches to this Python worker, if the job parameter enables them.
 
     Raises AttributeError if PyFlink or Beam lacks a patched attribute, as another version may.
     """
-    if context.get_job_parameter(SWITCH, "true") == "true":
+    if context.get_job_parameter(SWITCH, "") == "true":
         _replace_all()
 
 

@@ -56,7 +56,7 @@ def _visible_lines(text: str) -> str:
 out = SafeConsole()
 err = SafeConsole(stderr=True)
 
-PipelineFile = Annotated[Path, typer.Argument(metavar="PIPELINE", help="Read the pipeline from this TOML file.")]
+PipelineFile = Annotated[Path, typer.Argument(metavar="PIPELINE", help="Read this pipeline file: TOML or Python.")]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON for scripts.")]
 Directory = Annotated[
     Path,

@@ -13,12 +13,12 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.config import Job, Pipeline
-from surecount.errors import SurecountError
 from surecount.flink.accepted import ACCEPTABLE
 from surecount.flink.rest import Flink
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops import control
 from surecount.ops.control import Control
+from surecount.ops.control import chosen_jobs as chosen_jobs  # a released name
 from surecount.ops.restore import LATEST
 
 OnlyJob = Annotated[str | None, typer.Option("--job", help="Choose one job of the pipeline; default: all jobs.")]
@@ -102,20 +102,6 @@ def rescale(
         if not as_json:
             _print_unchanged(jobs, ids, f"has parallelism {parallelism} already")
         _print(ids, "job", "runs as", as_json=as_json)
-
-
-def chosen_jobs(pipeline: Pipeline, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
-    """Return the job of ``--job``, or all jobs; the path of a ``snapshot`` needs a single job."""
-    known = [job.short_name for job in pipeline.jobs]
-    if name is not None and name not in known:
-        raise SurecountError(f"--job {name}: the pipeline has no such job", f"its jobs: {', '.join(known)}")
-    jobs = pipeline.jobs if name is None else (pipeline.job(name),)
-    if snapshot is not None and len(jobs) > 1:
-        raise SurecountError(
-            "--from PATH is the snapshot of one job, and the pipeline has several",
-            f"add --job {' or '.join(known)}",
-        )
-    return jobs
 
 
 def prepare(

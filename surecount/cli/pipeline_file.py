@@ -17,7 +17,7 @@ from surecount.kafka import security
 
 def check(
     pipeline: Annotated[
-        Path | None, typer.Argument(metavar="PIPELINE", help="Read the pipeline from this TOML file.")
+        Path | None, typer.Argument(metavar="PIPELINE", help="Read this pipeline file: TOML or Python.")
     ] = None,
     as_json: AsJson = False,
     schema: Annotated[bool, typer.Option(help="Print the JSON Schema of pipeline files.")] = False,

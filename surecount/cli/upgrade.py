@@ -15,10 +15,8 @@ from surecount.config import Job, parse_duration
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.control import Control
-from surecount.ops.upgrade import as_json, refused
+from surecount.ops.upgrade import as_json, default_within_s, refused
 from surecount.ops.upgrade_plan import Plan
-
-_WITHIN_MS = 120_000
 
 
 def upgrade(
@@ -44,7 +42,7 @@ def upgrade(
     """
     loaded = config.load(pipeline)
     try:
-        within_s = (parse_duration(within) if within else _WITHIN_MS + 2 * loaded.checkpoint.interval) / 1000
+        within_s = parse_duration(within) / 1000 if within else default_within_s(loaded)
     except ValueError as error:
         raise SurecountError(f"--within: {error}") from error
     cluster, environment = find_cluster(directory, flink)

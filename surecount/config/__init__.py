@@ -1,7 +1,7 @@
 """Pipeline files: the model, its defaults, and loading with clear errors."""
 
 from surecount.config.job import Job, JobKind
-from surecount.config.loading import check_name, json_schema, load, parse
+from surecount.config.loading import check_name, json_schema, load, parse, resolve
 from surecount.config.pipeline import Pipeline
 from surecount.config.security import Security
 from surecount.config.sink import LARGEST_RECORD
@@ -29,4 +29,5 @@ __all__ = [
     "parse",
     "parse_duration",
     "parse_size",
+    "resolve",
 ]

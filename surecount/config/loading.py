@@ -4,23 +4,31 @@ from __future__ import annotations
 
 import json
 import tomllib
+from collections.abc import Callable
+from functools import partial
+from os import PathLike
 from pathlib import Path
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
+from surecount import pipelines
+from surecount.config import python_files
 from surecount.config.base import STORED
 from surecount.config.names import PipelineName
 from surecount.config.pipeline import Pipeline
+from surecount.config.schemas import files_in
 from surecount.errors import SurecountError
 
 
 def load(path: Path) -> Pipeline:
-    """Read and validate a pipeline file: JSON if its name ends with ``.json``, otherwise TOML.
+    """Read and validate a pipeline file: Python or JSON if its name ends with ``.py`` or ``.json``, else TOML.
 
     Raises SurecountError that names the file, the setting and its value.
     """
     try:
+        if path.suffix == ".py":
+            return from_python(python_files.run_file(path))
         text = path.read_text(encoding="utf-8-sig")
         data = json.loads(text) if path.suffix == ".json" else tomllib.loads(text)
     except OSError as error:
@@ -30,7 +38,21 @@ def load(path: Path) -> Pipeline:
     except (tomllib.TOMLDecodeError, json.JSONDecodeError, UnicodeDecodeError) as error:
         kind = "JSON" if path.suffix == ".json" else "TOML"
         raise SurecountError(f"{path}: not valid {kind}: {error}") from error
-    return parse(data, str(path))
+    with files_in(path.parent):
+        return parse(data, str(path))
+
+
+def from_python(pipeline: pipelines.Pipeline) -> Pipeline:
+    """Validate a pipeline that is written in Python. Raises SurecountError that names file and line."""
+    with files_in(pipeline.file.parent):
+        return _validate(python_files.content_of(pipeline), partial(python_files.origin_of, pipeline), stored=False)
+
+
+def resolve(pipeline: pipelines.Pipeline | str | PathLike[str]) -> tuple[Pipeline, Path]:
+    """Validate a pipeline in Python, or a pipeline file. Also returns the file, beside which its modules are."""
+    if isinstance(pipeline, pipelines.Pipeline):
+        return from_python(pipeline), pipeline.file
+    return load(Path(pipeline)), Path(pipeline)
 
 
 def parse(data: dict[str, Any], origin: str, *, stored: bool = False) -> Pipeline:
@@ -38,10 +60,14 @@ def parse(data: dict[str, Any], origin: str, *, stored: bool = False) -> Pipelin
 
     With ``stored``, it is the configuration of an earlier run, and today's ranges of settings do not apply.
     """
+    return _validate(data, lambda _: origin, stored=stored)
+
+
+def _validate(data: dict[str, Any], origin_of: Callable[[python_files.Location], str], *, stored: bool) -> Pipeline:
     try:
         return Pipeline.model_validate(data, context=STORED if stored else None)
     except ValidationError as error:
-        raise SurecountError("\n".join(_explain(origin, e) for e in _relevant(error))) from error
+        raise SurecountError("\n".join(_explain(origin_of(e["loc"]), e) for e in _relevant(error))) from error
 
 
 # In an error's location, pydantic also names the branch of a union. These prefixes tell branches from settings.
@@ -90,7 +116,7 @@ def _given(entry: Any) -> str:
     value, where = entry["input"], entry["loc"]
     if value and isinstance(value, dict | list):
         return " is a table" if isinstance(value, dict) else " is an array"
-    return "" if where == ("kafka",) or {"properties", "security", "view"} & set(where) else f" = {value!r}"
+    return "" if where == ("kafka",) or {"properties", "security", "view", "registry"} & set(where) else f" = {value!r}"
 
 
 def check_name(name: str) -> None:

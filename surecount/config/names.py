@@ -62,7 +62,11 @@ FieldPath = Annotated[
 FieldName = Annotated[
     str, _Name(r"[^\x00-\x1f\x7f-\x9f]{1,1000}", "a name has 1 to 1,000 characters, and no control characters")
 ]
-ImportPath = Annotated[
+MODULE = r"\w[\w.-]*"
+"""Wider than what an import statement takes: a pipeline file such as ``shop-eu.py`` is a module, too."""
+FUNCTION = rf"{MODULE}:[A-Za-z_]\w*"
+ImportPath = Annotated[str, _Name(FUNCTION, "write a function as module:function, such as 'shop:decode'")]
+RelativePath = Annotated[
     str,
-    _Name(r"[A-Za-z_][\w.]*:[A-Za-z_]\w*", "write a function as module:function, such as 'shop:decode'"),
+    _Name(r"(?!/)(?!(.*/)?\.\.(/|$))[^\x00-\x1f]+", "write a path in the folder of the pipeline file, without .."),
 ]

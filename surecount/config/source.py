@@ -9,7 +9,7 @@ from pydantic import Field, model_validator
 from surecount.config.base import Model
 from surecount.config.conditions import Bound, Check, Choice, Condition
 from surecount.config.fields import EventTimeField, KeyField, key_field
-from surecount.config.names import FieldPath, ImportPath, PathwayName, TopicName
+from surecount.config.names import FieldPath, ImportPath, PathwayName, RelativePath, TopicName
 from surecount.config.schemas import Registry, with_content
 from surecount.config.security import Clients
 from surecount.config.topic_patterns import TopicPattern
@@ -51,7 +51,7 @@ class Pathway(Clients):
 class Source(Model):
     """Which topics to read, and how to interpret their records."""
 
-    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields")
+    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields", "files")
 
     topics: list[TopicName] = Field(default_factory=list)
     """The topics to read, on the pipeline's own cluster. Set this, `topic_pattern` or both, or else pathways."""
@@ -78,6 +78,8 @@ class Source(Model):
     """Your own function from an Arrow table of records to a table of events, as `module:function`."""
     fields: list[FieldPath | InputField] = Field(default_factory=list)
     """The fields that `transform` gets as columns. A string names a field that holds text."""
+    files: list[RelativePath] = Field(default_factory=list)
+    """Data files that your functions read, such as `rates.csv` or `lookups/*.json`. They travel with the job's code."""
     lenient: bool = False
     """Whether to take any spelling that means exactly one value of a field's type, such as `"40"` or `40.0` for 40."""
     event_time: EventTimeField | Literal["kafka"] = "kafka"

@@ -20,32 +20,65 @@ from surecount.errors import SurecountError
 
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
-    *("__init__.py", "credentials.py", "errors.py", "foreign_text.py", "released_names.py", "jobs/*.py", "udfs/*.py"),
+    *("__init__.py", "credentials.py", "errors.py", "foreign_text.py", "released_names.py"),
+    *("user_modules.py", "pipelines.py", "settings.py"),
+    "client.py",  # it only works where surecount is installed, but a module with the user's functions may import it
+    *("jobs/*.py", "udfs/*.py", "datastream/*.py"),
     *("engine/**/*.py", "registry/*.py", "config/*.py", "kafka/__init__.py", "kafka/security.py"),
 )
-_FUNCTIONS = ("decode", "transform")
-"""The settings of ``[source]`` that name a function of the user."""
-
-
-def functions_of(pipeline: Pipeline) -> dict[str, str]:
-    """The user's functions that a pipeline names, as ``module:function``, by setting."""
-    return {setting: path for setting in _FUNCTIONS if (path := getattr(pipeline.source, setting, None))}
+MAX_DATA_BYTES = 64 << 20
+"""The limit for ``source.files``. Each run's code is kept in the run ledger, and Flink uploads it with each start."""
 
 
 def users_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
-    """The user's Python files that the workers of a pipeline need, by relative path."""
-    return user_modules.files_of(pipeline_file.resolve().parent, map(_module, functions_of(pipeline).values()))
+    """The user's modules and data files that workers need, by relative path. Raises SurecountError."""
+    modules = map(_module, pipeline.source.functions.values())
+    return user_modules.files_of(pipeline_file.resolve().parent, modules) | _data_files(pipeline_file, pipeline)
 
 
-def package(target: Path, pipeline_file: Path, decode: str | None = None, *functions: str) -> None:
-    """Copy the code of a job into the folder ``target``: ours, and the user's for ``decode`` and other functions."""
-    modules = [_module(path) for path in (decode, *functions) if path]
-    files = user_modules.files_of(pipeline_file.resolve().parent, modules) | _our_files()
+def kept_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
+    """The pipeline file, and all the user's files that it needs in another folder, by relative path."""
+    folder = pipeline_file.resolve().parent
+    imported = user_modules.files_of(folder, [pipeline_file.stem]) if pipeline_file.suffix == ".py" else {}
+    schema = Path(pipeline.source.schema_file or "/")
+    schemas = (schema, *(schema.parent / name for name in pipeline.source.schema_imports))
+    read = {str(path): folder / path for path in schemas if not path.is_absolute() and ".." not in path.parts}
+    read = {name: path for name, path in read.items() if path.is_file()}
+    return {pipeline_file.name: pipeline_file} | imported | read | users_files(pipeline_file, pipeline)
+
+
+def _data_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
+    folder, source = pipeline_file.resolve().parent, pipeline.source
+    try:
+        files = user_modules.data_files(folder, map(_module, source.functions.values()), source.files)
+    except (FileNotFoundError, ValueError) as error:
+        raise SurecountError(
+            f"{pipeline_file}: source.files: no file matches {error}", f"write paths relative to {folder}"
+        ) from error
+    if (size := sum(path.stat().st_size for path in files.values())) > MAX_DATA_BYTES:
+        raise SurecountError(
+            f"{pipeline_file}: source.files has {size:,} bytes, and the limit is {MAX_DATA_BYTES >> 20} MiB",
+            "put larger files on the workers, and read them there by an absolute path",
+        )
+    return files
+
+
+def package_for(target: Path, pipeline_file: Path, pipeline: Pipeline) -> None:
+    """Copy the code of a pipeline's jobs into the folder ``target``: ours, and :func:`users_files`."""
+    _package(target, users_files(pipeline_file, pipeline))
+
+
+def package(target: Path, pipeline_file: Path, decode: str | None) -> None:
+    """Copy our code into the folder ``target``, and the user's for one function. Jobs need :func:`package_for`."""
+    _package(target, user_modules.files_of(pipeline_file.resolve().parent, [_module(decode)] if decode else []))
+
+
+def _package(target: Path, theirs: Mapping[str, Path]) -> None:
     # Without an __init__.py, any other package of that name on a worker would hide the user's.
-    tops = {name.partition("/")[0] for name in files}
+    tops = {name.partition("/")[0] for name in theirs}
     inits = {f"{top}/__init__.py": b"" for top in released_names.PACKAGES if top in tops}
     # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
-    _write(target, inits | {name: path.read_bytes() for name, path in files.items()})
+    _write(target, inits | {name: path.read_bytes() for name, path in {**theirs, **_our_files()}.items()})
 
 
 def program(folder: Path, kind: JobKind) -> Path:
@@ -69,19 +102,23 @@ def _write(target: Path, files: Mapping[str, bytes]) -> None:
         (target / name).write_bytes(content)
 
 
+def _files_in(folder: Path) -> list[Path]:
+    return sorted(path for path in folder.rglob("*") if path.is_file() and "__pycache__" not in path.parts)
+
+
 def hash_of_code(folder: Path) -> str:
-    """A short hash of the names and contents of a folder's Python files."""
+    """A short hash of the names and contents of a folder's files."""
     digest = hashlib.sha256()
-    for path in sorted(folder.rglob("*.py")):
+    for path in _files_in(folder):
         digest.update(str(path.relative_to(folder)).encode() + b"\0" + path.read_bytes() + b"\0")
     return digest.hexdigest()[:16]
 
 
 def zip_code(folder: Path) -> bytes:
-    """The Python files of a folder as a zip archive."""
+    """The files of a folder as a zip archive."""
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as archive:
-        for path in sorted(folder.rglob("*.py")):
+        for path in _files_in(folder):
             archive.write(path, path.relative_to(folder))
     return content.getvalue()
 
@@ -106,8 +143,9 @@ def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:
     function. Raises SurecountError if one cannot be imported, or if the schema file does not compile.
     """
     _check_schema(pipeline_file, pipeline.source.schemas)
-    for name, path in functions_of(pipeline).items():
-        _check_function(f"{pipeline_file}: source.{name} = {path!r}", pipeline_file.resolve().parent, path)
+    _data_files(pipeline_file, pipeline)
+    for name, path in pipeline.source.functions.items():
+        _check_function(f"{pipeline_file}: {name} = {path!r}", pipeline_file.resolve().parent, path)
 
 
 def _check_schema(pipeline_file: Path, of: Format | None) -> None:
@@ -125,6 +163,8 @@ def _check_function(setting: str, folder: Path, path: str) -> None:
         user_modules.make_importable(folder, _module(path))
         function = resolve(path)
     except Exception as error:  # importing a user's module may raise anything
+        if place := user_modules.place_of(error):
+            raise SurecountError(f"{setting}: {user_modules.text_of(error)}, at {place}") from error
         raise SurecountError(
             f"{setting}: {type(error).__name__}: {error}",
             "write it as package.module:function; the module must be beside the pipeline file, in the working "

@@ -22,7 +22,7 @@ from pydantic import TypeAdapter, ValidationError
 from surecount import __version__
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
-from surecount.flink.code import users_files
+from surecount.flink.code import kept_files
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import LEDGER, now_ms
 from surecount.flink.snapshots import Folders, is_complete, maker, read
@@ -320,8 +320,7 @@ class BackupRun:
         return backup
 
     def _pipeline_files(self) -> dict[str, bytes]:
-        files = {self.file.name: self.file} | users_files(self.file, self.pipeline)
-        return {name: path.read_bytes() for name, path in files.items()}
+        return {name: path.read_bytes() for name, path in kept_files(self.file, self.pipeline).items()}
 
 
 def to_dict(backup: Backup, folder: Folder) -> dict[str, Any]:

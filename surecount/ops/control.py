@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from surecount.config import Job, Pipeline
 from surecount.doctor import Row, refuse_to_start
+from surecount.errors import SurecountError
 from surecount.flink.accepted import check_accepted
 from surecount.flink.rest import Flink
 from surecount.kafka import topics
@@ -15,6 +16,20 @@ from surecount.ops.life import Life, OnNote, log_note
 from surecount.ops.namesakes import refuse_namesakes
 from surecount.ops.upgrade import Upgrade, refused
 from surecount.ops.upgrade_plan import Plan
+
+
+def chosen_jobs(pipeline: Pipeline, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
+    """Return the job of ``--job``, or all jobs; the path of a ``snapshot`` needs a single job."""
+    known = [job.short_name for job in pipeline.jobs]
+    if name is not None and name not in known:
+        raise SurecountError(f"--job {name}: the pipeline has no such job", f"its jobs: {', '.join(known)}")
+    jobs = pipeline.jobs if name is None else (pipeline.job(name),)
+    if snapshot is not None and len(jobs) > 1:
+        raise SurecountError(
+            "--from PATH is the snapshot of one job, and the pipeline has several",
+            f"add --job {' or '.join(known)}",
+        )
+    return jobs
 
 
 def prepare(

@@ -41,6 +41,8 @@ def bring_files(folder: Folder, backup: Backup, to: Path) -> list[Path]:
             "choose another folder for the pipeline file",
         )
     if not to.exists():
+        if pipeline.endswith(".py") != (to.suffix == ".py"):
+            raise SurecountError(f"the backup has {pipeline}, which cannot be read as {to.name}", f"name it {pipeline}")
         wanted[to] = pipeline
     contents = {path: folder_of(folder, name).read(Path(name).name) for path, name in wanted.items()}
     for path, content in contents.items():

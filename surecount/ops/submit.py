@@ -14,7 +14,7 @@ from surecount.errors import SurecountError
 from surecount.flink import job_jars, zone_rules
 from surecount.flink.accepted import check_accepted
 from surecount.flink.client import versions
-from surecount.flink.code import check_decode, functions_of, hash_of_code, package, unzip_code, zip_code
+from surecount.flink.code import check_decode, hash_of_code, package_for, unzip_code, zip_code
 from surecount.flink.job_jars import JobJars
 from surecount.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.flink.rest import RUNNING_STATES, Flink
@@ -177,7 +177,7 @@ def _shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | Non
     with tempfile.TemporaryDirectory(prefix="surecount-submit-") as folder:
         shipped = Path(folder) / "code"
         if archived is None:
-            package(shipped, pipeline_file, *functions_of(pipeline).values())
+            package_for(shipped, pipeline_file, pipeline)
         else:
             unzip_code(archived, shipped)
         yield shipped

@@ -57,12 +57,13 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
     if not samples:
         return []
     batch = _batch(samples, pipeline.first_topic)
-    if pipeline.source.decode is None:
+    if not pipeline.source.functions:
         return _decode(pipeline.spec(), batch)
     memory_bytes = pipeline.performance.worker_memory or _MEMORY_BYTES
     packages = {name: [*sys.modules[name].__path__] for name in PACKAGES if hasattr(sys.modules.get(name), "__path__")}
     question = (sys.path, packages, memory_bytes, pipeline.spec(), batch)
-    failure = f'the first records were not tried: source.decode = "{pipeline.source.decode}"'
+    functions = " or ".join(f'{name} = "{path}"' for name, path in pipeline.source.functions.items())
+    failure = f"the first records were not tried: {functions}"
     with tempfile.TemporaryDirectory(prefix="surecount-trial-") as folder:
         answer = Path(folder) / "answer"
         try:

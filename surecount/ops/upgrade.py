@@ -11,7 +11,7 @@ from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import job_jars
 from surecount.flink.client import versions
-from surecount.flink.code import check_decode, functions_of, hash_of_code, package
+from surecount.flink.code import check_decode, hash_of_code, package_for
 from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Run, TakenError, now_ms
@@ -40,7 +40,7 @@ class Upgrade:
         running = life.running(jobs)
         with TemporaryDirectory(prefix="surecount-upgrade-") as folder:
             check_decode(self.file, self.pipeline)
-            package(Path(folder), self.file, *functions_of(self.pipeline).values())
+            package_for(Path(folder), self.file, self.pipeline)
             code_hash = hash_of_code(Path(folder))
         now = versions(self.environment) | job_jars.choose(self.flink, self.environment).versions()
         found = []
@@ -144,6 +144,11 @@ class Upgrade:
 
     def _life(self) -> Life:
         return Life(self.pipeline, self.file, self.flink, self.environment, self.on_step)
+
+
+def default_within_s(pipeline: Pipeline) -> float:
+    """The time in which a new job has to complete its checkpoints, unless the user sets another."""
+    return float(120 + _CHECKPOINTS * pipeline.checkpoint.interval / 1000)
 
 
 def refused(plans: Sequence[Plan]) -> None:

@@ -86,7 +86,7 @@ def test_a_checkout_gives_way_to_packages_later_on_the_path(tmp_path: Path, has_
 
 
 def test_the_hook_of_a_wheel_gives_released_names_without_an_import_of_surecount(tmp_path: Path) -> None:
-    package(tmp_path, tmp_path / "own.toml")
+    package(tmp_path, tmp_path / "own.toml", None)
     (tmp_path / "surecount.pth").write_bytes((PROJECT / "deploy" / "wheel" / "surecount.pth").read_bytes())
     text = f"""
 import site, sys

@@ -1,0 +1,258 @@
+"""The commands for programs: submit, stop, start, upgrade, audit, query and send.
+
+Each method imports what it needs. A module with a user's functions may import :class:`Client`, and workers, which lack
+the rest of surecount, import that module.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import signal
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from surecount.errors import SurecountError
+
+if TYPE_CHECKING:
+    from surecount.audit import Report
+    from surecount.config import Job
+    from surecount.doctor.health import JobHealth
+    from surecount.ops.control import Control
+    from surecount.ops.life import Submitted
+    from surecount.ops.upgrade_plan import Plan
+    from surecount.pipelines import Pipeline
+    from surecount.send.send import Summary
+    from surecount.view.answers import Answer
+
+_log = logging.getLogger("surecount")
+
+
+def check(pipeline: Pipeline | str | os.PathLike[str]) -> None:
+    """Validate a pipeline or a pipeline file, and import its functions. Neither Kafka nor Flink has to run.
+
+    Raises SurecountError, which names file, line and setting.
+    """
+    Client(pipeline)
+
+
+@dataclass(frozen=True)
+class Status:
+    """The health of a pipeline's jobs. ``jobs`` has the newest of each name that Flink lists.
+
+    ``is_running`` says whether all jobs of the pipeline run. ``problems`` are those that ``surecount status`` shows for
+    them. A job that was stopped, or never submitted, has none.
+    """
+
+    jobs: tuple[JobHealth, ...]
+    is_running: bool
+    problems: tuple[str, ...]
+
+
+class Client:
+    """Controls the jobs of one pipeline. Each method does what the command of its name does, with the same checks.
+
+    - ``pipeline``: a :class:`Pipeline`, or the path of a pipeline file. It is validated at once.
+    - ``directory``: the folder of a local stack. Default: ``$SURECOUNT_DIR``, or ``.surecount``.
+    - ``flink``: the REST address of another Flink cluster, such as ``"http://flink.example:8081"``.
+    - ``on_note``: gets each warning. Default: the logger ``surecount``.
+
+    Kafka's address is in the pipeline. All methods wait until their work is done, and raise SurecountError if it fails.
+    ``job`` chooses one job, such as ``"ingest"``. ``accept`` has the codes of refusals to override.
+    """
+
+    def __init__(
+        self,
+        pipeline: Pipeline | str | os.PathLike[str],
+        *,
+        directory: str | os.PathLike[str] | None = None,
+        flink: str | None = None,
+        on_note: Callable[[str], None] | None = None,
+    ) -> None:
+        from surecount import config
+        from surecount.flink.code import check_decode
+        from surecount.kafka import security
+        from surecount.local.stack import DEFAULT_DIRECTORY
+
+        self._pipeline, self._file = config.resolve(pipeline)
+        self._directory = Path(directory or os.environ.get("SURECOUNT_DIR") or DEFAULT_DIRECTORY)
+        self._flink = flink
+        self._on_note = on_note or _log.warning
+        check_decode(self._file, self._pipeline)
+        for warning in security.check(self._pipeline):
+            self._on_note(warning)
+
+    def submit(
+        self, *, parallelism: int = 1, bounded: bool = False, job: str | None = None, accept: Collection[str] = ()
+    ) -> list[Submitted]:
+        """Start the jobs from nothing, and wait until they run. Source topics must exist; output topics are created.
+
+        With ``bounded``, they read to the present end of the topics and close all windows, and this waits for that.
+        """
+        _check_parallelism(parallelism)
+        return self._control().submit(self._jobs(job), parallelism=parallelism, bounded=bounded, accepted=accept)
+
+    def stop(self, *, job: str | None = None) -> dict[str, str]:
+        """Stop the jobs, each with a savepoint that keeps its open windows. Returns the savepoints' paths by job."""
+        return _by_name(self._control().stop(self._jobs(job)))
+
+    def start(
+        self,
+        *,
+        snapshot: str | None = None,
+        parallelism: int | None = None,
+        job: str | None = None,
+        accept: Collection[str] = (),
+    ) -> dict[str, str]:
+        """Start stopped jobs from their newest snapshots, or one from ``snapshot``. Returns Flink's job ids by job."""
+        from surecount.ops.restore import LATEST
+
+        _check_parallelism(parallelism)
+        jobs = self._jobs(job, None if snapshot == LATEST else snapshot)
+        ids = self._control().start(jobs, snapshot=snapshot or LATEST, parallelism=parallelism, accepted=accept)
+        return _by_name(ids)
+
+    def upgrade(
+        self,
+        *,
+        dry_run: bool = False,
+        parallelism: int | None = None,
+        job: str | None = None,
+        accept: Collection[str] = (),
+    ) -> list[Plan]:
+        """Replace the running jobs by those of this pipeline and code, and roll back if that fails.
+
+        Returns the plan of each job. With ``dry_run``, nothing is changed.
+        """
+        from surecount.ops.upgrade import default_within_s, refused
+
+        _check_parallelism(parallelism)
+        control = self._control()
+        plans = control.plans(self._jobs(job), parallelism)
+        refused(plans)
+        if not dry_run:
+            control.upgrade(plans, within_s=default_within_s(self._pipeline), parallelism=parallelism, accepted=accept)
+        return plans
+
+    def status(self) -> Status:
+        """Ask Flink for the health of the jobs."""
+        from surecount.doctor import health
+        from surecount.flink.rest import Flink
+        from surecount.ops.clusters import flink_url
+
+        names = {job.name for job in self._pipeline.jobs}
+        listed = [job for job in health.of_jobs(Flink(flink_url(self._directory, self._flink))) if job.name in names]
+        newest = {job.name: job for job in reversed(listed)}
+        is_running = {name for name, job in newest.items() if job.state == "RUNNING"} == names
+        return Status(tuple(newest.values()), is_running, tuple(text for job in listed for text in job.problems))
+
+    def audit(self, *, bounded: bool = False, timeout_s: float = 120.0) -> Report:
+        """Recount the input, and compare it with the outputs. A difference raises no error: ask ``report.balanced``.
+
+        With ``bounded``, no window may be open, as after a bounded ``submit``. ``timeout_s`` limits the wait for a
+        checkpoint or for records.
+        """
+        from surecount.audit import audit
+        from surecount.flink.rest import Flink
+        from surecount.ops.clusters import flink_url
+        from surecount.ops.history import assumed_history, history
+
+        try:
+            past = history(self._pipeline, Flink(flink_url(self._directory, self._flink)))
+        except SurecountError as error:
+            self._on_note(f"the run ledger cannot be read, so the audit ignores changes by upgrades: {error.message}")
+            past = assumed_history(self._pipeline)
+        return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s)
+
+    def query(
+        self,
+        aggregate: str | None = None,
+        *,
+        key: Mapping[str, str | int | bool] | None = None,
+        since: str | datetime | None = None,
+        until: str | datetime | None = None,
+        group_by: Sequence[str] = (),
+        order: str | None = None,
+        limit: int | None = None,
+        after: str | None = None,
+    ) -> Answer:
+        """Ask the database of a view for results, with corrections added. ``surecount view PIPELINE`` fills it.
+
+        - ``aggregate``: its name. Default: the only one.
+        - ``since``, ``until``: take windows that start in this time, such as ``"2026-01-31T23:00Z"``.
+        - ``group_by``: key fields, or ``hour``, ``day``, ``week``, ``month`` or ``year``.
+        - ``order``: ``start``, ``count`` or the name of a sum. With ``-`` in front, the largest comes first.
+        - ``limit``, ``after``: a page of rows, and the ``next`` of the page before. Default: all rows.
+
+        ``on_note`` learns what the rows lack, for example because a job does not run.
+        """
+        from surecount.cli.query_notes import job_states, warnings
+        from surecount.view import places, queries
+        from surecount.view.answers import Answers
+
+        pipeline = places.located(self._pipeline, self._file)
+        answers = Answers(pipeline) if limit else Answers(pipeline, timeout_s=600)
+        asked = queries.parse(
+            pipeline, aggregate, key=[f"{name}={_text(value)}" for name, value in (key or {}).items()],
+            since=since and _text(since), until=until and _text(until), group_by=group_by, order=order,
+            limit=1 if limit is None else limit, after=after, former=answers.former,
+        )  # fmt: skip
+        answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
+        jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink)
+        for note in warnings(asked, answer, jobs):
+            self._on_note(note)
+        return answer
+
+    def send(
+        self,
+        file: str | os.PathLike[str],
+        *,
+        topic: str | None = None,
+        key: str | None = None,
+        partitions: int | None = None,
+        resume: bool = False,
+        again: bool = False,
+    ) -> Summary:
+        """Send the records of a file exactly once: JSON Lines, JSON, CSV or Parquet.
+
+        ``key`` names the field for Kafka's key. With ``partitions``, a missing topic is created. A file that was sent
+        before is refused, unless you ``resume`` it or send it ``again``.
+        """
+        from surecount.send.send import Options, send
+
+        options = Options(Path(file), topic=topic, key=key, partitions=partitions, resume=resume, again=again)
+        summary = send(self._pipeline, options)
+        if summary.stopped_by is not None:  # the last transaction has ended, so the signal may now take effect
+            signal.raise_signal(summary.stopped_by)
+        return summary
+
+    def _control(self) -> Control:
+        from surecount.ops.clusters import find_cluster
+        from surecount.ops.control import Control
+
+        flink, environment = find_cluster(self._directory, self._flink)
+        return Control(self._pipeline, self._file, flink, environment, _log.info, on_note=self._on_note)
+
+    def _jobs(self, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
+        from surecount.ops.control import chosen_jobs
+
+        return chosen_jobs(self._pipeline, name, snapshot)
+
+
+def _check_parallelism(parallelism: int | None) -> None:
+    if parallelism is not None and parallelism < 1:
+        raise SurecountError(f"parallelism = {parallelism}: out of range", "choose 1 or more")
+
+
+def _by_name(values: Mapping[Job, str]) -> dict[str, str]:
+    return {job.short_name: value for job, value in values.items()}
+
+
+def _text(value: str | int | datetime) -> str:
+    """A value as the command line takes it."""
+    if isinstance(value, datetime):
+        return value.isoformat()
+    return str(value).lower() if isinstance(value, bool) else str(value)

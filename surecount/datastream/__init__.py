@@ -1,0 +1,214 @@
+"""surecount inside your own PyFlink job. The three functions are the aggregate job, cut in three.
+
+read                     aggregate                                        write
+Kafka ─ batches ─────┬── decode ─┬─ partials by bucket ─ windows ─┬────── results
+your own DataStream ─┘           │                                └────── corrections
+                                 └─────────────────────────────────────── rejects
+"""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from dataclasses import dataclass, replace
+from functools import cached_property
+from os import PathLike
+from typing import Any
+
+from pyflink.common import Types
+from pyflink.datastream import DataStream, StreamExecutionEnvironment
+from pyflink.java_gateway import get_gateway
+
+from surecount import config, pipelines
+from surecount.datastream import own_streams
+from surecount.datastream.parts import SOURCE, Part, bundles, watermarks_of
+from surecount.engine.aggregate_changes import AggregateChanges
+from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
+from surecount.engine.spec import SourceTopic
+from surecount.errors import SurecountError
+from surecount.jobs.connectors import key_by_bucket, read_batches, split_blocks
+from surecount.jobs.sinks import largest_record, sink
+from surecount.udfs.decode import DecodeAndCombine
+from surecount.udfs.pyflink_patches import bundled, configured
+from surecount.udfs.rows import DECODED, MERGED
+from surecount.udfs.windows import Windows, flink_settings
+
+__all__ = ["Counted", "Records", "add_jars", "aggregate", "read", "write"]
+
+AnyPipeline = pipelines.Pipeline | config.Pipeline | str | PathLike[str]
+
+
+@dataclass(frozen=True)
+class Records:
+    """The records of a pipeline's topics, in batches that only :func:`aggregate` can read."""
+
+    _part: Part
+    _batches: DataStream
+
+
+@dataclass(frozen=True)
+class Counted:
+    """The outputs of :func:`aggregate`. Each is a ``DataStream`` of strings, with one JSON object in each."""
+
+    _part: Part
+    _results: Any
+    _corrections: Any
+    _rejects: Any
+    _is_of_kafka: bool
+
+    @cached_property
+    def results(self) -> DataStream:
+        """One element for each key and window, when the window closes.
+
+        ``{"aggregate":"n","key":{"customer":"ada"},"start":"2026-01-31T23:59:00Z","end":"2026-02-01T00:00:00Z","count":3,"sum":{"amount":42}}``
+        """
+        return self._texts(self._results, get_gateway().jvm.surecount.Texts.OfResults(), "results")
+
+    @cached_property
+    def corrections(self) -> DataStream:
+        """What came after its window had closed, like a result with ``late_by_ms``. Add it to that window's result."""
+        return self._texts(self._corrections, get_gateway().jvm.surecount.Texts.OfResults(), "corrections")
+
+    @cached_property
+    def rejects(self) -> DataStream:
+        """Records that could not be used, with ``reason``, ``detail``, and the record as text in ``value``.
+
+        A record that is not UTF-8 is in ``value_base64`` instead. After :func:`read`, a reject also has ``topic``,
+        ``partition`` and ``offset``.
+        """
+        return self._texts(self._rejects, get_gateway().jvm.surecount.Texts.OfRejects(self._is_of_kafka), "rejects")
+
+    def _texts(self, records: Any, function: Any, name: str) -> DataStream:
+        return self._part.named(DataStream(records.map(function, Types.STRING().get_java_type_info())), f"{name}_json")
+
+
+def read(
+    environment: StreamExecutionEnvironment,
+    pipeline: AnyPipeline,
+    *,
+    uid: str | None = None,
+    bounded: bool = False,
+    submitted: Namespace | None = None,
+) -> Records:
+    """Read the committed records of a pipeline's topics, for one call of :func:`aggregate`.
+
+    A job without a snapshot begins at the earliest records. With ``source.event_id`` or pathways, this reads the clean
+    topic, so the ingest job has to run, too: ``surecount submit --job ingest``.
+
+    - ``pipeline``: a :class:`Pipeline`, or the path of a pipeline file.
+    - ``uid``: the prefix of the operators' uids, also in ``aggregate`` and ``write``. Default: the pipeline's name.
+    - ``bounded``: end at the present end of the topics, and close all windows.
+    - ``submitted``: leave it out. ``jobs/aggregate.py`` passes the arguments that it gets from ``surecount submit``.
+    """
+    part = Part.of(environment._j_stream_execution_environment, pipeline, uid, bounded=bounded, submitted=submitted)
+    settings, job = part.pipeline, part.pipeline.aggregate_job
+
+    # Gather records into batches: to call Python once per record would be too slow.
+    # The JVM scans JSON values. Python gets only the fields that the pipeline uses, as columns of tokens.
+    batches = read_batches(
+        environment, settings, job, job.inputs, part.arguments,
+        uid=part.uid(SOURCE), projected=True, batch_time_ms=settings.performance.batch_time,
+    )  # fmt: skip
+    return Records(part, batches)
+
+
+def aggregate(
+    records: Records | DataStream,
+    pipeline: AnyPipeline | None = None,
+    *,
+    uid: str | None = None,
+    stream_watermarks: bool = False,
+) -> Counted:
+    """Decode, filter and check records, and count and measure them per key and window.
+
+    - ``records``: what :func:`read` has returned, without further arguments. Or your own ``DataStream``.
+    - ``pipeline``: a :class:`Pipeline`, which needs no ``source.topics`` here, or the path of a pipeline file.
+    - ``uid``: the prefix of the operators' uids. Default: the pipeline's name. Each call in a job needs its own.
+    - ``stream_watermarks``: close windows by the watermarks of your stream. By default, each subtask makes its own: the
+      newest event time that it has seen, less ``source.out_of_orderness``.
+
+    Raises SurecountError for an invalid pipeline, a type of elements that is not in the table below, and settings that
+    need Kafka: ``event_id``, pathways, and fields from a record's key, headers, topic or partition.
+
+    | elements of your stream | are read |
+    |---|---|
+    | `Types.STRING()`, `Types.PRIMITIVE_ARRAY(Types.BYTE())` | like Kafka values: JSON, or by `format` or `decode` |
+    | `Types.ROW_NAMED(…)`, `Types.MAP(…)`, rows of the Table API | like JSON objects with these fields |
+    | `Types.TUPLE(…)`, `Types.ROW(…)` | like JSON objects with the fields `f0`, `f1` and so on |
+    | no type information: dicts, dataclasses, rows, tuples, strings, bytes | in the same ways, but more slowly |
+
+    Dates and times become texts for ``unit = "iso8601"``; those without an offset need a ``zone``. Updates and
+    deletions of a changelog are rejected. Without ``source.event_time``, the event time is the element's timestamp.
+    """
+    if not isinstance(records, Records):
+        part, batches = own_streams.gather(records, pipeline, uid, with_watermarks=stream_watermarks)
+    elif pipeline is None and uid is None and not stream_watermarks:
+        part, batches = records._part, records._batches
+    else:
+        raise SurecountError("records from read() bring their pipeline, uid and watermarks", "call aggregate(records)")
+    part.check_unused("decode")
+    settings, job, topics = part.pipeline, part.pipeline.aggregate_job, part.pipeline.topics
+    spec = settings.aggregate_spec()
+    spec = replace(spec, max_result_bytes=largest_record(settings, topics.results, topics.corrections))
+    changes = AggregateChanges.between([earlier.aggregate_spec() for earlier in part.arguments.earlier], spec)
+    java, bundle = get_gateway().jvm.surecount, bundles(settings)
+
+    # Decode, filter and check the records of a batch. Those that cannot be used go to rejects. The others are combined
+    # into partials: one count and its sums for each key and window.
+    source_topics = tuple(SourceTopic("", topic) for topic in job.inputs)  # no pathway
+    # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
+    event_times: EventTimes = of_ingest if settings.has_ingest else OfRecords()
+    decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
+    rows = part.chained(batches, bundled(batches, decode, DECODED, bundle["decode"].settings), "decode")
+
+    # Watermarks begin here, where event times are known.
+    marks = watermarks_of(part)
+    if changes.need_newest:  # a window that began before the newest event time of the savepoint is marked as partial
+        marks = marks.tellingNewestTo(spec.buckets)
+    if isinstance(records, Records):
+        router = java.Decoded([*job.inputs], marks)
+    else:
+        router = java.StreamDecoded(None if stream_watermarks else marks)
+    routed = rows._j_data_stream.transform("watermarks", DECODED.get_java_type_info(), router)
+    accepted = part.chained(rows, DataStream(routed), "decode_watermarks").name(part.uid("watermarks"))
+    rejects = routed.getSideOutput(java.Outgoing.REJECTS)
+
+    # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
+    # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
+    windows = Windows(spec, settings.watermark_patience, changes)
+    of_windows = {**bundle["windows"].settings, **flink_settings(spec, changes)}
+    merged = configured(key_by_bucket(accepted), windows, MERGED, of_windows)
+    part.named(merged, "windows").set_max_parallelism(settings.state.max_parallelism)
+
+    # Python sends results and corrections in blocks. Split them into records in the JVM.
+    results = split_blocks(merged, java.Results(), part.uid("unpack"))
+    corrections = results.getSideOutput(java.Outgoing.CORRECTIONS)
+    return Counted(part, results, corrections, rejects, isinstance(records, Records))
+
+
+def write(counted: Counted) -> None:
+    """Write results, corrections and rejects to the pipeline's topics, exactly once. Missing topics are created.
+
+    Records become readable at checkpoints, so enable checkpointing first. Only one job at a time may write for a
+    pipeline. Raises SurecountError if checkpointing is off, or if Kafka does not answer.
+    """
+    part = counted._part
+    part.prepare_sinks()
+    pipeline, job, topics = part.pipeline, part.pipeline.aggregate_job, part.pipeline.topics
+
+    # Write each output in Kafka transactions. The sinks commit them when a checkpoint is complete. After a failure,
+    # Flink restarts the job from the last complete checkpoint, and the sinks abort later transactions. "10_sink" and
+    # the like are uids, by which Flink finds the state of an operator: never change them.
+    sink(counted._rejects, pipeline, job, "rejects", topics.rejects, part.uid("10_sink"), part.arguments)
+    sink(counted._results, pipeline, job, "results", topics.results, part.uid("15_sink"), part.arguments)
+    sink(counted._corrections, pipeline, job, "corrections", topics.corrections, part.uid("19_sink"), part.arguments)
+
+
+def add_jars(environment: StreamExecutionEnvironment) -> None:
+    """Add surecount's jar and Flink's Kafka connector to a job, unless it has them.
+
+    :func:`read` and :func:`aggregate` do this themselves. Call it first if you build a ``KafkaSource``, and have no
+    connector jar of your own.
+    """
+    from surecount.datastream import hosting
+
+    hosting.add_jars(environment._j_stream_execution_environment)

@@ -1,0 +1,118 @@
+"""What ``read``, ``aggregate`` and ``write`` share: a pipeline's part in a job, its uids, bundles and watermarks."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Mapping
+from dataclasses import dataclass
+from os import PathLike
+from pathlib import Path
+from typing import Any
+
+from pyflink.datastream import DataStream
+
+from surecount import config, pipelines
+from surecount.errors import SurecountError
+from surecount.jobs.connectors import IdleClock, watermarks
+from surecount.jobs.submission import Bundle
+
+SOURCE = "1_kafka"
+"""The uid of the source."""
+
+
+@dataclass(frozen=True)
+class Part:
+    """The operators of one pipeline in a job: in a user's, or in the one that ``surecount submit`` has prepared.
+
+    Only a user's job needs :mod:`surecount.datastream.hosting`, which the code of a submitted job does not include.
+    """
+
+    j_environment: Any
+    pipeline: config.Pipeline
+    prefix: str
+    arguments: Namespace
+    is_submitted: bool
+
+    @classmethod
+    def of(
+        cls,
+        j_environment: Any,
+        pipeline: pipelines.Pipeline | config.Pipeline | str | PathLike[str],
+        uid: str | None,
+        *,
+        bounded: bool = False,
+        submitted: Namespace | None = None,
+    ) -> Part:
+        """Validate a pipeline, and give a user's job the jars and the code for it. Raises SurecountError."""
+        loaded, file = (pipeline, Path("job")) if isinstance(pipeline, config.Pipeline) else config.resolve(pipeline)
+        if submitted is not None:
+            return cls(j_environment, loaded, "", submitted, is_submitted=True)
+        from surecount.datastream import hosting
+
+        arguments = Namespace(bounded=bounded, recovery_number=0, moved=[], topic_ids={}, earlier=[])
+        part = cls(j_environment, loaded, f"{uid or loaded.name}.", arguments, is_submitted=False)
+        part.check_unused("decode")
+        hosting.check_settings(j_environment)
+        hosting.add_code(j_environment, file, loaded)
+        hosting.add_jars(j_environment)
+        return part
+
+    def uid(self, name: str) -> str:
+        """The uid of one of the operators."""
+        return f"{self.prefix}{name}"
+
+    def named(self, stream: DataStream, name: str) -> DataStream:
+        """Give a stream's operator its uid, and the same as its name."""
+        return stream.name(self.uid(name)).uid(self.uid(name))
+
+    def chained(self, upstream: DataStream, stream: DataStream, name: str) -> DataStream:
+        """Like :meth:`named`, with the parallelism of ``upstream``, so that both run in one task."""
+        if (parallelism := upstream._j_data_stream.getParallelism()) != stream._j_data_stream.getParallelism():
+            stream.set_parallelism(parallelism)
+        return self.named(stream, name)
+
+    def check_unused(self, name: str) -> None:
+        """Raise SurecountError if the job has an operator with this uid. Flink would speak of a hash collision."""
+        if any(operator.getUid() == self.uid(name) for operator in self.j_environment.getTransformations()):
+            raise SurecountError(
+                f"the job has an operator with the uid {self.uid(name)} already",
+                "give each pipeline its own name or uid=, and pass the records of a read() to one aggregate() only",
+            )
+
+    def prepare_sinks(self) -> None:
+        """Do for the sinks of a user's job what ``surecount submit`` does for its own. Raises SurecountError."""
+        if not self.is_submitted:
+            from surecount.datastream import hosting
+
+            self.check_unused("15_sink")
+            hosting.prepare_sinks(self.j_environment, self.pipeline)
+
+
+def bundles(pipeline: config.Pipeline) -> Mapping[str, Bundle]:
+    """Return how much each Python operator gets before the JVM waits for its answers: a number of elements, or ms.
+
+    ``decode`` gets up to 8 batches. For each batch, it returns up to one element for each bucket. ``windows`` gets
+    those of 8 batches at once.
+    """
+    performance = pipeline.performance
+    if not performance.replace_internals:
+        # PyFlink's own operators share one configuration, and do not end a bundle early.
+        return dict.fromkeys(("decode", "windows"), Bundle(1, performance.bundle_time))
+    return {
+        "decode": Bundle(8, performance.bundle_time),
+        "windows": Bundle(8 * pipeline.state.buckets, 20),
+    }
+
+
+def watermarks_of(part: Part) -> Any:
+    """Return how far the watermark stays behind event times, and when the clock advances it if no records arrive."""
+    pipeline = part.pipeline
+    out_of_orderness, wait_ms = pipeline.source.out_of_orderness, 0
+    behind_ms = out_of_orderness
+    if pipeline.has_ingest:
+        # Clean records carry the watermark of the ingest job, which has allowed for out_of_orderness already. They
+        # become readable at its checkpoints, so up to two intervals may pass without a record.
+        behind_ms, wait_ms = 0, 2 * pipeline.checkpoint.interval
+    idle_clock = IdleClock(pipeline.source.idle_after + wait_ms, out_of_orderness + wait_ms)
+    job, bounded = pipeline.aggregate_job, part.arguments.bounded
+    return watermarks(pipeline, job, part.uid(SOURCE), behind_ms, bounded=bounded, idle_clock=idle_clock)

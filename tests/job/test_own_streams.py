@@ -1,0 +1,76 @@
+"""``surecount.datastream.aggregate`` on a user's own streams, on Flink's mini-cluster."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from surecount.local.layout import EXAMPLES
+from tests.support.mini_cluster import run_python
+
+JOB = Path(__file__).parents[1] / "support" / "streams_job.py"
+ODD = 'b"\\\né😀'
+
+
+@pytest.fixture(scope="module")
+def printed(tmp_path_factory: pytest.TempPathFactory) -> Any:
+    """One job, with eight calls of ``aggregate``."""
+    return json.loads(run_python(tmp_path_factory.mktemp("streams"), JOB, is_activated=True).splitlines()[-1])
+
+
+def outputs(printed: Any, uid: str, member: str) -> list[Any]:
+    return [output for of, output in printed["outputs"] if of == uid and member in output]
+
+
+@pytest.mark.parametrize(
+    ("uid", "reason"),
+    [
+        *((uid, "null_field") for uid in ("strings", "rows", "tuples", "dicts", "objects")),
+        *(("bytes", "decode_failed"), ("nested", "missing_field")),
+    ],
+)
+def test_each_kind_of_element_is_counted_and_a_bad_one_is_rejected(printed: Any, uid: str, reason: str) -> None:
+    totals = [
+        (*result["key"].values(), result["start"], result["count"], *map(Decimal, result["sum"].values()))
+        for result in outputs(printed, uid, "count")
+    ]
+    assert sorted(totals) == [("ada", "2026-01-01T00:00:00Z", 2, 5), (ODD, "2026-01-01T00:00:00Z", 1, 2)]
+    [reject] = outputs(printed, uid, "reason")
+    assert (reject["reason"], sorted(reject)) == (reason, ["detail", "reason", "value"])
+    assert "cyd" in reject["value"]
+
+
+def test_without_a_field_the_event_time_is_the_timestamp_of_the_element(printed: Any) -> None:
+    counts = Counter[str]()
+    for result in outputs(printed, "stamped", "count"):
+        counts[result["start"]] += result["count"]
+    assert counts == {"2026-01-01T00:00:00Z": 2, "2026-01-01T00:01:00Z": 1}
+
+
+def test_only_jars_and_python_files_are_added_to_the_configuration(printed: Any) -> None:
+    assert printed["changed"] == ["pipeline.jars", "python.files"]
+
+
+def test_what_cannot_work_is_refused_before_the_job_starts(printed: Any) -> None:
+    expected = ("uid strings.decode already", "only the ingest job", "reads Kafka's key", "type Integer")
+    assert all(part in message for part, message in zip(expected, printed["refused"], strict=True))
+
+
+def test_the_example_runs_as_a_script(tmp_path: Path) -> None:
+    lines = run_python(tmp_path, EXAMPLES / "own_job" / "job.py").splitlines()
+    found = [json.loads(line) for line in lines if line.startswith("{")]
+    assert sorted(str(output.get("reason") or output["sum"]["bytes"]) for output in found) == [
+        "100",
+        "520",
+        "null_field",
+    ]
+
+
+def test_the_example_runs_in_pytest(tmp_path: Path) -> None:
+    tests = EXAMPLES / "own_job" / "tests"
+    assert "1 passed" in run_python(tmp_path, "-m", "pytest", "-p", "no:cacheprovider", tests)
