@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import pickle
 import struct
@@ -77,8 +76,8 @@ def _plain(value: Any) -> Any:
             return [*value]
         case Mapping():
             return dict(value)
-    fields = dataclasses.fields(value) if dataclasses.is_dataclass(value) else ()
-    return {field.name: getattr(value, field.name) for field in fields}
+    # dataclasses.fields finds none in a class that cloudpickle has copied.
+    return {name: getattr(value, name, None) for name in getattr(value, "__dataclass_fields__", ())}
 
 
 _to_json = json.JSONEncoder(default=_plain, separators=(",", ":")).encode
