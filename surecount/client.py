@@ -197,8 +197,8 @@ class Client:
         answers = Answers(pipeline) if limit else Answers(pipeline, timeout_s=600)
         asked = queries.parse(
             pipeline, aggregate, key=[f"{name}={_text(value)}" for name, value in (key or {}).items()],
-            since=since and _text(since), until=until and _text(until), group_by=group_by, order=order,
-            limit=1 if limit is None else limit, after=after, former=answers.former,
+            since=_text(since) if since else None, until=_text(until) if until else None, group_by=group_by,
+            order=order, limit=1 if limit is None else limit, after=after, former=answers.former,
         )  # fmt: skip
         answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
         jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink)

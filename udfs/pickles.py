@@ -26,7 +26,7 @@ class Unpickle(ProcessFunction):
     """Converts a block of elements at a time. PyFlink pickles each element of a stream without type information."""
 
     def process_element(self, block: bytes, _context: Any) -> Iterator[bytes]:
-        parts, at = [], 0
+        parts, at = list[bytes](), 0
         while at < len(block):
             timestamp, size = _HEAD.unpack_from(block, at)
             at += _HEAD.size + size
