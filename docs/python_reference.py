@@ -12,11 +12,16 @@ from pathlib import Path
 from typing import Any
 
 from docs import typed_settings
+from surecount.config import reference
 
 PAGE = Path(__file__).parent / "reference" / "python.md"
 _FRAME = Path(__file__).with_name("python_guide.md.in")
 _ENTRY = re.compile(r"^::: (\S+)$", re.MULTILINE)
 _WIDTH = 100
+_WITH_PLACE = ("EventTimeField", "KeyField", "SumField", "InputField", "Condition")
+_PLACE = ("field", "path", "kafka", "header")
+_IN_FULL = (typed_settings.TOP, "Source", "Aggregate", *_WITH_PLACE, "Kafka")
+_DEFAULTS = {"true": "True", "false": "False"}
 _ANY_PIPELINE = re.compile(r"AnyPipeline|Pipeline \| str \| os\.PathLike\[str\]")
 
 
@@ -87,13 +92,17 @@ def _markdown(value: Any) -> str:
 def _settings() -> Iterator[str]:
     """The tables that most pipelines have in full, and the names of the settings of the others."""
     tables = typed_settings.tables()
-    main = {typed_settings.TOP: "Pipeline", **{name: name for name in ("Source", "Aggregate", "EventTimeField")}}
-    for name, shown in main.items():
-        rows = [
-            f"| `{setting.name}`{' (required)' * setting.is_required} | `{_short(setting.kind)}` | {setting.text} |"
-            for setting in tables.pop(name).settings
-        ]
-        yield f"#### Settings of `sc.{shown}`\n\n| setting | type | what it does |\n|---|---|---|\n" + "\n".join(rows)
+    defaults = {(one.name, one.text): one.default for table in reference.tables() for one in table.settings}
+    for name in _IN_FULL:
+        table, rows = tables.pop(name), []
+        has_place = name in _WITH_PLACE and name != _WITH_PLACE[0]
+        for one in (one for one in table.settings if not (has_place and one.name in _PLACE)):
+            default = next((value for key, value in defaults.items() if _is_same(key, one)), None)
+            shown = "required" if one.is_required else f"`{_DEFAULTS.get(default, default)}`" if default else "–"
+            rows.append(f"| `{one.name}` | `{_short(one.kind)}` | {shown} | {one.text} |")
+        more = f" It also has `field`, `path`, `kafka` and `header`, like `sc.{_WITH_PLACE[0]}`." * has_place
+        head = "" if name == typed_settings.TOP else f"#### `sc.{name}`\n\n{table.text}{more}\n\n"
+        yield f"{head}| setting | type | default | what it does |\n|---|---|---|---|\n" + "\n".join(rows)
     rows = [
         f"| `sc.{name}` | {table.text.replace('``', '`')} | {', '.join(f'`{one.name}`' for one in table.settings)} |"
         for name, table in tables.items()
@@ -104,3 +113,7 @@ def _settings() -> Iterator[str]:
 def _short(kind: str) -> str:
     kind = kind.replace("Callable[[Any], Any]", "function").replace(" | None", "").replace("Array", "list")
     return re.sub(r"Literal\[(.*?)\]", r"\1", kind.replace("PathLike[str]", "Path")).replace(" | ", " or ")
+
+
+def _is_same(name_and_text: tuple[str, str], setting: typed_settings.Setting) -> bool:
+    return setting.name == name_and_text[0] and setting.text.startswith(name_and_text[1])

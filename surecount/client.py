@@ -167,6 +167,25 @@ class Client:
             past = assumed_history(self._pipeline)
         return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s)
 
+    def update_view(self) -> None:
+        """Copy the present results and corrections to the database for queries, like ``surecount view --once``.
+
+        The pipeline's ``view`` names the database: by default, a SQLite file. A running ``surecount view`` makes this
+        needless.
+        """
+        from surecount.view import places
+        from surecount.view.fill import fill_once
+        from surecount.view.stores import members
+
+        pipeline = places.located(self._pipeline, self._file, above=False)
+        for member in members(pipeline, self._on_note):
+            if lost := [missing for missing in fill_once(pipeline, member.database) if missing.lost]:
+                raise SurecountError(
+                    f"{member.database} lacks records; the first: {lost[0].reason}",
+                    "`surecount audit PIPELINE --view` names their offsets",
+                    exit_code=1,
+                )
+
     def query(
         self,
         aggregate: str | None = None,
@@ -178,16 +197,19 @@ class Client:
         order: str | None = None,
         limit: int | None = None,
         after: str | None = None,
+        zone: str | None = None,
     ) -> Answer:
-        """Ask the database of a view for results, with corrections added. ``surecount view PIPELINE`` fills it.
+        """Ask the database of a view for results, with corrections added. :meth:`update_view` fills it.
 
         - ``aggregate``: its name. Default: the only one.
         - ``since``, ``until``: take windows that start in this time, such as ``"2026-01-31T23:00Z"``.
         - ``group_by``: key fields, or ``hour``, ``day``, ``week``, ``month`` or ``year``.
         - ``order``: ``start``, ``count`` or the name of a sum. With ``-`` in front, the largest comes first.
         - ``limit``, ``after``: a page of rows, and the ``next`` of the page before. Default: all rows.
+        - ``zone``: the time zone of ``group_by``, and of times without an offset. Default: the aggregate's.
 
-        ``on_note`` learns what the rows lack, for example because a job does not run.
+        A row is a ``dict`` with ``key``, ``start``, ``end``, ``count``, ``sum`` and the other measures, as far as the
+        grouping keeps them. ``on_note`` learns what the rows lack, for example because a job does not run.
         """
         from surecount.cli.query_notes import job_states, warnings
         from surecount.view import places, queries
@@ -198,7 +220,7 @@ class Client:
         asked = queries.parse(
             pipeline, aggregate, key=[f"{name}={_text(value)}" for name, value in (key or {}).items()],
             since=_text(since) if since else None, until=_text(until) if until else None, group_by=group_by,
-            order=order, limit=1 if limit is None else limit, after=after, former=answers.former,
+            order=order, limit=1 if limit is None else limit, after=after, former=answers.former, zone=zone,
         )  # fmt: skip
         answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
         jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink)

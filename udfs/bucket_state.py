@@ -20,7 +20,7 @@ class BucketState(KeyedProcessFunction):
         # The name in existing savepoints.
         self._manifest = context.get_state(ValueStateDescriptor("ledger", BYTES))
         self._segments = context.get_map_state(MapStateDescriptor("segments", Types.STRING(), BYTES))
-        freeze_loaded_objects()
+        freeze_loaded_objects(context)
         limit_memory(context)
 
     def read_manifest(self) -> bytes | None:

@@ -49,7 +49,7 @@ class Decode(ProcessFunction):
         self._flows = Flows(context.get_metrics_group())
         self._decoder = BatchDecoder(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
         self._untouched_buckets = range(self._spec.buckets if self.touches_all_buckets else 0)
-        freeze_loaded_objects()
+        freeze_loaded_objects(context)
         limit_memory(context)
 
     @names_limit

@@ -13,6 +13,7 @@ from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
 from surecount.engine.memory import LIMIT
+from surecount.udfs.pyflink_patches import SWITCH
 
 MEMORY = "surecount.worker-memory"
 """The job parameter with ``performance.worker_memory`` in bytes, if it is set."""
@@ -21,14 +22,15 @@ P = ParamSpec("P")
 Process = Callable[Concatenate[Any, P], Iterator[Row]]
 
 
-def freeze_loaded_objects() -> None:
-    """Exclude all loaded objects from garbage collection.
+def freeze_loaded_objects(context: RuntimeContext | None = None) -> None:
+    """Exclude all loaded objects from garbage collection, unless the ``context`` is that of a user's job.
 
     Libraries create more than 100,000 objects that are never freed. Scanning them again and again cost five times as
     much as making the rows.
     """
-    gc.collect()
-    gc.freeze()
+    if context is None or context.get_job_parameter(SWITCH, ""):
+        gc.collect()
+        gc.freeze()
 
 
 def register_versions(metrics: Any) -> None:

@@ -27,7 +27,6 @@ from surecount.flink.rest import Flink
 from surecount.kafka import topics
 from surecount.local.layout import EXAMPLES
 from surecount.local.stack import Stack
-from surecount.ops import batch
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
 from tests.support.pipelines import read_committed
@@ -122,7 +121,7 @@ def test_a_client_runs_a_python_pipeline_beside_the_users_packages(stack: Stack,
     wait_until(lambda: read_committed(pipeline, pipeline.topics.results), WAIT_S, "a result")
     report = client.audit(timeout_s=WAIT_S)
     assert (report.balanced, dict(report.rejected_by_reason)) == (True, {"decode_failed": 1})
-    batch.results(pipeline)  # fills the view
+    client.update_view()
     [row] = client.query(key={"customer": "ada"}).rows
     assert (row["count"], row["sum"]) == (3, {"amount": 70})
     (project / "price.txt").write_text("20")
@@ -160,6 +159,19 @@ def test_the_pipeline_of_the_reference_page_runs_from_read_to_write_in_a_users_j
     assert {result["key"]["campaign"]: result["sum"]["cents"] for result in results} == {"spring": 3, "sale": 3}
     report = sc.Client("ads.py", directory=stack.directory).audit(bounded=True)
     assert (report.balanced, sum(report.rejected_by_reason.values())) == (True, 1)
+
+
+def test_the_program_of_the_reference_page_counts_a_file(stack: Stack, project: Path) -> None:
+    pipeline = from_page("ads.py").replace("localhost:9092", stack.bootstrap_servers).replace('"ads', '"page')
+    (project / "ads.py").write_text(pipeline)
+    (project / "count_ads.py").write_text(from_page("count_ads.py"))
+    events = ({"ts": 1767225600000, "ad": f"a{n}", "cents": n} for n in range(1, 5))
+    (project / "events.jsonl").write_text("".join(f"{json.dumps(event)}\n" for event in events))
+    environment = os.environ | {"SURECOUNT_DIR": str(stack.directory)}
+    command = [sys.executable, "count_ads.py"]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.stdout.startswith("books balance: 4 records in"), done.stdout + done.stderr
+    assert done.stdout.splitlines()[-2:] == ["sale 1 3", "spring 2 3"]
 
 
 def test_the_example_of_an_own_job_survives_a_kill_and_a_savepoint(stack: Stack, tmp_path: Path) -> None:
