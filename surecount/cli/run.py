@@ -14,12 +14,14 @@ import typer
 from surecount import config
 from surecount.audit import Report
 from surecount.cli import file_options as files
+from surecount.cli import schema_options as schemas
 from surecount.cli.audit import run_audit
 from surecount.cli.console import AsJson, PipelineFile, err, marked, out, print_json
 from surecount.cli.rows import print_csv, print_table
 from surecount.cli.send import run_send
 from surecount.cli.submit import wait_with_progress
 from surecount.config import Pipeline
+from surecount.encoders.encoder import Encoder, encoder_of
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
@@ -29,6 +31,7 @@ from surecount.local.stack import Stack
 from surecount.ops import batch, rejected
 from surecount.ops.submit import submit
 from surecount.ops.trial import Sample
+from surecount.send.encoding import check_fit
 from surecount.send.forms import Expected
 from surecount.send.lines import opened
 from surecount.send.reading import LONGEST, Reading
@@ -56,6 +59,9 @@ def run(
     encoding: files.Encoding = None,
     as_json: AsJson = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV for spreadsheets.")] = False,
+    schema: schemas.SchemaFile = None,
+    subject: schemas.Subject = None,
+    message: schemas.Message = None,
 ) -> None:
     """Count files on a temporary stack, audit, and print the results.
 
@@ -66,16 +72,17 @@ def run(
         raise SurecountError("--json and --csv: two formats", "choose one")
     if len({file.resolve() for file in inputs}) < len(inputs):
         raise SurecountError("a file is named twice, and would be counted twice", "name each file once")
-    loaded = config.load(pipeline)
+    loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
     reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding)
     given = [None if file == Path("-") else file for file in inputs]
+    encoder = encoder_of(loaded, loaded.first_topic, writing)
     for file in filter(None, given):
-        _check_file(loaded, file, reading, key)
+        _check_file(loaded, file, reading, key, encoder)
     err.print("starting Kafka and Flink", style="dim")
     with batch.temporary_stack() as stack:
         local = batch.moved(loaded, stack.bootstrap_servers, stack.directory.parent)
-        sent = _send(local, given, Options(None, key=key, reading=reading))
+        sent = _send(local, given, Options(None, key=key, reading=reading, writing=writing))
         _count(local, pipeline, stack)
         report = run_audit(local, bounded=True)
         with err.status("adding up results and corrections"):
@@ -94,8 +101,12 @@ def _done(text: str) -> None:
     err.print(marked("✓", "green", text), soft_wrap=True)
 
 
-def _check_file(pipeline: Pipeline, file: Path, reading: Reading, key: str | None) -> None:
+def _check_file(
+    pipeline: Pipeline, file: Path, reading: Reading, key: str | None, encoder: Encoder | None = None
+) -> None:
     """Refuse a file, or warn of its first records, before the stack is started."""
+    if encoder is not None:
+        check_fit(file, reading, Expected.of(pipeline), encoder)
     with (
         err.status(f"checking {file}"),
         opened(file) as raw,
@@ -103,7 +114,10 @@ def _check_file(pipeline: Pipeline, file: Path, reading: Reading, key: str | Non
     ):
         lines = (line for line in source.input.lines(LONGEST) if line and line.strip())
         values = [value_of(line) for line in islice(lines, rejected.TRIED)]
-    first = [Sample(value, key=key_of(value, tuple(key.split("."))) if key else None) for value in values]
+    first = [
+        Sample(encoder(value) if encoder else value, key=key_of(value, tuple(key.split("."))) if key else None)
+        for value in values
+    ]
     if warning := rejected.warning(pipeline, first):
         lacks_key = key is None and any(field.place.kind == "key" for field in pipeline.spec().used)
         hint = "\n  → the pipeline reads Kafka's key; --key FIELD sets it" if lacks_key else ""

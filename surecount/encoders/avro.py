@@ -35,7 +35,7 @@ def type_of(schema: Schema) -> Type:
         for text in (*(text for _, text in schema.references), schema.text):
             type_ = _type(json.loads(text, parse_float=Decimal), "", names)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
-        problem = f"it lacks {error}" if isinstance(error, KeyError) else str(error)
+        problem = f"the attribute {error} is missing" if isinstance(error, KeyError) else str(error)
         raise InvalidSchemaError(f"it is not an Avro schema: {problem}") from error
     return type_
 
@@ -61,10 +61,16 @@ def _type(node: Any, namespace: str, names: dict[str, Type]) -> Type:
             return Type("float", size=4 if kind == "float" else 8)
         case "bytes":
             return _binary(node, None)
-    return Type(_PLAIN[kind]) if kind in _PLAIN else names.get(f"{namespace}.{kind}") or names[kind]
+    if kind in _PLAIN:
+        return Type(_PLAIN[kind])
+    if (named := names.get(f"{namespace}.{kind}") or names.get(kind)) is None:
+        raise ValueError(f"there is no type {kind!r}")
+    return named
 
 
 def _named(node: dict[str, Any], namespace: str, names: dict[str, Type]) -> Type:
+    if not isinstance(node["name"], str):
+        raise TypeError(f"the name of a {node['type']} is not a string")
     own, _, name = node["name"].rpartition(".")
     namespace = own or node.get("namespace", namespace) or ""
     full_name = f"{namespace}.{name}".lstrip(".")

@@ -52,7 +52,9 @@ class Messages:
         for full_name in (f"{self._package}.{name}", name) if name else self.indexes:
             if full_name in self.indexes:
                 return self._pool.FindMessageTypeByName(full_name)
-        raise SurecountError(f"the schema has no message {name or ''}", f"its messages: {', '.join(self.indexes)}")
+        if not self.indexes:
+            raise InvalidSchemaError("it has no message")
+        raise SurecountError(f"the schema has no message {name}", f"its messages: {', '.join(self.indexes)}")
 
     def type_of(self, message: Any) -> Type:
         """The type of a message's descriptor."""

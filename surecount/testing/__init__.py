@@ -26,6 +26,7 @@ import pyarrow as pa
 
 from surecount import config
 from surecount.config import Pipeline
+from surecount.encoders.encoder import Writing, with_schema_file
 from surecount.engine import result_blocks, times
 from surecount.engine.combine import combine
 from surecount.engine.decode import Batch, Columns, Decoder
@@ -37,6 +38,7 @@ from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.engine.spec import Spec
 from surecount.engine.window_log import NO_WATERMARK, Merged, WindowLog
 from surecount.flink.code import check_decode
+from surecount.testing.written import writer
 
 _END = (1 << 63) - 1
 """Flink's final watermark, which closes all windows."""
@@ -145,22 +147,34 @@ class Outcome:
         return [json.dumps(one, ensure_ascii=False) for one in found]
 
 
-def run(pipeline: Pipeline | str | Path, records: Iterable[Record | Watermark], *, end: bool = True) -> Outcome:
+def run(
+    pipeline: Pipeline | str | Path,
+    records: Iterable[Record | Watermark],
+    *,
+    end: bool = True,
+    schema: str | Path | None = None,
+    message: str | None = None,
+) -> Outcome:
     """Run records through a pipeline, in this order, and return its output.
 
     The watermark follows the records, as in a topic of one partition. With ``end``, all windows close after the last
     record. Raise SurecountError if the pipeline file or its decode function is wrong.
+
+    For Avro, Protobuf and JSON Schema, values that are not bytes are written in that format: with the latest schema of
+    the subject ``TOPIC-value``, or with the file ``schema``, which needs no registry. ``message`` names a Protobuf
+    message.
     """
     if not isinstance(pipeline, Pipeline):
         file = Path(pipeline)
         pipeline = config.load(file)
         check_decode(file, pipeline)
-    simulation = _Simulation(pipeline)
+    pipeline = with_schema_file(pipeline, None if schema is None else Path(schema), message)
+    simulation, written = _Simulation(pipeline), writer(pipeline, Writing(message=None if schema else message))
     for one in records:
         if isinstance(one, Watermark):
             simulation.advance(one.ms)
         else:
-            simulation.process(one)
+            simulation.process(written(one))
     if end:
         simulation.advance(_END)
     return simulation.outcome

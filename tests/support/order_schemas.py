@@ -129,10 +129,11 @@ def order_class() -> Any:
 
 def protobuf_of(order: dict[str, Any]) -> bytes:
     """An order in Protobuf, written by Google's library."""
-    return order_class()(**_as_arguments(order)).SerializeToString(deterministic=True)
+    return order_class()(**as_arguments(order)).SerializeToString(deterministic=True)
 
 
-def _as_arguments(order: dict[str, Any]) -> dict[str, Any]:
+def as_arguments(order: dict[str, Any]) -> dict[str, Any]:
+    """An order as the class of its Protobuf message takes it."""
     seconds, micros = divmod(order["at"], 10**6)
     own = {
         "at": {"seconds": seconds, "nanos": micros * 1_000},
@@ -140,7 +141,7 @@ def _as_arguments(order: dict[str, Any]) -> dict[str, Any]:
         "amount": {"value": int(order["amount"].scaleb(2)).to_bytes(5, signed=True), "scale": 2},
         "tip": None if order["tip"] is None else {"value": order["tip"]},
         "due": order["due"] and {"seconds": order["due"] * 86_400},
-        "parent": order["parent"] and _as_arguments(order["parent"]),
+        "parent": order["parent"] and as_arguments(order["parent"]),
         "card" if order["marks"] else "cash": 7,
     }
     return {name: value for name, value in (order | own).items() if name != "marks" and value is not None}

@@ -33,7 +33,7 @@ from surecount.registry.schemas import InvalidSchemaError, Schema
 _FREE_VALUES = 10_000
 _INT = range(-(1 << 31), 1 << 31)
 _TIMESTAMPS = {"timestamp-millis": NS["ms"], "timestamp-micros": NS["us"], "timestamp-nanos": NS["ns"]}
-_LOGICAL = "logical"
+_LOGICAL, _SYMBOLS = "logical", "texts"
 
 
 class _Input(avro.io.BinaryDecoder):
@@ -126,7 +126,7 @@ class AvroDocuments:
                 branches = [self._compile(branch, wanted) for branch in schema.schemas]
                 return lambda source: branches[source.index(len(branches))](source)
             case "enum":
-                symbols = schema.symbols
+                symbols = schema.get_prop(_SYMBOLS)
                 return lambda source: symbols[source.index(len(symbols))]
             case "bytes" | "fixed":
                 return _binary(schema)
@@ -213,9 +213,7 @@ def _binary(schema: Any) -> _Read:
 def _parsed(schema: Schema) -> avro.schema.Schema:
     names = avro.name.Names(validate_names=False)
     for text in (*(text for _, text in schema.references), schema.text):
-        parsed = avro.schema.make_avsc_object(
-            json.loads(text, object_hook=_plainer), names, validate_enum_symbols=False, validate_names=False
-        )
+        parsed = avro.schema.make_avsc_object(json.loads(text, object_hook=_plainer), names, validate_names=False)
     return parsed
 
 
@@ -224,6 +222,9 @@ def _plainer(members: dict[str, Any]) -> object:
     members[_LOGICAL] = members.pop("logicalType", None)
     for name in ("default", "order", "aliases", "doc"):
         members.pop(name, None)
-    kind = members.get("type")
+    if (kind := members.get("type")) == "enum" and "symbols" in members:
+        members[_SYMBOLS], members["symbols"] = members["symbols"], []
+    if kind in ("record", "enum", "fixed") and members.get("name") == "":
+        members["name"] = "?"
     is_reference = isinstance(kind, str) and kind not in avro.constants.VALID_TYPES
     return kind if "name" not in members and (is_reference or isinstance(kind, list | dict)) else members
