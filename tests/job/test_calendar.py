@@ -89,7 +89,8 @@ def test_a_month_outlives_its_records_and_its_tzdata(
     follow(2)
 
     # January is open, and Kafka deletes all its records.
-    for deleted in AdminClient(clients.properties(kafka)).delete_records([TopicPartition(*source, end)]).values():
+    admin = AdminClient(clients.properties(kafka))
+    for deleted in admin.delete_records([TopicPartition(*source, end)]).values():
         deleted.result(timeout=60)
     assert topics.offsets(kafka, [source[0]])[source] == (end, end)
     facts = doctor.gather(run.pipeline, run.flink, run.stack.flink_env(), costly=False)
