@@ -50,6 +50,8 @@ CASES = {
         Case("decimal", replace(_FEW, shape="decimal"), (3_000_000,)),
         Case("extremes", replace(_FEW, shape="extremes"), (6_000_000,)),
         Case("distinct", replace(_FEW, shape="distinct", per_window=3_000, values=1_000), (3_000_000,)),
+        Case("avro", replace(_FEW, shape="avro"), (10_000_000,)),
+        Case("protobuf", replace(_FEW, shape="protobuf"), (10_000_000,)),
         Case("large", replace(_FEW, size=1_000), (3_000_000,)),
         Case("many", Events(0, keys=1_000_000, per_window=1), (2_000_000,)),
         Case("aggregates", replace(_FEW, aggregates=3), (3_000_000,)),

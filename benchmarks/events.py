@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 from numpy.typing import NDArray
 
-from benchmarks import layouts
+from benchmarks import binary_layouts, layouts
 from benchmarks.layouts import Shape
 from surecount.errors import SurecountError
 
@@ -186,6 +186,9 @@ def fill(
 
 
 def _render(events: Events, columns: Columns, start_ms: int) -> list[bytes]:
+    if events.shape in binary_layouts.SCHEMAS:
+        ids, keys = (_text(name, columns, start_ms) for name in ("id", "key"))
+        return binary_layouts.render(events.shape, ids, keys, columns.ms + start_ms, columns.amount)
     valid = layouts.templates(events.shape, events.aggregates, events.size)
     every = [*valid, *(layouts.GARBAGE if columns.garbage.any() else ())]
     garbage = len(valid) + columns.chance % len(layouts.GARBAGE)
@@ -196,6 +199,8 @@ def _render(events: Events, columns: Columns, start_ms: int) -> list[bytes]:
 def _sentinels(events: Events, keys: list[str], ms: int) -> list[bytes]:
     zeros = np.zeros(len(keys), np.int64)
     columns = Columns(zeros, [zeros], zeros, zeros, zeros, zeros > 0, zeros)
+    if events.shape in binary_layouts.SCHEMAS:
+        return binary_layouts.render(events.shape, _text("id", columns, ms), pa.array(keys), zeros + ms, zeros)
     layout = layouts.templates(events.shape, events.aggregates)[:1]
     texts = {
         name: pa.array(keys) if name.startswith("key") else _text(name, columns, ms) for name in layouts.names(layout)

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-Shape = Literal["plain", "usage", "mixed", "decimal", "extremes", "distinct"]
+Shape = Literal["plain", "usage", "mixed", "decimal", "extremes", "distinct", "avro", "protobuf"]
 """What the values look like. :mod:`benchmarks.peers.work` describes each."""
 
 _ENVELOPE = (

@@ -16,6 +16,8 @@ their key is ``subject``:
   ``"seconds"``, the sum of the float ``data.seconds``.
 - ``extremes``: as ``usage``. Results also have ``"min"``, ``"max"`` and ``"avg"`` of ``data.tokens``.
 - ``distinct``: as ``usage``. Results also have ``"distinct"``, the exact number of different ``data.user``.
+- ``avro``, ``protobuf``: as ``usage``, in these formats without a registry. ``time`` is a timestamp. The schemas are
+  ``benchmarks/usage.avsc`` and ``usage.proto``.
 
 Programs import this module in their own environments, so it uses only the standard library.
 """

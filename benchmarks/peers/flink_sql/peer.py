@@ -12,6 +12,7 @@ from pathlib import Path
 
 import psutil
 
+from benchmarks.peers.flink_sql import formats
 from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
 from benchmarks.peers.peer import EVERYTHING, About
 from benchmarks.peers.work import Work
@@ -55,9 +56,9 @@ class FlinkSql(FlinkPeer):
                         stderr=errors, text=True,
                     )
                 )  # fmt: skip
-        (client,) = self._clients
+        (client,), jars = self._clients, [jar.resolve().as_uri() for jar in formats.jars(work.shape)]
         print(
-            json.dumps({**asdict(work), "task": task, "backend": self.backend}, default=str),
+            json.dumps({**asdict(work), "task": task, "backend": self.backend, "jars": jars}, default=str),
             file=client.stdin,
             flush=True,
         )

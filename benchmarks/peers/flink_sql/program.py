@@ -2,13 +2,14 @@
 
 - Windows are the table function TUMBLE and GROUP BY. The Kafka source makes watermarks per partition, so partitions may
   be read unevenly. The JSON format reads only the declared fields, and parses times and decimals itself.
+  Avro's schema follows from the columns, so all are declared. The jars of Avro and Protobuf come with each job.
 - Deduplication keeps the first row of each id by processing time. It forgets an id after a period of processing time,
   whatever the event times, and does not report duplicates.
 
 Consumers and producers have the settings of surecount's.
 
 The argument is the JobManager's URL. Each line of the input is a :class:`benchmarks.peers.work.Work` as JSON, with
-``task`` and ``backend``. The answer is a line with ``job`` and the job's id.
+``task``, ``backend`` and ``jars``. The answer is a line with ``job`` and the job's id.
 """
 
 from __future__ import annotations
@@ -33,6 +34,8 @@ def submit(url: str, work: Work) -> str:
     t = TableEnvironment.create(
         EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(configuration).build()
     )
+    for jar in work["jars"]:
+        t.execute_sql(f"ADD JAR '{jar}'")
     *tables, insert = deduplicate(work) if work["task"] == "deduplicate" else aggregate(work)
     for table in tables:
         t.execute_sql(table)
@@ -59,7 +62,7 @@ def aggregate(work: Work) -> list[str]:
     """Return the statements that count and sum."""
     number = "`aggregate` INT, " if work["aggregates"] > 1 else ""
     more = MORE_RESULTS.get(work["shape"], "")
-    time = "`time`" if work["shape"] != "plain" else "event_time"
+    time = "`time`" if work["shape"] not in ("plain", "protobuf") else "event_time"
     valid = "`time` IS NOT NULL AND subject IS NOT NULL AND `data`.tokens IS NOT NULL"
     return [
         f"""CREATE TEMPORARY TABLE source ({columns(work)},
@@ -88,6 +91,8 @@ def deduplicate(work: Work) -> list[str]:
 
 def columns(work: Work) -> str:
     """Return the columns that counting needs."""
+    if work["shape"] in BINARY_COLUMNS:
+        return BINARY_COLUMNS[work["shape"]]
     if work["shape"] != "plain":
         data = "cost DECIMAL(18, 4), `seconds` DOUBLE" if work["shape"] == "decimal" else "tokens BIGINT"
         data += ", `user` STRING" if work["shape"] == "distinct" else ""
@@ -102,9 +107,9 @@ def columns(work: Work) -> str:
 
 def source(work: Work) -> str:
     """Return the options of the table that is read."""
-    return f"""{kafka(work, work["source"])},
-        'json.timestamp-format.standard' = 'ISO-8601',
-        'json.ignore-parse-errors' = '{str(work["shape"] == "mixed").lower()}',
+    of_json = f"""'format' = 'json', 'json.timestamp-format.standard' = 'ISO-8601',
+        'json.ignore-parse-errors' = '{str(work["shape"] == "mixed").lower()}'"""
+    return f"""{kafka(work, work["source"])}, {BINARY_FORMATS.get(work["shape"], of_json)},
         'properties.group.id' = '{work["results"]}',
         'properties.isolation.level' = 'read_committed',
         'properties.max.partition.fetch.bytes' = '{4 << 20}',
@@ -114,7 +119,7 @@ def source(work: Work) -> str:
 
 def sink(work: Work) -> str:
     """Return the options of the table that is written."""
-    return f"""{kafka(work, work["results"])},
+    return f"""{kafka(work, work["results"])}, 'format' = 'json',
         'sink.delivery-guarantee' = 'exactly-once',
         'sink.transactional-id-prefix' = '{work["results"]}',
         'properties.linger.ms' = '20', 'properties.batch.size' = '262144', 'properties.compression.type' = 'lz4',
@@ -130,7 +135,21 @@ def select(work: Work, time: str, i: int) -> str:
         GROUP BY `{key(work, i)}`, window_start, window_end"""
 
 
+BINARY_COLUMNS = {
+    "avro": """specversion STRING NOT NULL, id STRING NOT NULL, source STRING NOT NULL, type STRING NOT NULL,
+        subject STRING NOT NULL, `time` TIMESTAMP(3) NOT NULL,
+        `data` ROW<`model` STRING NOT NULL, tokens BIGINT NOT NULL> NOT NULL""",
+    "protobuf": """subject STRING, `time` ROW<`seconds` BIGINT, nanos INT>, `data` ROW<tokens BIGINT>,
+        event_time AS TO_TIMESTAMP_LTZ(`time`.`seconds` * 1000 + `time`.nanos / 1000000, 3)""",
+}
+BINARY_FORMATS = {
+    "avro": "'format' = 'avro'",
+    "protobuf": """'format' = 'protobuf', 'protobuf.message-class-name' = 'peer.Usage',
+        'protobuf.read-default-values' = 'true'""",
+}
 SUMS = {
+    "avro": "SUM(`data`.tokens)",
+    "protobuf": "SUM(`data`.tokens)",
     "plain": "SUM(amount)",
     "usage": "SUM(`data`.tokens)",
     "mixed": "SUM(`data`.tokens)",
@@ -169,7 +188,7 @@ def interval(ms: int) -> str:
 def kafka(work: Work, topic: str) -> str:
     """Return the options that both tables share."""
     return f"""
-            'connector' = 'kafka', 'format' = 'json', 'topic' = '{topic}',
+            'connector' = 'kafka', 'topic' = '{topic}',
             'properties.bootstrap.servers' = '{work["bootstrap_servers"]}'"""
 
 

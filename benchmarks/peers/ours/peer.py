@@ -9,6 +9,7 @@ from functools import cache
 
 import orjson
 
+from benchmarks.binary_layouts import SCHEMAS
 from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
 from benchmarks.peers.peer import EVERYTHING, About, Result
 from benchmarks.peers.work import Work, key_fields
@@ -20,7 +21,7 @@ _SOURCE = """
 topics = ["{source}"]
 event_time = {event_time}
 out_of_orderness = "{out_of_orderness_ms} ms"
-
+{format}
 [topics]
 results = "{results}"
 corrections = "{results}.corrections"
@@ -43,6 +44,8 @@ _SUMS = {
     "mixed": '["data.tokens"]',
     "extremes": '["data.tokens"]',
     "distinct": '["data.tokens"]',
+    "avro": '["data.tokens"]',
+    "protobuf": '["data.tokens"]',
     "decimal": '[{ field = "data.cost", type = "decimal", scale = 4 }, { field = "data.seconds", type = "float" }]',
 }
 _MORE = {
@@ -93,7 +96,11 @@ def toml(work: Work) -> str:
     """Return the pipeline file of a run, without name and ``[kafka]``."""
     is_plain = work.shape == "plain"
     time_field = '{ field = "ts", unit = "ms" }' if is_plain else '{ field = "time", unit = "rfc3339" }'
-    source = _SOURCE.format(**{**asdict(work), "event_time": '"kafka"' if work.event_time == "kafka" else time_field})
+    reading = ""
+    if work.shape in SCHEMAS:
+        time_field, reading = '{ field = "time" }', f'format = "{work.shape}"\nschema_file = "{SCHEMAS[work.shape]}"\n'
+    event_time = '"kafka"' if work.event_time == "kafka" else time_field
+    source = _SOURCE.format(**{**asdict(work), "event_time": event_time, "format": reading})
     aggregates = [
         _AGGREGATE.format(
             number=number, key=key, sums=_SUMS[work.shape], window_ms=work.window_ms, more=_MORE.get(work.shape, "")
