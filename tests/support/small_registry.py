@@ -35,7 +35,7 @@ class SmallRegistry(ThreadingHTTPServer):
         self.is_awake = threading.Event()
         self.is_awake.set()
 
-    def add(self, schema_id: int, kind: str, text: str, **references: int) -> None:
+    def add(self, schema_id: int, kind: str, text: str, /, **references: int) -> None:
         """Add a schema. Its subject is its id; ``references`` are ids by name."""
         named = [{"name": name, "subject": str(other), "version": 1} for name, other in references.items()]
         self.schemas[schema_id] = {"schema": text, "schemaType": kind, "references": named}
