@@ -50,7 +50,8 @@ def _keys_are_parts_of_values(pipeline: Pipeline) -> bool:
         places = [one.place for one in aggregate.key if one.type == "string"]
         if len(set(places)) < len(places) or any(place.kind in ("key", "header") for place in places):
             return False
-    return not pipeline.source.functions
+    # In Avro and Protobuf, a few bytes may stand for a long text, such as the symbol of an enum.
+    return not pipeline.source.functions and pipeline.source.format not in ("avro", "protobuf")
 
 
 def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -> list[Topic]:

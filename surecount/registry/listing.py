@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from surecount.registry.schemas import UnavailableError
 from surecount.registry.transport import Transport
 
 _APICURIO = "/apis/ccompat/"
@@ -24,7 +25,10 @@ def _pages(transport: Transport, url: str, member: str | None, names: tuple[str,
     """Read pages up to an empty one: a registry may give fewer entries than asked for."""
     ids, offset, before = set[int](), 0, None
     for _ in range(_MAX_PAGES):
-        status, content = transport.ask(f"{url}&offset={offset}&limit={_PAGE}")
+        try:
+            status, content = transport.ask(f"{url}&offset={offset}&limit={_PAGE}")
+        except UnavailableError:  # it may still answer for single ids
+            return None
         entries: Any = content.get(member) if member and isinstance(content, dict) else content
         if status != 200 or not isinstance(entries, list):
             return None

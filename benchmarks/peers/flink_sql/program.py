@@ -34,8 +34,6 @@ def submit(url: str, work: Work) -> str:
     t = TableEnvironment.create(
         EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(configuration).build()
     )
-    for jar in work["jars"]:
-        t.execute_sql(f"ADD JAR '{jar}'")
     *tables, insert = deduplicate(work) if work["task"] == "deduplicate" else aggregate(work)
     for table in tables:
         t.execute_sql(table)
@@ -54,6 +52,7 @@ def settings(url: str, work: Work) -> dict[str, str]:
         "parallelism.default": str(work["slots"]),
         "pipeline.name": work["results"],
         "table.local-time-zone": "UTC",
+        **({"pipeline.jars": ";".join(work["jars"])} if work["jars"] else {}),
         **({"table.exec.state.ttl": "1 h"} if work["task"] == "deduplicate" else {}),
     }
 

@@ -11,7 +11,7 @@ import pyarrow as pa
 from surecount.engine.arrow_columns import only
 from surecount.engine.encodings.cells import Cells, Marks
 from surecount.engine.encodings.walk import Int64s
-from surecount.engine.spec import Field, Spec
+from surecount.engine.spec import Field, Input, Spec
 from surecount.engine.tokens import ARRAY, MISSING, OBJECT, UNREAD, Parts, TokenColumn
 from surecount.engine.typed_columns import TypedColumn
 
@@ -20,14 +20,15 @@ from surecount.engine.typed_columns import TypedColumn
 class Node:
     """A path, with the used members and items below it.
 
-    - ``is_field``: whether a field ends here; ``is_whole``: whether one takes any value, with all that is in it.
+    - ``is_field``: whether a field ends here.
+    - ``items``: the paths that a transform reads in every item of an array here. Only documents have these.
     - ``unit``: the unit in which a timestamp is wanted here; None for its text.
     - ``cells``: what a walk has found. Rows without cells lack the path, or have null.
     """
 
     children: dict[str | int, Node] = field(default_factory=dict)
     is_field: bool = False
-    is_whole: bool = False
+    items: Node | None = None
     unit: str | None = None
     cells: list[Cells] = field(default_factory=list)
 
@@ -39,8 +40,16 @@ class Node:
             if used.place.kind == "value":
                 node = root.at(used.place.parts)
                 node.is_field, node.unit = True, spec.timestamp_units.get(used.place.parts)
-                node.is_whole |= used.type == "any"
+        root._add_arrays(spec.transform.inputs if spec.transform else ())
         return root
+
+    def _add_arrays(self, inputs: Sequence[Input]) -> None:
+        for one in inputs:
+            if one.field.place.kind == "value":
+                node = self.at(one.field.place.parts)
+                if one.is_array:
+                    node.items = node.items or Node()
+                    node.items._add_arrays(one.each)
 
     def at(self, parts: Parts) -> Node:
         """Return the node at a path below this one. It is added if it is new."""

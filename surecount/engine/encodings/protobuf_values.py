@@ -187,8 +187,10 @@ def _default(member: Member) -> Any:
 
 def _below(wanted: Node | None, part: str | int) -> tuple[bool, Node | None]:
     """Return whether a member or item is wanted, and which paths in it; None for all."""
-    if wanted is None or wanted.is_whole:
+    if wanted is None:
         return True, None
+    if wanted.items is not None and isinstance(part, int):
+        return True, None if part in wanted.children else wanted.items
     return part in wanted.children, wanted.children.get(part)
 
 

@@ -21,9 +21,9 @@ Bools = npt.NDArray[np.bool_]
 Int64s = npt.NDArray[np.int64]
 Words = npt.NDArray[np.uint64]
 
-_FEW_ROWS = 16
-_STEPS_FOR_FEW = 400
-"""A step takes as long as the reference needs for some tens of values. So a batch has only so many for few rows."""
+_FREE_STEPS, _STEPS_PER_ROW = 400, 25
+"""A step takes as long as the reference needs for some tens of values. So the more steps a batch has taken, the more
+rows the next one needs."""
 
 _PADDING = 16
 _ONES = np.uint64(0x0101010101010101)
@@ -78,7 +78,7 @@ class Walk:
         self._bytes = np.concatenate([content, np.zeros(_PADDING, np.uint8)])
         self._buffer = pa.py_buffer(self._bytes)
         self._words: Words = np.ndarray((len(content) + _PADDING - 7,), "<u8", self._bytes, strides=(1,))
-        self._steps_for_few = _STEPS_FOR_FEW
+        self._steps = 0
         bounds = offsets(values).astype(np.int64)
         bounds -= bounds[0]
         self.whole = Cursor(np.arange(len(values)), bounds[:-1], bounds[1:])
@@ -93,11 +93,10 @@ class Walk:
 
     def continues(self, cursor: Cursor) -> bool:
         """Whether to take a step. If it is not worth its time, the rows are given up."""
-        if 0 < len(cursor) < _FEW_ROWS:
-            self._steps_for_few -= 1
-            if self._steps_for_few < 0:
-                self.give_up(cursor)
-                return False
+        self._steps += 1
+        if self._steps > _FREE_STEPS + _STEPS_PER_ROW * len(cursor):
+            self.give_up(cursor)
+            return False
         return len(cursor) > 0
 
     def bytes_at(self, at: Int64s) -> npt.NDArray[np.uint8]:

@@ -104,7 +104,7 @@ def test_an_order_has_the_columns_and_the_rejects_that_it_has_in_json(kind, more
 @both
 @pytest.mark.parametrize("number", range(len(OTHER_FIELDS)))
 def test_columns_agree_with_the_reference_on_mutated_values(kind, number, monkeypatch):
-    monkeypatch.setattr(walk, "_STEPS_FOR_FEW", 5_000)
+    monkeypatch.setattr(walk, "_FREE_STEPS", 2_000)
     draw, spec = random.Random(number), pipeline(kind, **OTHER_FIELDS[number]).spec()
     good = [*map(WRITERS[kind], orders(number, 60, are_usual=number > 0))]
     values = [*good, None, b"", *(mutated(draw, draw.choice(good)) for _ in range(300))]
