@@ -271,3 +271,20 @@ def test_presence_and_merging_of_protobuf(field, sent, expected):
     unknown = b"\xf8\x7f\x01\xfa\x7f\x01\xff\xfd\x7fabcd\x0a\0"  # the last has a known number, but another wire type
     values = [b"".join(message(**fields) for fields in parts) + unknown for parts in sent]
     assert both_ways("protobuf", EVERYTHING, values, key=key, lenient=True) == [(one,) for one in expected]
+
+
+SEEN = []
+
+
+def looking(records):
+    SEEN.extend(records.drop_columns("_record").to_pylist())
+    return records
+
+
+def test_a_transform_gets_the_items_of_repeated_messages():
+    SEEN.clear()
+    each = [{"field": "e"}, {"field": "tags", "type": "string", "array": True}]
+    values = [message(items=[{"e": 1, "tags": ["x", "y"]}, {}]), message()]
+    source = {"transform": f"{__name__}:looking", "fields": [{"field": "items", "each": each}], "event_time": "kafka"}
+    outcomes(pipeline("protobuf", schema_text=EVERYTHING, key=[], sums=[], **source).spec(), values)
+    assert SEEN == [{"items": [{"e": "B", "tags": ["x", "y"]}, {"e": "A", "tags": []}]}, {"items": []}]
