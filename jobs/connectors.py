@@ -23,6 +23,7 @@ from surecount.jobs.sinks import producer_properties as producer_properties  # a
 from surecount.jobs.sinks import sink as sink  # a released name
 from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
+from surecount.udfs.decode import Decode
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
 
@@ -169,10 +170,11 @@ def decode_batches(
 
     Without ``watermarks``, the stream is idle: it does not hold back the watermark of operators that it feeds.
     """
+    note_name = function.note_waiting() if isinstance(function, Decode) else None
     rows = bundled(batches, function, DECODED).name(uid).uid(uid)
     java = get_gateway().jvm.surecount
     routed = rows._j_data_stream.transform(
-        "watermarks", DECODED.get_java_type_info(), java.Decoded([*topics], watermarks)
+        "watermarks", DECODED.get_java_type_info(), java.Decoded([*topics], watermarks).reporting(note_name)
     )
     routed.uid(f"{uid}_watermarks")
     return Decoded(DataStream(routed), routed.getSideOutput(java.Outgoing.REJECTS))

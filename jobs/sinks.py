@@ -47,8 +47,7 @@ def max_uncommitted_ms(pipeline: Pipeline) -> int | None:
     This limit replaces Flink's limit of failed checkpoints. None if decoding never waits, or if the timeouts leave so
     little time that a slow checkpoint would reach the limit.
     """
-    spec, checkpoint = pipeline.spec(), pipeline.checkpoint
-    may_wait = spec.decode or spec.transform or spec.format.registry
+    may_wait, checkpoint = pipeline.spec().may_wait, pipeline.checkpoint
     limit_ms: int = pipeline.sink.transaction_timeout - checkpoint.timeout
     return limit_ms if may_wait and limit_ms >= checkpoint.timeout + 2 * checkpoint.interval else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from typing import Any
+from uuid import uuid4
 
 import pyarrow as pa
 from pyflink.common import Row
@@ -16,12 +17,12 @@ from surecount.engine.clean_rows import REPLAY, Arrived, ReadTopics, arrive, arr
 from surecount.engine.decode import Columns
 from surecount.engine.event_times import EventTimes
 from surecount.engine.memory import LIMIT
-from surecount.engine.patience import patiently
+from surecount.engine.patience import note_file, patiently
 from surecount.engine.record_batches import Batch, SourceRecords, read_batch
 from surecount.engine.spec import MAIN_PATHWAY, SourceTopic, Spec
 from surecount.udfs.metrics import Flows
 from surecount.udfs.pyflink_patches import prepare_worker
-from surecount.udfs.rows import END, REJECTS, WAITING
+from surecount.udfs.rows import END, REJECTS
 from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
 
 
@@ -43,11 +44,20 @@ class Decode(ProcessFunction):
         self._spec = spec
         self._listed = self._source_topics = source_topics
         self._times = times
+        self._note_name: str | None = None
+
+    def note_waiting(self) -> str | None:
+        """Let workers note why they wait, and return the name of the notes. None if this decoding never waits."""
+        self._note_name = f"surecount-waits-{uuid4().hex}" if self._spec.may_wait else None
+        return self._note_name
 
     def open(self, context: RuntimeContext) -> None:
         prepare_worker(context)
         self._flows = Flows(context.get_metrics_group())
         self._decoder = BatchDecoder(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
+        self._note = None
+        if self._note_name is not None:
+            self._note = note_file(self._note_name, context.get_index_of_this_subtask(), context.get_attempt_number())
         self._untouched_buckets = range(self._spec.buckets if self.touches_all_buckets else 0)
         freeze_loaded_objects(context)
         limit_memory(context)
@@ -56,8 +66,7 @@ class Decode(ProcessFunction):
     def process_element(self, value: bytes, _context: Any) -> Iterator[Row]:
         batch = read_batch(value)
         numbered = self._with_found_topics(batch) if batch.found else batch
-        # PyFlink sends the rows of an unfinished bundle about once a second.
-        decoded = yield from patiently(lambda: self._decoder.decode(numbered), lambda why: Row(WAITING, why.encode()))
+        decoded = patiently(lambda: self._decoder.decode(numbered), self._note)
         self._flows.count(flows.RECORDS, decoded.records)
         for reason, number in decoded.reasons.items():
             self._flows.count(flows.REJECTED + reason, number)

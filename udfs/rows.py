@@ -9,11 +9,10 @@ from pyflink.common import Types
 
 BYTES = Types.PRIMITIVE_ARRAY(Types.BYTE())
 DECODED = Types.ROW([Types.INT(), BYTES])
-"""From :mod:`udfs.decode`. The number is a bucket, and the bytes are records for it; or it is :data:`REJECTS`,
-:data:`END` or :data:`WAITING`."""
-REJECTS, END, WAITING = -1, -2, -3
-"""REJECTS: a block of rejected records. END: the end of a batch, with its event times. WAITING: why decoding waits, or
-nothing if it continues."""
+"""From :mod:`udfs.decode`. The number is a bucket, and the bytes are records for it; or it is :data:`REJECTS` or
+:data:`END`."""
+REJECTS, END = -1, -2
+"""REJECTS: a block of rejected records. END: the end of a batch, with its event times."""
 
 MERGED = Types.ROW([Types.INT(), *[BYTES] * 5])
 """From :mod:`udfs.windows`. RESULT or CORRECTION, and the parts of a result block

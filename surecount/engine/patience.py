@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import logging
+import os
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 from typing import TypeVar
 
 from surecount.engine import failures
 from surecount.errors import Retry, SurecountError
 
 T = TypeVar("T")
-R = TypeVar("R")
 
 FIRST_PAUSE_S = 0.25
 MAX_PAUSE_S = 10.0
@@ -19,30 +21,34 @@ MAX_PAUSE_S = 10.0
 _LOG = logging.getLogger(__name__)
 
 
-def patiently(
-    attempt: Callable[[], T], report: Callable[[str], R], sleep: Callable[[float], None] = time.sleep
-) -> Generator[R, None, T]:
-    """Call ``attempt`` until it does not raise Retry, and return its result.
+def note_file(name: str, subtask: int, attempt: int) -> Path:
+    """Return the file in which ``WaitNote.java`` looks for the reason why a subtask waits."""
+    return Path(os.environ.get("TMPDIR") or "/tmp") / f"{name}-{subtask}-{attempt}"
 
-    While it waits, it yields the ``report`` of the reason several times a second, and at the end that of an empty text.
-    """
-    pause_s, logged = FIRST_PAUSE_S, ""
-    while True:
-        try:
-            result = attempt()
-        except Retry as error:
-            why = _reason(error)
-        else:
-            if logged:
-                _LOG.warning("decoding continues")
-                yield report("")
-            return result
-        if why != logged:
-            _LOG.warning("decoding waits: %s", logged := why)
-        for _ in range(round(pause_s / FIRST_PAUSE_S)):
-            yield report(why)
-            sleep(FIRST_PAUSE_S)
-        pause_s = min(2 * pause_s, MAX_PAUSE_S)
+
+def patiently(attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = time.sleep) -> T:
+    """Call ``attempt`` until it does not raise Retry, and return its result. Meanwhile the file ``note`` says why."""
+    since_ms, pause_s, noted = time.time_ns() // 1_000_000, FIRST_PAUSE_S, ""
+    try:
+        while True:
+            try:
+                return attempt()
+            except Retry as error:
+                why = _reason(error)
+            if why != noted:
+                _LOG.warning("decoding waits: %s", noted := why)
+            if note is not None:
+                with suppress(OSError):  # a full disk must not end the job; the log has the reason
+                    note.with_suffix(".new").write_text(f"{since_ms}\n{why}", encoding="utf-8")
+                    note.with_suffix(".new").replace(note)
+            sleep(pause_s)
+            pause_s = min(2 * pause_s, MAX_PAUSE_S)
+    finally:
+        if noted:
+            _LOG.warning("decoding waits no longer")
+            if note is not None:
+                with suppress(OSError):
+                    note.unlink()
 
 
 def _reason(error: Retry) -> str:

@@ -351,6 +351,11 @@ class Spec:
         """How values are read."""
         return self.schemas or (Format("function", self.decode) if self.decode else Format("json"))
 
+    @property
+    def may_wait(self) -> bool:
+        """Whether decoding may raise :class:`surecount.errors.Retry`."""
+        return bool(self.decode or self.transform or self.format.registry)
+
     @cached_property
     def timestamp_units(self) -> dict[tuple[str | int, ...], TimeUnit]:
         """The paths in a value at which a timestamp of Avro or Protobuf is an integer, with its unit.

@@ -20,7 +20,7 @@ _RESTARTED_MS = 30_000
 """For so long after a restart, Flink may return the metrics of the tasks that have ended."""
 _FAILED_COMMITS = "failedCommittables"
 _WAITS_MS, _WAITS_FOR = "decodingWaitsMs", "decodingWaitsFor"
-"""Gauges of Decoded.java, once decoding has waited."""
+"""Gauges of WaitNote.java."""
 
 
 def refresh(flink: Flink) -> None:
@@ -84,7 +84,8 @@ def waits(flink: Flink, job_id: str, names: Mapping[str, Iterable[str]]) -> dict
     """Why a job's decoding waits, each reason with its longest time in ms. ``names`` are the metrics by vertex."""
     reasons: dict[str, int] = {}
     for vertex, of_vertex in names.items():
-        operators = [name.removesuffix(_WAITS_MS) for name in of_vertex if name.endswith(_WAITS_MS)]
+        gauges = flink.spreads(job_id, vertex, [name for name in of_vertex if name.endswith(_WAITS_MS)])
+        operators = [name.removesuffix(_WAITS_MS) for name, of_subtasks in gauges.items() if of_subtasks.sum]
         if not operators:
             continue
         path = f"/jobs/{job_id}/vertices/{vertex}"

@@ -31,7 +31,6 @@ from tests.support.decoded import accepted_alone, outcomes
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
 from udfs.decode import DecodeAndCombine
-from udfs.rows import END, REJECTS, WAITING
 
 SUMS = [{"field": "n", "optional": True}]
 
@@ -210,17 +209,18 @@ def test_tls_needs_the_authority(tmp_path):
         assert Client(Registry(registry.url, ca_file=str(tmp_path / "ca.pem"))).by_id(1) is None
 
 
-def test_pauses_double_up_to_a_limit():
-    slept, times = [], []
+def test_pauses_double_up_to_a_limit_and_a_note_says_why(tmp_path):
+    pauses, notes, note = [], set(), tmp_path / "note"
 
     def attempt():
-        times.append(sum(slept))
-        if len(times) < 9:
+        if len(pauses) < 8:
             raise Retry("the\ndatabase is down")
+        return 7
 
-    reports = [*patience.patiently(attempt, str, slept.append)]
-    assert np.diff(times).tolist() == [0.25, 0.5, 1, 2, 4, 8, 10, 10]
-    assert [*dict.fromkeys(reports)] == ["your function raised Retry: the database is down", ""]
+    assert patience.patiently(attempt, note, lambda seconds: (pauses.append(seconds), notes.add(note.read_text()))) == 7
+    assert pauses == [0.25, 0.5, 1, 2, 4, 8, 10, 10]
+    assert [text.split("\n")[1] for text in notes] == ["your function raised Retry: the database is down"]
+    assert not [*tmp_path.iterdir()]
 
 
 CALLS = []
@@ -239,11 +239,9 @@ def test_a_function_that_raises_retry_is_called_again_and_nothing_counts_twice()
     spec = replace(spec, schemas=None, decode=f"{__name__}:needs_a_second_try")
     function = record_batches.opened(DecodeAndCombine("job", spec, (SourceTopic("", "in"),), event_times.OfRecords()))
     data = record_batches.batch([[record_batches.Sent(value, kafka_ms=NOW) for value in (b"a", b"b")]])
-    rows = [(row[0], row[1]) for row in function.process_element(data, None)]
-    assert rows[:2] == [(WAITING, b"your function raised Retry: not yet"), (WAITING, b"")]
-    assert CALLS == [b"a", b"b"] * 2 and [number for number, _ in rows[2:] if number in (END, REJECTS)] == [END]
-    pieces = {number: content for number, content in rows if number >= 0 and content}
-    assert pieces == record_batches.process(function, data).pieces
+    output = record_batches.process(function, data)
+    assert CALLS == [b"a", b"b"] * 2
+    assert output.pieces.items() >= record_batches.process(function, data).pieces.items() and not output.rejected
 
 
 def test_a_schema_file_and_its_imports_are_part_of_the_pipeline(tmp_path):

@@ -1,7 +1,6 @@
 package surecount;
 
 import java.nio.ByteBuffer;
-import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -29,9 +28,7 @@ import org.apache.flink.types.Row;
  *   <li>-2: the end of a batch. Its bytes, little-endian: int32 number of the batch, int32 number of entries, and for
  *       each partition in the batch an entry: int32 number of the topic, int32 partition, int64 time for the watermark,
  *       int64 newest event time. {@link PartitionWatermarks#NONE} stands for no time. Then int32 number of record
- *       batches;
- *   <li>-3: why decoding waits, as UTF-8, or nothing if it continues. Python's own metrics arrive only at the end of a
- *       bundle, so this operator reports it.
+ *       batches.
  * </ul>
  *
  * <p>Every batch ends with such a row, in order. The operator sends a watermark after the records of the batch that
@@ -44,13 +41,14 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
 
     static final int REJECTS = -1;
     static final int END = -2;
-    static final int WAITING = -3;
 
     static final long TICK_MS = 200;
 
     private final ArrayList<String> topics;
     private final Watermarks watermarks;
+    private String noteName;
 
+    private transient WaitNote note;
     private transient ListState<Long> newestState;
     private transient WholeValues wholes;
     private transient PartitionWatermarks partitionWatermarks;
@@ -65,16 +63,6 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient boolean isEnded;
     private transient boolean hasToldNewest;
 
-    /** Null until decoding has waited. Another thread reads it. */
-    private transient volatile Wait lastWait;
-
-    /** Why decoding waits, and since when, in ns. The reason is empty if it does not. */
-    private record Wait(String reason, long sinceNs) {
-        long ms() {
-            return reason.isEmpty() ? 0 : (System.nanoTime() - sinceNs) / 1_000_000;
-        }
-    }
-
     /** Metrics of a partition, named like those of Flink's sources. Another thread reads them. */
     private static final class Split {
         private volatile long watermark = PartitionWatermarks.NONE;
@@ -88,6 +76,12 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     public Decoded(List<String> topics, Watermarks watermarks) {
         this.topics = new ArrayList<>(topics);
         this.watermarks = watermarks;
+    }
+
+    /** Reports why decoding waits, from the {@link WaitNote} of this name, unless that is null. Returns this. */
+    public Decoded reporting(String noteName) {
+        this.noteName = noteName;
+        return this;
     }
 
     @Override
@@ -125,11 +119,17 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             peers.start();
             subtaskWatermark = new SubtaskWatermark(partitionWatermarks, progress, peers, watermarks.idleAfterMs());
         }
+        if (noteName != null) {
+            note = new WaitNote(noteName, getRuntimeContext().getTaskInfo(), getMetricGroup());
+        }
         tickIn(TICK_MS);
     }
 
     @Override
     public void close() throws Exception {
+        if (note != null) {
+            note.close();
+        }
         if (peers != null) {
             peers.close();
         }
@@ -197,20 +197,8 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             case END:
                 end(RecordBatchLayout.view(bytes));
                 break;
-            case WAITING:
-                waiting(new String(bytes, StandardCharsets.UTF_8));
-                break;
             default:
                 throw new IllegalStateException("unknown kind of row: " + number);
-        }
-    }
-
-    private void waiting(String reason) {
-        Wait before = lastWait;
-        lastWait = new Wait(reason, before == null || before.reason().isEmpty() ? System.nanoTime() : before.sinceNs());
-        if (before == null) {
-            getMetricGroup().gauge("decodingWaitsFor", () -> lastWait.reason());
-            getMetricGroup().gauge("decodingWaitsMs", () -> lastWait.ms());
         }
     }
 
