@@ -79,7 +79,7 @@ def test_a_job_waits_for_its_registry_past_checkpoint_timeouts_and_can_be_cancel
 
 LOOKUP = """
 from pathlib import Path
-from surecount.errors import Retry
+from surecount import Retry
 
 def decode(value):
     if value == b"lookup" and Path(DOWN).exists():
