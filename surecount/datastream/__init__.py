@@ -158,6 +158,7 @@ def aggregate(
     # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
     event_times: EventTimes = of_ingest if settings.has_ingest else OfRecords()
     decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
+    note_name = decode.note_waiting()
     rows = part.chained(batches, bundled(batches, decode, DECODED, bundle["decode"].settings), "decode")
 
     # Watermarks begin here, where event times are known.
@@ -165,7 +166,7 @@ def aggregate(
     if changes.need_newest:  # a window that began before the newest event time of the savepoint is marked as partial
         marks = marks.tellingNewestTo(spec.buckets)
     if isinstance(records, Records):
-        router = java.Decoded([*job.inputs], marks)
+        router = java.Decoded([*job.inputs], marks).reporting(note_name)
     else:
         router = java.StreamDecoded(None if stream_watermarks else marks)
     routed = rows._j_data_stream.transform("watermarks", DECODED.get_java_type_info(), router)
