@@ -1,0 +1,33 @@
+"""Yahoo's streaming benchmark: count the views of each campaign's ads, in windows of 10 seconds.
+
+surecount run ads.py events.jsonl
+"""
+
+from pathlib import Path
+
+import pyarrow as pa
+from pyarrow import csv
+
+import surecount as sc
+
+CAMPAIGNS = csv.read_csv(Path(__file__).with_name("campaigns.csv"))  # ad_id, campaign_id
+
+
+def add_campaign(events: pa.Table) -> pa.Table:
+    """Look up each ad. An unknown one gets no campaign, so its view is rejected, and can be replayed."""
+    return events.join(CAMPAIGNS, "ad_id")
+
+
+pipeline = sc.Pipeline(
+    name="ads",
+    source=sc.Source(
+        topics=["ads.events"],
+        event_time={"field": "event_time"},
+        lenient=True,  # the time is a number in quotes
+        where=[{"field": "event_type", "equals": "view"}],
+        transform=add_campaign,
+        fields=["ad_id"],
+        files=["campaigns.csv"],
+    ),
+    aggregate=[sc.Aggregate(name="views", key=["campaign_id"], window="10 s")],
+)
