@@ -40,12 +40,11 @@ def _ours(paths: str) -> str:
     return " ".join(f"surecount/{path}" for path in paths.split())
 
 
-_JOBS = "jobs/ udfs/ java/ surecount/engine/"
+_JOBS = "jobs/ udfs/ java/ surecount/engine/ surecount/datastream/"
 _STARTS = _ours("ops/control ops/life ops/submit ops/restore ops/unfinished ops/rejected ops/trial flink/")
-_CHAOS = (
-    "-m surecount.cli.main chaos examples/pathways.toml --seed 5 --minutes 2.7 --brokers 1 "
-    "--faults kill-taskmanager,kill-worker,kill-jobmanager,kill-broker,kill-two,kill-in-commit"
-)
+_FAULTS = "--brokers 1 --faults kill-taskmanager,kill-worker,kill-jobmanager,kill-broker,kill-two,kill-in-commit"
+_CHAOS = f"-m surecount.cli.main chaos examples/pathways.toml --seed 5 --minutes 2.7 {_FAULTS}"
+_MEASURES_CHAOS = f"-m surecount.cli.main chaos examples/meters.toml --seed 11 --minutes 2.2 --keys 20 {_FAULTS}"
 
 QUICK = (
     Group("unit", 5, WHOLE, "unit/*", options="-n auto --dist worksteal"),
@@ -62,6 +61,14 @@ REST = (
     DEFAULT,
     Group("chaos", 5, WHOLE, command=tuple(_CHAOS.split()),
           sources=f"{_JOBS} flink-conf/ examples/pathways {_ours('chaos/ audit/ generator/')}"),
+    Group("measures-chaos", 4, WHOLE, command=tuple(_MEASURES_CHAOS.split()),
+          sources=f"{_JOBS} examples/meters {_ours('chaos/ audit/ generator/')}"),
+    Group("measures", 6, THIRD, "job/test_measures job/test_audited_measures job/test_calendar",
+          f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules')}"),
+    Group("formats", 7, THIRD, "cluster/test_schema_registry job/test_waiting job/test_transform",
+          f"{_JOBS} examples/ads/ {_ours('registry/ encoders/ audit/records/ draft/ rejects/ send/')}"),
+    Group("python", 7, THIRD, "cluster/test_python job/test_own_streams",
+          f"{_JOBS} examples/own_job/ {_ours('client pipelines user_modules config/python_files flink/code')}"),
     Group("watermarks", 7, THIRD, "job/test_watermarks job/test_event_times", _JOBS),
     Group("hostile", 6.5, THIRD, "job/test_adversary job/test_large_records job/test_worker_memory", _JOBS),
     Group("submit", 4, THIRD,
