@@ -27,13 +27,13 @@ _LIMIT_S = 180.0
 def run(rounds: int, scale: float, *, after_map: bool) -> None:
     """Print each run, then a table. Raises SurecountError if a program's results are wrong."""
     case = CASES["kafka-time"]
-    # With 100 keys, the smaller run has closed windows, too.
+    # With 100 keys, each has many events in the smaller run, too.
     case = replace(case, events=replace(case.events, keys=100))
     with stage(slots=1) as on:
         driver = Driver(on, case, _LIMIT_S)
-        sizes: dict[Peer, int] = {PyFlinkWindows(on): 200_000, Operator(on): 4_000_000}
+        sizes: dict[Peer, int] = {PyFlinkWindows(on): 50_000, Operator(on): 3_000_000}
         if after_map:
-            sizes[Operator(on, after_map=True)] = 1_000_000
+            sizes[Operator(on, after_map=True)] = 250_000
         sizes = {peer: max(int(size * scale), 2 * _FEW) for peer, size in sizes.items()}
 
         def seconds(when: str, peer: Peer, count: int) -> float:
