@@ -12,7 +12,7 @@ from surecount.engine.aggregate_changes import added_measures
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.flink import zone_rules
 from surecount.flink.job_jars import SHIPPED, hashes
-from surecount.flink.run_ledger import Run, config_of
+from surecount.flink.run_ledger import Run, config_of, hash_of
 from surecount.ops.restore_rules import Refusal, refused_successor
 
 
@@ -144,6 +144,8 @@ def _flat(config: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, An
 
 
 def _text(value: Any) -> str:
+    if isinstance(value, str) and ("\n" in value or len(value) > 200):  # a schema
+        return f"a text of {len(value):,} characters ({hash_of(value)[:8]})"
     return "not set" if value is None else str(value)
 
 
