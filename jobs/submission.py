@@ -19,6 +19,7 @@ from surecount.config import JobKind, Pipeline, load, parse
 from surecount.config.kept_rules import following
 from surecount.errors import SurecountError
 from surecount.jobs.sinks import max_uncommitted_ms
+from surecount.udfs.decode import UNCOMMITTED
 from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
 from surecount.udfs.worker import MEMORY
 
@@ -161,6 +162,8 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
 def _parameters(pipeline: Pipeline) -> Iterator[tuple[str, str]]:
     """Return the job parameters, which Python workers read."""
     yield SWITCH, str(pipeline.performance.replace_internals).lower()
+    if (oldest_ms := max_uncommitted_ms(pipeline)) is not None:
+        yield UNCOMMITTED, str(oldest_ms)
     if pipeline.performance.worker_memory is not None:
         yield MEMORY, str(pipeline.performance.worker_memory)
 

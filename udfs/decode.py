@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 from uuid import uuid4
@@ -24,6 +26,9 @@ from surecount.udfs.metrics import Flows
 from surecount.udfs.pyflink_patches import prepare_worker
 from surecount.udfs.rows import END, REJECTS
 from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
+
+UNCOMMITTED = "surecount.max-uncommitted-ms"
+"""The job parameter with the age at which a transaction restarts the job, if there is one."""
 
 
 class Decode(ProcessFunction):
@@ -55,6 +60,8 @@ class Decode(ProcessFunction):
         prepare_worker(context)
         self._flows = Flows(context.get_metrics_group())
         self._decoder = BatchDecoder(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
+        self._uncommitted_s = int(context.get_job_parameter(UNCOMMITTED, "0")) / 1000
+        self._rejected_at = -math.inf
         self._note = None
         if self._note_name is not None:
             self._note = note_file(self._note_name, context.get_index_of_this_subtask(), context.get_attempt_number())
@@ -66,7 +73,7 @@ class Decode(ProcessFunction):
     def process_element(self, value: bytes, _context: Any) -> Iterator[Row]:
         batch = read_batch(value)
         numbered = self._with_found_topics(batch) if batch.found else batch
-        decoded = patiently(lambda: self._decoder.decode(numbered), self._note)
+        decoded = patiently(lambda: self._decoder.decode(numbered), self._note, limit_s=self._wait_limit_s())
         self._flows.count(flows.RECORDS, decoded.records)
         for reason, number in decoded.reasons.items():
             self._flows.count(flows.REJECTED + reason, number)
@@ -77,9 +84,18 @@ class Decode(ProcessFunction):
             yield Row(bucket, piece)
         self._untouched_buckets = range(0)
         if decoded.rejected:
+            self._rejected_at = time.monotonic()
             with LIMIT.lifted():  # a reject may be as large as a record that did not fit, and has to be written
                 yield Row(REJECTS, rejected.block(decoded.rejected, self._job, self.header_names))
         yield Row(END, decoded.times.encode(batch))
+
+    def _wait_limit_s(self) -> float:
+        """Return how long decoding may wait.
+
+        The sink of rejects runs in the thread that waits, so it cannot commit, even if its checkpoint is complete.
+        """
+        may_have_uncommitted = time.monotonic() - self._rejected_at < self._uncommitted_s
+        return self._uncommitted_s / 2 if may_have_uncommitted else math.inf
 
     def _with_found_topics(self, batch: Batch) -> Batch:
         """Number the topics that a pattern has found like listed ones, until the next such batch."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import os
 import time
 from collections.abc import Callable
@@ -26,15 +27,27 @@ def note_file(name: str, subtask: int, attempt: int) -> Path:
     return Path(os.environ.get("TMPDIR") or "/tmp") / f"{name}-{subtask}-{attempt}"
 
 
-def patiently(attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = time.sleep) -> T:
-    """Call ``attempt`` until it does not raise Retry, and return its result. Meanwhile the file ``note`` says why."""
+class WaitedTooLongError(RuntimeError):
+    """Restarts the job, so that a sink can commit."""
+
+
+def patiently(
+    attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = time.sleep, limit_s: float = math.inf
+) -> T:
+    """Call ``attempt`` until it does not raise Retry, and return its result. Meanwhile the file ``note`` says why.
+
+    Raises WaitedTooLongError after ``limit_s``.
+    """
     since_ms, pause_s, noted = time.time_ns() // 1_000_000, FIRST_PAUSE_S, ""
+    deadline = time.monotonic() + limit_s
     try:
         while True:
             try:
                 return attempt()
             except Retry as error:
                 why = _reason(error)
+            if time.monotonic() >= deadline:
+                raise WaitedTooLongError(f"the job restarts to commit its rejects before Kafka aborts them: {why}")
             if why != noted:
                 _LOG.warning("decoding waits: %s", noted := why)
             if note is not None:

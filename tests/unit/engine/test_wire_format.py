@@ -244,6 +244,30 @@ def test_a_function_that_raises_retry_is_called_again_and_nothing_counts_twice()
     assert output.pieces.items() >= record_batches.process(function, data).pieces.items() and not output.rejected
 
 
+def test_only_a_subtask_with_recent_rejects_ends_a_long_wait(registry, monkeypatch):
+    now = [0.0]
+
+    def sleep(seconds):
+        now[0] += seconds
+        registry.fault = registry.fault if now[0] < 400 else None
+
+    monkeypatch.setattr(patience.time, "monotonic", lambda: now[0])
+    monkeypatch.setattr(patience.patiently, "__defaults__", (sleep, None))
+    function = DecodeAndCombine("job", spec_of(registry), (SourceTopic("", "in"),), event_times.OfRecords())
+    record_batches.opened(function)._uncommitted_s = 600
+
+    def process(value):
+        return record_batches.process(function, record_batches.batch([[record_batches.Sent(value, kafka_ms=NOW)]]))
+
+    registry.fault = (503, b"")
+    assert not process(framed(1, b"\0")).rejected and now[0] >= 400
+    now[0], registry.fault = 0, (503, b"")
+    assert process(b"bad").rejected
+    with pytest.raises(patience.WaitedTooLongError, match="HTTP 503"):
+        process(framed(2, b"\0"))
+    assert 300 <= now[0] <= 310
+
+
 def test_a_schema_file_and_its_imports_are_part_of_the_pipeline(tmp_path):
     file = tmp_path / "shop.toml"
     file.write_text("""name = "shop"\naggregate = [{ name = "a", key = ["d.k"], window = "1 min" }]

@@ -82,6 +82,11 @@ def test_changes_of_the_pipeline_file_are_listed(changes: dict[str, Any], lines:
     assert found.refusals == ()
 
 
+def test_a_schema_is_not_printed() -> None:
+    source = {**CONTENT["source"], "format": "avro", "schema_text": "{\n}"}
+    assert planned(pipeline(source=source)).changes[-1].startswith("source.schema_text: not set → a text of 3 char")
+
+
 def test_changes_of_code_and_versions_are_listed() -> None:
     versions = {"surecount": "2", "jars": "b.jar c.jar"}
     assert planned(code_hash="other", versions=versions, parallelism=4).changes == (
