@@ -211,7 +211,7 @@ class Client:
         A row is a ``dict`` with ``key``, ``start``, ``end``, ``count``, ``sum`` and the other measures, as far as the
         grouping keeps them. ``on_note`` learns what the rows lack, for example because a job does not run.
         """
-        from surecount.cli.query_notes import job_states, warnings
+        from surecount.ops.query_notes import job_states, warnings
         from surecount.view import places, queries
         from surecount.view.answers import Answers
 

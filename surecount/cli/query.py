@@ -10,10 +10,10 @@ import typer
 
 from surecount import config
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, print_json
-from surecount.cli.query_notes import about_key, current, job_states, warnings
 from surecount.cli.rows import print_csv, print_table
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
+from surecount.ops.query_notes import about_key, current, job_states, warnings
 from surecount.view import places, queries
 from surecount.view.answers import Answer, Answers
 from surecount.view.queries import Query

@@ -65,6 +65,8 @@ REST = (
           sources=f"{_JOBS} examples/meters {_ours('chaos/ audit/ generator/')}"),
     Group("measures", 6, THIRD, "job/test_measures job/test_audited_measures job/test_calendar",
           f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules')}"),
+    Group("zones", 10, THIRD, "job/test_all_zones",
+          _ours("engine/window_bounds engine/zone_clock audit/windows audit/zone_offsets config/windows")),
     Group("formats", 7, THIRD, "cluster/test_schema_registry job/test_waiting job/test_transform",
           f"{_JOBS} examples/ads/ {_ours('registry/ encoders/ audit/records/ draft/ rejects/ send/')}"),
     Group("python", 7, THIRD, "cluster/test_python job/test_own_streams",

@@ -69,15 +69,6 @@ def test_windows_agree_with_zoneinfo(name):
     check_zone(name, random.Random(name).sample(changes, min(4, len(changes))), share=0.005)
 
 
-@pytest.mark.long
-@pytest.mark.timeout(3600)
-def test_windows_agree_with_zoneinfo_in_all_zones_from_1970_to_2040():
-    # Many names are links to one zone.
-    by_rules = {window_of("1 day", name).rules: name for name in sorted(zone_names())}
-    for name in by_rules.values():
-        check_zone(name, clock_changes(zone_info(name), 1970, 2040), share=0.02)
-
-
 @pytest.mark.parametrize(
     ("length", "zone", "anchor", "bounds"),
     [

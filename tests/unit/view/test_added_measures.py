@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from surecount.cli.query_notes import warnings
 from surecount.config import Pipeline
+from surecount.ops.query_notes import warnings
 from surecount.view.answers import Answers, NotYetError
 from surecount.view.database import Database
 from surecount.view.fill import shapes

@@ -1,4 +1,4 @@
-"""What ``surecount query`` says beside its rows: how current they are, and what they leave out."""
+"""What a query says beside its rows: how current they are, and what they leave out."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from surecount.cli.clusters import flink_url
 from surecount.config import Pipeline
 from surecount.doctor.formatting import rough_duration
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.foreign_text import visible
+from surecount.ops.clusters import flink_url
 from surecount.view.answers import FRESH_S, Answer, Answers
 from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import Query
