@@ -19,7 +19,7 @@ from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.offsets.retention import Evidence
 from surecount.audit.recount import Recount
 from surecount.config import Pipeline, parse
-from tests.support.shop_topics import empty_shop
+from tests.support.shop_topics import Shop, empty_shop
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, dump
 
 Record = dict[str, Any]
@@ -93,7 +93,34 @@ def _sum(name: str, values: Sequence[Any]) -> Any:
     return float(total) if name == "weight" else int(total)
 
 
-class MeteredJob:
+class AuditedJob:
+    """A job's topics and the versions of its configuration."""
+
+    topics: Shop
+    versions: list[ConfigVersion]
+
+    def cut(self) -> Cut:
+        return self.topics.cut()
+
+    def edit(self, topic: str, offset: int, change: Callable[[Record], object]) -> None:
+        """Change the value of an output. A function that returns a dict replaces it."""
+        value = json.loads(self.topics.messages[topic, 0][offset].value() or b"")
+        changed = change(value)
+        is_whole = isinstance(changed, dict) and "aggregate" in changed
+        self.topics.change((topic, 0), offset, value=dump(changed if is_whole else value))  # type: ignore[arg-type]
+
+    def audit(self, seed: int = 0, cut: Cut | None = None) -> Report:
+        recount = Recount(
+            self.versions[-1].pipeline,
+            self.versions,
+            Evidence(lambda: 0),
+            timeout_s=1,
+            open_reader=lambda ranges: MemoryReader(self.topics, ranges, seed),
+        )
+        return recount.report(cut or self.cut(), bounded=False)
+
+
+class MeteredJob(AuditedJob):
     """A correct job. Its watermark is a whole minute, and its clock moves by ten minutes at each checkpoint."""
 
     def __init__(self, measures: Measures = ALL_MEASURES, horizon: int = 2) -> None:
@@ -171,20 +198,3 @@ class MeteredJob:
         output |= {"partial": True, "partial_measures": partial} if partial else {}
         topic = "results" if late_by is None else "corrections"
         self.topics.put(topic, dump(output), dump(identity), timestamp=(TIMESTAMP_LOG_APPEND_TIME, self._now))
-
-    def edit(self, topic: str, offset: int, change: Callable[[Record], object]) -> None:
-        """Change the value of an output. A function that returns a dict replaces it."""
-        value = json.loads(self.topics.messages[topic, 0][offset].value() or b"")
-        changed = change(value)
-        is_whole = isinstance(changed, dict) and "aggregate" in changed
-        self.topics.change((topic, 0), offset, value=dump(changed if is_whole else value))  # type: ignore[arg-type]
-
-    def audit(self, seed: int = 0, cut: Cut | None = None) -> Report:
-        recount = Recount(
-            self.versions[-1].pipeline,
-            self.versions,
-            Evidence(lambda: 0),
-            timeout_s=1,
-            open_reader=lambda ranges: MemoryReader(self.topics, ranges, seed),
-        )
-        return recount.report(cut or self.topics.cut(), bounded=False)

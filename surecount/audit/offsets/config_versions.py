@@ -107,11 +107,10 @@ class ConfigVersions:
 class Plans:
     """The aggregates of all versions. An aggregate whose window or key changes gets a second plan.
 
-    A measure that an upgrade adds is added to all plans of the aggregate.
+    All plans of an aggregate have the same measures, since any later version may write their open windows.
     """
 
     def __init__(self, versions: Sequence[ConfigVersion]) -> None:
-        found: dict[str, int] = {}
         self.all: list[AggregatePlan] = []
         self.by_version: list[list[tuple[int, AggregatePlan]]] = []
         """The plans of each version, each with its index in ``all``."""
@@ -119,16 +118,18 @@ class Plans:
         for version in versions:
             self.by_version.append([])
             for one in plan(version.pipeline.aggregate_spec()):
-                identity = repr(one.shape)
-                for index, earlier in enumerate(self.all):
-                    if earlier.is_continued_by(one):
-                        self.all[index] = earlier.with_measures_of(one)
-                        if earlier.shape[:2] == one.shape[:2]:
-                            found.setdefault(identity, index)
-                if identity not in found:
-                    found[identity] = len(self.all)
-                    self.all.append(one)
-                self.by_version[-1].append((found[identity], one))
+                self.by_version[-1].append((self._add(one), one))
+
+    def _add(self, one: AggregatePlan) -> int:
+        """Add the plan of a version, and return its index in ``all``."""
+        continued = [index for index, earlier in enumerate(self.all) if earlier.is_continued_by(one)]
+        for index in continued:
+            self.all[index] = self.all[index].with_measures_of(one)
+        for index in continued:
+            if self.all[index].window.identity == one.window.identity:
+                return index
+        self.all.append(one.continuing(self.all[continued[0]]) if continued else one)
+        return len(self.all) - 1
 
     def homes(self, index: int, plan: AggregatePlan, starts: Ints) -> Iterator[tuple[int, Mask | None]]:
         """Divide windows of a version's plan among the first plans that have them. None stands for all of them.
@@ -153,18 +154,25 @@ class Plans:
         return sum(other.name == self.all[index].name for other in self.all) > 1
 
     def versions_without(self, index: int, measure: int) -> list[int]:
-        """The numbers of the versions that lack a plan, or its measure with this index."""
-        owns = [dict(plans).get(index) for plans in self.by_version]
-        return [at for at, own in enumerate(owns) if own is None or measure not in self.all[index].indexes_of(own)]
+        """The numbers of the versions that lack a plan's aggregate, or its measure with this index."""
+        present = dict(self._measures_of(index))
+        return [number for number in range(len(self.by_version)) if measure not in present.get(number, ())]
 
     def withdrawn(self, index: int) -> dict[int, int]:
         """The measures that the rollback of an upgrade has dropped, each with the last version that did so."""
         found, before = dict[int, int](), set[int]()
-        for number in self.versions_of(index):
-            present = {*self.all[index].indexes_of(dict(self.by_version[number])[index])}
+        for number, present in self._measures_of(index):
             found |= dict.fromkeys(before - present, number)
             before = present
         return found
+
+    def _measures_of(self, index: int) -> Iterator[tuple[int, set[int]]]:
+        """The number of each version that has a plan's aggregate, with any window, and the indexes of its measures."""
+        whole = self.all[index]
+        for number, plans in enumerate(self.by_version):
+            for own, one in plans:
+                if own == index or (whole.is_continued_by(one) and self.all[own].measures == whole.measures):
+                    yield number, {*whole.indexes_of(one)}
 
     def ended(self, index: int) -> bool:
         """Whether the newest version lacks the aggregate. Its open windows then get no more records."""

@@ -75,6 +75,10 @@ class AggregatePlan:
         layout = grown.indexes_of(later)
         return grown if layout in self.layouts else replace(grown, later_layouts=(*self.later_layouts, layout))
 
+    def continuing(self, other: AggregatePlan) -> AggregatePlan:
+        """This plan with the measures and layouts of one that it continues, and that has all of its measures."""
+        return replace(self, sums=other.sums, others=other.others, added=other.added, later_layouts=other.later_layouts)
+
     def column(self, judged: Judged, field: Field) -> list[Any]:
         """The values of a field, for the records that count in the aggregate."""
         wanted, values = judged.wanted[self.number], judged.columns[field]

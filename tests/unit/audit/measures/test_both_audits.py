@@ -16,7 +16,7 @@ from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.share import Share
 from surecount.audit.offsets.config_versions import Past
 from surecount.audit.offsets.consistent_cut import Cut
-from tests.support.metered_topics import ALL_MEASURES, MeteredJob, Record, event, random_events
+from tests.support.metered_topics import ALL_MEASURES, AuditedJob, MeteredJob, Record, event, random_events
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
 from tests.unit.audit.follow.test_follow import Audit, audits, delete, moving
 
@@ -26,7 +26,7 @@ DISTINCT = {"distinct": ["user"]}
 
 
 @contextmanager
-def following(job: MeteredJob, **options: Any) -> Iterator[Callable[[Cut], Audit]]:
+def following(job: AuditedJob, **options: Any) -> Iterator[Callable[[Cut], Audit]]:
     """A function that starts the continuous audit with the newest file, follows up to a cut, and kills it."""
     with audits(job.topics, **options) as (audit,):
 
