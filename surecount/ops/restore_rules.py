@@ -27,6 +27,9 @@ EARLIEST = -2
 _Aggregates = Mapping[str, Aggregate]
 _NONE: _Aggregates = MappingProxyType({})
 
+_UPGRADE_MS = 3_600_000
+"""A run that has a checkpoint so long after its start, and two intervals more, is no failed upgrade."""
+
 _ABORTED = ("PrepareAbort", "CompleteAbort")
 
 # The kinds of topics that each job always writes. Relays are not listed.
@@ -80,7 +83,7 @@ def check_restore(
         *_bounds(snapshot, bounded=bounded),
         *_transactions(snapshot, transactions),
         *_namesake(job.name, newest or snapshot, runs, committed or {}),
-        *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot.run, runs)),
+        *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot, runs)),
         *_names_again(pipeline, job, snapshot.run, runs),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
@@ -269,9 +272,11 @@ def refused_successor(
     yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
-def _before_upgrade(run: Run, runs: Sequence[Run]) -> _Aggregates:
-    """The aggregates of the run before ``run``, unless ``run`` was stopped: a failed upgrade goes back to them."""
-    if run.stopped_with is not None or run.snapshot is None:
+def _before_upgrade(snapshot: Snapshot, runs: Sequence[Run]) -> _Aggregates:
+    """The aggregates to which a failed upgrade goes back: those of the run before, if this one has ended early."""
+    run = snapshot.run
+    early_ms = _UPGRADE_MS + 2 * run.pipeline().checkpoint.interval
+    if run.stopped_with is not None or run.snapshot is None or snapshot.at_ms > run.started_ms + early_ms:
         return {}
     earlier = lineage([other for other in runs if other.number <= run.number])[:-1]
     return earlier[-1].pipeline().spec().by_name if earlier else {}
@@ -305,13 +310,14 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
 
 
 def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
-    """Refuse to reuse the name of a removed aggregate.
+    """Refuse to reuse the name of a removed aggregate, or of a dropped measure for another type.
 
-    The new aggregate would find remaining state of the old one, and readers could not distinguish their results.
+    The new one would find remaining state of the old one, and readers could not distinguish their results.
     """
     if job.kind != "aggregate":
         return
-    had = set(run.pipeline().spec().by_name)
+    had, present = set(run.pipeline().spec().by_name), _measured(run.pipeline())
+    added = {one: field for one, field in _measured(pipeline).items() if one[0] in had and one not in present}
     for earlier in lineage([other for other in runs if other.number <= run.number]):
         again = sorted((set(earlier.pipeline().spec().by_name) - had) & set(pipeline.spec().by_name))
         for name in again:
@@ -321,6 +327,21 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
                 f"aggregate {name!r} existed in run {earlier.number} and was removed later",
                 "give the new aggregate another name",
             )
+        for measure, was in _measured(earlier.pipeline()).items() if added else ():
+            if measure in added and _stored(added.pop(measure)) != _stored(was):
+                name, kind, _ = measure
+                yield Refusal(
+                    "aggregate_sum" if kind == "sum" else "aggregate_measure",
+                    f"aggregate {name!r} had the {kind} of {field_text(was)} in run {earlier.number}: a measure cannot "
+                    "come back with another type",
+                    "give its field that type, or another name",
+                )
+
+
+def _measured(pipeline: Pipeline) -> dict[tuple[str, str, str], Field]:
+    """The field of each measure, by aggregate, kind and name."""
+    aggregates = pipeline.spec().aggregates
+    return {(one.name, its.kind, its.field.name): its.field for one in aggregates for its in one.measures}
 
 
 def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: _Aggregates = _NONE) -> Iterator[Refusal]:

@@ -283,10 +283,11 @@ def test_records_deleted_from_a_partition_that_was_not_read_yet_are_refused(
     assert ("records_gone" in codes(snapshot, {("in", 0): (low, 100)})) == refused
 
 
-def test_a_measure_goes_only_when_a_failed_upgrade_is_undone() -> None:
-    def with_max(*fields: Any) -> Pipeline:
-        return pipeline(aggregate=[{**CONTENT["aggregate"][0], "max": [*fields]}, CONTENT["aggregate"][1]])
+def with_max(*fields: Any) -> Pipeline:
+    return pipeline(aggregate=[{**CONTENT["aggregate"][0], "max": [*fields]}, CONTENT["aggregate"][1]])
 
+
+def test_a_measure_goes_only_when_a_failed_upgrade_is_undone() -> None:
     def check(now: Pipeline, last: Run) -> None:
         snapshot = checkpoint(last, 9)
         check_restore(now, JOB, snapshot, snapshot, HELD, 1, ACCEPTABLE, [RUN, last])
@@ -304,3 +305,26 @@ def test_a_measure_goes_only_when_a_failed_upgrade_is_undone() -> None:
             check(now, last)
     refusals = refused_successor(pipeline(), JOB, added, [RUN, added], 1)
     assert [refusal.code for refusal in refusals] == ["aggregate_measure"]
+
+
+def test_an_old_file_does_not_remove_a_measure_after_a_later_crash() -> None:
+    added = replace(run(2, NEWEST.path), config=config_of(with_max("y")))
+    snapshot = checkpoint(added, 9_000, at_ms=added.started_ms + 86_400_000)
+    with pytest.raises(SurecountError, match=r"had max = .* can be added, but not removed"):
+        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, ACCEPTABLE, [RUN, added])
+
+
+@pytest.mark.parametrize(
+    ("field", "refused"),
+    [
+        ({"field": "y", "type": "decimal", "scale": 2, "optional": True}, []),
+        ({"field": "z", "type": "float"}, []),
+        ({"field": "y", "type": "decimal", "scale": 4}, ["aggregate_measure"]),
+        ({"field": "y", "type": "float"}, ["aggregate_measure"]),
+    ],
+)
+def test_a_measure_that_was_undone_comes_back_only_with_its_type(field: Any, refused: list[str]) -> None:
+    added = replace(run(2, NEWEST.path), config=config_of(with_max({"field": "y", "type": "decimal", "scale": 2})))
+    undone = run(3, checkpoint(added, 9).path)
+    refusals = refused_successor(with_max(field), JOB, undone, [RUN, added, undone], 1)
+    assert [refusal.code for refusal in refusals] == refused
