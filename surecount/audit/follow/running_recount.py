@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import TYPE_CHECKING
@@ -19,6 +19,7 @@ from confluent_kafka import Message
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.verdicts import unproven_notes, window_differences
+from surecount.audit.follow.inputs import Inputs, messages_of, record_id
 from surecount.audit.follow.open_rejects import OpenRejects
 from surecount.audit.follow.output_columns import Outputs, WindowReader
 from surecount.audit.follow.residual_table import Forget, ResidualTable, Rows, Verdict
@@ -26,22 +27,21 @@ from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import State
 from surecount.audit.follow.watermark import KnownWatermark
 from surecount.audit.measures.value_sets import PARTS, ValueSets
-from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions, Plans, spread_ms
-from surecount.audit.outputs.contents import envelope_of, header_ms, headers_of
+from surecount.audit.offsets.config_versions import ConfigVersion, Plans, spread_ms
+from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.given_up import RecordId, given_up_notes
 from surecount.audit.outputs.marks import MarkRules
-from surecount.audit.outputs.rejects import Reject, content_under, is_reject_of, parse_reject
+from surecount.audit.outputs.rejects import Reject, is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, is_kafka_time
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
-from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.windows import windows_of
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import offset_of, partition_of, where
+from surecount.kafka.reader import offset_of, where
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
@@ -91,10 +91,9 @@ class RunningRecount:
         self._forget, self._keeps_all = forget, forget == "never"
         self._max_ahead_ms = pipeline.source.max_ahead
         self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
-        self._version_at, self._plans = ConfigVersions(self.versions), Plans(self.versions)
+        self._plans = Plans(self.versions)
         self.spread_ms = spread_ms(pipeline, self._plans)
-        self._inputs = list(map(_truth, self.versions))
-        self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in self.versions]
+        self._inputs = Inputs(self.versions, self._plans)
         self._identities = list(map(identity, self._plans.all))
         # Residuals of aggregates that no version has stay as they are.
         self._others = dict(state.tables) if state else {}
@@ -191,12 +190,12 @@ class RunningRecount:
     def take_input(self, runs: Sequence[Run]) -> Clocks:
         """Count input records."""
         clocks: dict[TopicPartition, int] = {}
-        for version, several, messages, timestamps, judged in self._judged(runs):
+        for version, several, messages, timestamps, judged in self._inputs.judged(runs):
             if self._left_out:
-                judged.leave_out(np.array([_record_id(message) in self._left_out for message in messages]))
+                judged.leave_out(np.array([record_id(message) in self._left_out for message in messages]))
             self._count(several, judged, version, 1)
             for row, reason in judged.rejected.items():
-                reject = self._reject_of(messages[row], reason)
+                reject = self._inputs.reject_of(messages[row], reason)
                 self.rejects.expect(reject, timestamps[row])
                 if self._accounts:
                     self._accounts.expect_reject(reject, version, timestamps[row])
@@ -223,13 +222,13 @@ class RunningRecount:
 
         def is_given_up(run: Run, message: Message) -> bool:
             reject = given_up.get((*run.topic_partition, offset_of(message)))
-            return reject is not None and reject == self._reject_of(message, reject.reason)
+            return reject is not None and reject == self._inputs.reject_of(message, reject.reason)
 
         chosen = [Run(run.topic_partition, [one for one in run.messages if is_given_up(run, one)]) for run in runs]
-        for version, several, messages, _, judged in self._judged([run for run in chosen if run.messages]):
+        for version, several, messages, _, judged in self._inputs.judged([run for run in chosen if run.messages]):
             self._count(several, judged, version, -1)
             for row, message in enumerate(messages):
-                reject, verdict = given_up[_record_id(message)], judged.rejected.get(row)
+                reject, verdict = given_up[record_id(message)], judged.rejected.get(row)
                 if verdict is not None and self.rejects.is_surplus(reject[:3]):
                     continue
                 self.rejects.accept(reject[:3])
@@ -238,53 +237,20 @@ class RunningRecount:
                 if self._accounts:
                     self._accounts.give_up(reject, version, verdict)
 
-    def _reject_of(self, message: Message, reason: str) -> Reject:
-        """The reject that an input record should have."""
-        record = _record_id(message)
-        content = content_under(self._reject_limit(record), reason, message.key(), message.value(), {})
-        return Reject(*record, reason, content)
-
-    def _reject_limit(self, record: RecordId) -> int | None:
-        return self._reject_limits[self._version_at.at(record[:2], record[2])]
-
-    def _judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
-        """For each version of the configuration: its runs, and their records, Kafka timestamps and verdicts."""
-        parts: dict[int, list[Run]] = {}
-        for run in runs:
-            for version, part in self._version_at.split(run):
-                parts.setdefault(version, []).append(part)
-        for version, several in parts.items():
-            messages, truth = _joined(several), self._inputs[version]
-            timestamps = list(map(itemgetter(1), map(Message.timestamp, messages)))
-            envelopes = list(map(envelope_of, messages)) if truth.reads_envelopes else []
-            judged = truth.judge_columns(list(map(Message.value, messages)), timestamps, envelopes)
-            yield version, several, messages, timestamps, judged
-
     def _count(self, runs: Sequence[Run], judged: Judged, version: int, sign: int) -> None:
         """Expect accepted records in outputs. With the ``sign`` -1, they are found, as the job has failed on them."""
         counted = judged.counted
         for own, plan in self._plans.by_version[version]:
             filtered = counted.filtered(plan.number)
             self._state.filtered += sign * filtered
-            times = counted.times[counted.wanted[plan.number]]
-            starts, keys = self._tables[own].windows.start_of(times), plan.key_columns(counted)
-            for index, chosen in self._plans.homes(own, plan, starts):
-                table = self._tables[index]
-                # The version may lack measures that a later one adds.
-                fields = dict(zip(self._plans.all[index].indexes_of(plan), plan.measures, strict=True))
-                measures = [
-                    measure.of_records(plan.column(counted, fields[at].field), times) if at in fields else {}
-                    for at, measure in enumerate(table.measures)
-                ]
-                rows = Rows(starts, keys, np.ones(len(starts), np.int64), measures)
-                rows = rows if chosen is None else rows.only(chosen)
+            for index, rows in self._inputs.rows(counted, own, plan):
                 if self._accounts:
                     others = (filtered, judged.more_events) if index == own else (0, 0)
                     self._accounts.accept(index, rows, *others, sign)
                 if sign > 0:
-                    table.expect(self._shared(index, rows))
+                    self._tables[index].expect(self._shared(index, rows))
                 else:
-                    table.give_up(self._shared(index, rows))
+                    self._tables[index].give_up(self._shared(index, rows))
         if self._accounts:
             self._accounts.sample(runs, judged, version, sign)
 
@@ -299,7 +265,7 @@ class RunningRecount:
         for run in runs:
             topics.setdefault(run.topic_partition[0], []).append(run)
         for topic, several in topics.items():
-            messages = _joined(several)
+            messages = messages_of(several)
             if topic not in self._readers:
                 self._advance(several, np.array(list(map(self._take_reject, messages)), np.int64), clocks)
                 continue
@@ -334,7 +300,7 @@ class RunningRecount:
             return -1
         try:
             reject = parse_reject(headers, message.key(), message.value())
-            if (limit := self._reject_limit(reject[:3])) is not None:
+            if (limit := self._inputs.reject_limit(reject[:3])) is not None:
                 reject = parse_reject(headers, message.key(), message.value(), limit)
             timestamp_ms = header_ms(headers, "timestamp")
         except MalformedError as error:
@@ -342,7 +308,7 @@ class RunningRecount:
             return -1
         self.rejects.find(reject, timestamp_ms)
         if self._accounts:
-            self._accounts.find_reject(reject, self._version_at.at(reject[:2], reject.offset), timestamp_ms)
+            self._accounts.find_reject(reject, self._inputs.version_of(reject[:3]), timestamp_ms)
         return timestamp_ms if is_kafka_time(timestamp_ms) else -1
 
     def _advance(self, runs: Sequence[Run], times: Ints, clocks: dict[TopicPartition, int]) -> None:
@@ -398,17 +364,3 @@ class RunningRecount:
 def identity(plan: AggregatePlan) -> str:
     """A text that is the same for aggregates with the same name, window, keys and first measures."""
     return json.dumps(plan.shape)
-
-
-def _joined(runs: Sequence[Run]) -> list[Message]:
-    return runs[0].messages if len(runs) == 1 else [message for run in runs for message in run.messages]
-
-
-def _record_id(message: Message) -> RecordId:
-    return message.topic() or "", partition_of(message), offset_of(message)
-
-
-def _truth(version: ConfigVersion) -> Truth:
-    pipeline = version.pipeline
-    limit = version.limit_of(pipeline.topics.results, pipeline.topics.corrections)
-    return Truth(pipeline, spec=replace(pipeline.aggregate_spec(), max_result_bytes=limit))
