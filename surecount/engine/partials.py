@@ -14,6 +14,7 @@ Version 1 has only sums, and is still written for them, so that the code before 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 import numpy as np
 import numpy.typing as npt
@@ -29,6 +30,7 @@ VERSION = 2
 _BITS_AT = 4
 
 
+@lru_cache(256)
 def schema(aggregate: Aggregate, wide: int) -> pa.Schema:
     """Return the columns ``k0…``, ``count``, ``s0…``. Bit i of ``wide`` says that measure i is wide."""
     columns = [(f"k{i}", TYPES[field.type]) for i, field in enumerate(aggregate.key)]
