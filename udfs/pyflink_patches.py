@@ -96,12 +96,31 @@ def _replace_all() -> None:
     _disable_state_sampler()
     _commit_state_in_one_round_trip()
     _keep_freed_memory()
+    _forget_removed_segments()
 
 
 def _replace(in_: Any, attributes: Mapping[str, Any]) -> None:
     for name, ours in attributes.items():
         getattr(in_, name)  # raises if another version lacks it
         setattr(in_, name, ours)
+
+
+def _forget_removed_segments() -> None:
+    """Let PyFlink's cache of map state drop the key of a removed entry.
+
+    It keeps the key forever if the entry was cached. Each segment has a new name, so a worker would grow with each
+    batch.
+    """
+    from pyflink.fn_execution.state_impl import CachedMapState
+
+    put: Callable[[Any, Any, tuple[bool, Any]], None] = CachedMapState.put
+
+    def put_or_forget(self: Any, key: Any, exists_and_value: tuple[bool, Any]) -> None:
+        if not exists_and_value[0]:
+            self.get_cached_keys().discard(key)
+        put(self, key, exists_and_value)
+
+    _replace(CachedMapState, {"put": put_or_forget})
 
 
 def _keep_freed_memory() -> None:

@@ -15,7 +15,7 @@ from apache_beam.runners.worker import statesampler
 from apache_beam.runners.worker.sdk_worker import _DeferredCall, _Future
 from apache_beam.runners.worker.statesampler import StateSampler
 from apache_beam.utils.counters import CounterFactory
-from pyflink.fn_execution.state_impl import RemoteKeyedStateBackend
+from pyflink.fn_execution.state_impl import CachedMapState, RemoteKeyedStateBackend
 
 from tests.support.examples import full_suite_only
 from udfs import pyflink_patches
@@ -27,7 +27,7 @@ REPLACED += ((_DeferredCall, "get"),)
 
 @pytest.fixture(autouse=True)
 def _restore_replaced_functions(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    for kind, name in REPLACED:
+    for kind, name in (*REPLACED, (CachedMapState, "put")):
         monkeypatch.setattr(kind, name, getattr(kind, name))
     pyflink_patches._replace_all.cache_clear()
     yield
@@ -70,6 +70,18 @@ def test_the_patch_saves_a_worker_one_thread(setting: str) -> None:
         sampler.stop()
     assert sampler.finished
     assert statesampler.get_current_tracker() is None
+
+
+@pytest.mark.parametrize(("setting", "names"), [("true", 1), ("false", 101)])
+def test_the_cache_forgets_the_names_of_removed_segments(setting: str, names: int) -> None:
+    prepare(setting)
+    cached = CachedMapState(10)
+    for number in range(100):
+        cached.put(number, (True, b"segment"))
+        cached.put(number, (False, None))
+    cached.put("kept", (True, b"segment"))
+    assert len(cached.get_cached_keys()) == names
+    assert (cached.get(99), cached.get("kept")) == ((False, None), (True, b"segment"))
 
 
 class Backend(RemoteKeyedStateBackend):  # type: ignore[misc]
