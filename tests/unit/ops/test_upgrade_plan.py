@@ -151,3 +151,8 @@ def test_measures_can_be_added_anywhere_and_the_plan_says_what_they_lack() -> No
         f"aggregate 'a': sum of y (int) {effect}; records without the field are rejected",
         f"aggregate 'a': max of x (int) {effect}",
     )
+
+
+def test_a_long_text_is_not_printed() -> None:
+    (line,) = planned(versions={**VERSIONS, "surecount": "a\nb"}).changes
+    assert line.startswith("surecount: 1 → a text of 3 characters (")
