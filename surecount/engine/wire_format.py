@@ -31,6 +31,7 @@ class Schemas:
         self._client = None if of.registry is None else Client(of.registry)
         self._readers: dict[int, Reader | None] = {}
         self._invalid: dict[int, str] = {}
+        self._incomplete: set[int] = set()
         self._asked: Collection[int] = ()
 
     def read_columns(self, values: pa.Array, is_wanted: Bools, root: Node) -> Bools:
@@ -74,6 +75,8 @@ class Schemas:
 
     def _fetch(self, ids: Collection[int]) -> None:
         self._asked = ()
+        while self._incomplete:  # the registry may have their references by now
+            del self._invalid[self._incomplete.pop()]
         self._add(ids)
         self._asked = {*ids}
 
@@ -90,6 +93,8 @@ class Schemas:
                 self._readers[schema_id] = compile_reader(schema, self._format)
             except InvalidSchemaError as error:
                 self._invalid[schema_id] = error.message
+                if error is schema:
+                    self._incomplete.add(schema_id)
 
 
 def _schema_id(value: bytes) -> int:

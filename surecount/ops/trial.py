@@ -21,12 +21,13 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.config import Pipeline
+from surecount.engine import failures
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.headers import PREFIX
 from surecount.engine.memory import LIMIT
 from surecount.engine.spec import Spec
-from surecount.errors import SurecountError
+from surecount.errors import Retry, SurecountError
 from surecount.released_names import PACKAGES
 
 PATIENCE_S = 30.0
@@ -46,7 +47,7 @@ class Sample(NamedTuple):
 
 
 class TrialError(SurecountError):
-    """The user's decode function has crashed, or is too slow."""
+    """The user's decode function has crashed, is too slow, or waits for something that is down."""
 
 
 def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str, str]]:
@@ -74,7 +75,9 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
         except subprocess.TimeoutExpired:
             code = None
         if answer.exists():
-            return [(reason, detail) for reason, detail in json.loads(answer.read_bytes())]
+            if isinstance(found := json.loads(answer.read_bytes()), str):
+                raise TrialError(f"the first records were not tried: {found}")
+            return [(reason, detail) for reason, detail in found]
     if code is None:
         raise TrialError(f"{failure} takes more than {PATIENCE_S:g} s for {len(samples):,} records")
     raise TrialError(f"{failure} ends its process, with code {code}", "the job will restart if its workers end, too")
@@ -105,7 +108,11 @@ def _main(answer: Path) -> None:
         import_module(name).__path__ = path
     LIMIT.set(memory_bytes)
     draft = answer.with_suffix(".draft")
-    draft.write_text(json.dumps(_decode(spec, batch)), encoding="utf-8")
+    try:
+        found = json.dumps(_decode(spec, batch))
+    except Retry as error:
+        found = json.dumps(failures.printable(str(error) if isinstance(error, SurecountError) else f"Retry: {error}"))
+    draft.write_text(found, encoding="utf-8")
     draft.rename(answer)
 
 

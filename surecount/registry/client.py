@@ -46,18 +46,10 @@ class Client:
         new = {schema_id for schema_id in ids if schema_id in IDS and schema_id not in self._known}
         if len(new) > _AT_ONCE:
             listed = listing.all_ids(self._transport, self._url)
-            # A registry may list less than it gives by id, depending on the user's rights.
-            if listed and listed >= self._known.keys():
+            # A registry may list less than it gives by id, depending on the user's rights. Real ids tend to be low.
+            if listed and listed >= self._known.keys() and not self._each(sorted(new - listed)[:_AT_ONCE]):
                 new &= listed
-        if len(new) > 1:
-            threads = ThreadPoolExecutor(_AT_ONCE)
-            try:
-                answers = [*threads.map(self._or_invalid, new)]
-            finally:
-                threads.shutdown(cancel_futures=True)
-        else:
-            answers = [*map(self._or_invalid, new)]
-        schemas = {schema_id: answer for schema_id, answer in zip(new, answers, strict=True) if answer is not None}
+        schemas = self._each(new)
         return schemas | {schema_id: self._known[schema_id] for schema_id in ids if schema_id in self._known}
 
     def latest(self, subject: str) -> Schema | None:
@@ -83,6 +75,18 @@ class Client:
                 "it must be valid, and compatible with the subject's earlier versions",
             )
         raise self._transport.unexpected(answer)
+
+    def _each(self, ids: Collection[int]) -> dict[int, Schema | InvalidSchemaError]:
+        """Ask for each id, and return those that the registry knows."""
+        if len(ids) > 1:
+            threads = ThreadPoolExecutor(_AT_ONCE)
+            try:
+                answers = [*threads.map(self._or_invalid, ids)]
+            finally:
+                threads.shutdown(cancel_futures=True)
+        else:
+            answers = [*map(self._or_invalid, ids)]
+        return {schema_id: answer for schema_id, answer in zip(ids, answers, strict=True) if answer is not None}
 
     def _or_invalid(self, schema_id: int) -> Schema | InvalidSchemaError | None:
         try:

@@ -56,7 +56,7 @@ class Transport:
             answer = self._exchange(url, body, timeout_s)
         except SurecountError as error:  # a file or a variable of the settings
             raise UnavailableError(error.message, error.hint) from None
-        except (OSError, HTTPException) as error:
+        except (OSError, HTTPException, ValueError) as error:  # ValueError: the name of a host or a proxy
             cause = error.reason if isinstance(error, URLError) else error
             if isinstance(cause, TimeoutError):
                 self._timeout_s = min(2 * timeout_s, _MAX_TIMEOUT_S)
@@ -112,6 +112,7 @@ class Transport:
         opener = request.OpenerDirector()
         opener.add_handler(request.ProxyHandler())
         opener.add_handler(request.HTTPHandler())
+        opener.add_handler(request.UnknownHandler())  # raises for a proxy of another protocol
         if self._registry.url.startswith("https:"):
             name = self._registry.ca_file
             ca_file = credentials.checked_ca_file(name, f"{_TABLE}.ca_file") if name else None

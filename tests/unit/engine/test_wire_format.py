@@ -8,6 +8,7 @@ import random
 import socket
 import ssl
 from dataclasses import replace
+from urllib import request
 
 import numpy as np
 import pyarrow as pa
@@ -163,7 +164,7 @@ def test_a_flood_of_unknown_ids_takes_few_requests_and_hides_no_new_id(registry)
     spec = spec_of(registry)
     decoder, flood = Decoder(spec), [framed(number, b"\0") for number in range(1_000, 3_000)]
     assert outcomes(spec, [*flood, framed(1, b"\0")], decoder) == [*["unknown_schema"] * 2_000, counted("")]
-    assert len(registry.asked) == 3  # two pages and one schema
+    assert len(registry.asked) == 11  # two pages, a sample of eight ids, and one schema
     for number in (1_000, 1_001, 2_999):
         registry.add(number, "AVRO", record(k="string"))
     assert [row for row, one in enumerate(outcomes(spec, flood, decoder)) if one == counted("")] == [0, 1, 1_999]
@@ -301,3 +302,33 @@ def test_wrong_settings_are_explained(source, message):
     with pytest.raises(SurecountError, match=message) as raised:
         pipeline("avro", **source)
     assert "s3cret" not in str(raised.value)
+
+
+def test_a_new_worker_does_not_believe_an_incomplete_list(registry):
+    registry.add(2, "AVRO", record(k="string"))
+    registry.unlisted = {2}
+    values = [framed(number, b"\0") for number in (2, *range(1_000, 1_020))]
+    assert outcomes(spec_of(registry), values) == [counted(""), *["unknown_schema"] * 20]
+
+
+def test_a_record_counts_once_the_registry_has_its_reference(registry):
+    registry.add(2, "AVRO", record(k="Kind"), kind=3)
+    decoder, values = Decoder(spec := spec_of(registry)), [framed(2, b"\0")] * 3
+    assert outcomes(spec, values, decoder) == ["invalid_schema"] * 3
+    assert len(registry.asked) == 2
+    registry.add(3, "AVRO", '{"type": "enum", "name": "Kind", "symbols": ["X"]}')
+    assert outcomes(spec, values, decoder) == [counted("X")] * 3
+
+
+def test_a_request_that_cannot_be_made_is_an_outage(registry, monkeypatch):
+    def malformed(*_):
+        raise UnicodeError("label empty or too long")  # as for the host a..b
+
+    with monkeypatch.context() as patch:
+        patch.setattr(socket, "getaddrinfo", malformed)
+        with pytest.raises(Retry):
+            outcomes(spec_of(registry), [framed(1, b"\0")])
+    monkeypatch.setattr(request, "getproxies", lambda: {"http": registry.url.replace("http", "socks5")})
+    monkeypatch.setattr(request, "proxy_bypass", lambda _: False)
+    with pytest.raises(Retry):
+        outcomes(spec_of(registry), [framed(1, b"\0")])

@@ -97,3 +97,8 @@ def test_a_decode_function_that_crashes_or_hangs_does_not_end_the_command(warnin
     assert "ends its process, with code 3" in warning_with("os._exit(3)")
     monkeypatch.setattr(trial, "PATIENCE_S", 0.2)
     assert "takes more than 0.2 s for 3 records" in warning_with("time.sleep(600)")
+
+
+def test_a_function_that_waits_has_not_crashed(warning_with):
+    warning = warning_with('from surecount.errors import Retry; raise Retry("the database is down")')
+    assert warning == "the first records were not tried: Retry: the database is down"
