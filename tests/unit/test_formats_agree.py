@@ -82,6 +82,7 @@ AVRO_TYPES: list[Any] = [
     {"type": {"type": "long"}},
     {"type": "enum", "name": "a.b.E", "symbols": ["A", "b-c"], "default": "A"},
     ["long", "string", "boolean", {"type": "record", "name": "Empty", "fields": []}],
+    ["long", logical("long", "timestamp-millis")],
     [],
     "Missing",
 ]
@@ -96,3 +97,32 @@ def test_on_unusual_avro_types(monkeypatch: pytest.MonkeyPatch, type_: Any) -> N
     values = [b"\0\0\0\0\x07\x02\x02v" + body + b"\0" for body in bodies]
     for fields in ({"key": ["v"], "sums": []}, {"key": [], "sums": [{"field": "v", "type": "decimal", "scale": 2}]}):
         assert_agreement(pipeline("avro", registry=REGISTRY, event_time="kafka", **fields), values)
+
+
+def record(name: str, *types: Any, **more: Any) -> dict[str, Any]:
+    fields = [{"name": f"f{number}", "type": type_} for number, type_ in enumerate(types)]
+    return {"type": "record", "name": name, "fields": fields, **more}
+
+
+@pytest.mark.parametrize(
+    "references",
+    [
+        [record("x.A", record("x.Id", "string")), record("x.B", record("x.Id", "string"))],
+        [record("A", record("Id", "string")), record("B", "Id")],
+    ],
+    ids=["a type that both define", "without a namespace"],
+)
+def test_on_avro_references(monkeypatch: pytest.MonkeyPatch, references: list[Any]) -> None:
+    text = json.dumps(record("shop.Order", *(one["name"] for one in references)))
+    know(monkeypatch, Schema("avro", text, tuple((one["name"], json.dumps(one)) for one in references), 7))
+    orders = pipeline("avro", registry=REGISTRY, event_time="kafka", key=["f1.f0.f0"], sums=[])
+    assert assert_agreement(orders, [b"\0\0\0\0\x07\x02a\x02b"]) == [(NOW, {"f1.f0.f0": "b"})]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_known"), [("Outer.Inner", True), ("a.b.Outer.Inner", True), ("Inner", False), ("b.Outer.Inner", False)]
+)
+def test_on_the_name_of_a_message(name: str, is_known: bool) -> None:
+    text = 'syntax = "proto3"; package a.b; message Outer { message Inner { string k = 1; } }'
+    orders = pipeline("protobuf", schema_text=text, schema_message=name, event_time="kafka", key=["k"], sums=[])
+    assert assert_agreement(orders, [b"\x0a\x01a"]) == [(NOW, {"k": "a"}) if is_known else "invalid_schema"]

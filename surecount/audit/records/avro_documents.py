@@ -97,7 +97,7 @@ class AvroDocuments:
     """Reads the values of one schema. Raises InvalidSchemaError."""
 
     def __init__(self, schema: Schema, wanted: Wanted) -> None:
-        self._records: dict[tuple[str, Wanted], _Read] = {}
+        self._records: dict[tuple[int, Wanted], _Read] = {}
         try:
             self._read = self._compile(_parsed(schema), wanted)
         except (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError) as error:
@@ -117,7 +117,7 @@ class AvroDocuments:
     def _compile(self, schema: Any, wanted: Wanted) -> _Read:
         match schema.type:
             case "record" | "error":
-                return self._records.get((schema.fullname, wanted)) or self._record(schema, wanted)
+                return self._records.get((id(schema), wanted)) or self._record(schema, wanted)
             case "array":
                 return self._array(schema.items, wanted)
             case "map":
@@ -141,7 +141,7 @@ class AvroDocuments:
             source.depth -= 1
             return {} if wanted is NOTHING else record
 
-        self._records[schema.fullname, wanted] = read  # before its fields, which may refer to it
+        self._records[id(schema), wanted] = read  # before its fields, which may refer to it
         fields += [(field.name, self._compile(field.type, wanted.at(field.name))) for field in schema.fields]
         return read
 
@@ -210,8 +210,22 @@ def _binary(schema: Any) -> _Read:
     return lambda source: base64_of(read(source))
 
 
+class _Names(avro.name.Names):
+    """Lets a schema define a type again, as two references may, and use one that has no namespace from within one."""
+
+    def get_name(self, name_attr: str, space_attr: str | None = None) -> avro.schema.NamedSchema | None:
+        return super().get_name(name_attr, space_attr) or self.names.get(name_attr)
+
+    def has_name(self, name_attr: str, space_attr: str | None = None) -> bool:
+        return self.get_name(name_attr, space_attr) is not None
+
+    def add_name(self, name_attr: str, space_attr: str | None, new_schema: avro.schema.NamedSchema) -> avro.name.Name:
+        self.names.pop(avro.name.Name(name_attr, space_attr, self.default_namespace, False).fullname or "", None)
+        return super().add_name(name_attr, space_attr, new_schema)
+
+
 def _parsed(schema: Schema) -> avro.schema.Schema:
-    names = avro.name.Names(validate_names=False)
+    names = _Names(validate_names=False)
     for text in (*(text for _, text in schema.references), schema.text):
         parsed = avro.schema.make_avsc_object(json.loads(text, object_hook=_plainer), names, validate_names=False)
     return parsed

@@ -144,6 +144,12 @@ def _as_parsed(column: list[Any]) -> list[Any]:
     if {float, Decimal}.isdisjoint(map(type, column)):
         return column
     return [
-        str(value).encode() if type(value) is Decimal or (type(value) is float and isfinite(value)) else value
+        _text(value) if type(value) is Decimal or (type(value) is float and isfinite(value)) else value
         for value in column
     ]
+
+
+def _text(number: float | Decimal) -> bytes:
+    """A decimal without a fraction is still not an integer."""
+    text = str(number).encode()
+    return text + b"e0" if text.lstrip(b"-").isdigit() else text

@@ -57,6 +57,9 @@ def _type(node: Any, namespace: str, named: dict[str, Type]) -> Type:
         branches = tuple(_type(branch, namespace, named) for branch in node)
         if any(branch.kind == "union" for branch in branches):
             raise ValueError("a union contains a union")
+        kinds = [branch.kind for branch in branches if branch.kind not in ("record", "enum", "fixed")]
+        if len({*kinds}) < len(kinds):
+            raise ValueError("a union has one type twice")
         return Type("union", inner=branches)
     node = {"type": node} if isinstance(node, str) else node
     kind = node["type"]

@@ -85,12 +85,12 @@ class Message:
             message = message.nested[index]
         return message
 
-    def named(self, name: str) -> Message | None:
-        """Return the first nested message with this name, with or without its package."""
+    def named(self, *full_names: str) -> Message | None:
+        """Return the first nested message with one of these names."""
         for message in self.nested:
-            if f".{message.name}".endswith(f".{name}"):
+            if message.name in full_names:
                 return message
-        return next(filter(None, (message.named(name) for message in self.nested)), None)
+        return next(filter(None, (message.named(*full_names) for message in self.nested)), None)
 
 
 def compile_schema(schema: Schema) -> Message:
@@ -103,7 +103,7 @@ def compile_schema(schema: Schema) -> Message:
         raise InvalidSchemaError(f"it does not compile: {error}") from error
     compiler = _Compiler({file.name for file in files if file.syntax in ("", "proto2")})
     declared = pool.FindFileByName(files[-1].name).message_types_by_name
-    root = Message("", nested=[compiler.message(declared[message.name]) for message in files[-1].message_type])
+    root = Message(files[-1].package, nested=[compiler.message(declared[one.name]) for one in files[-1].message_type])
     compiler.finish()
     return root
 

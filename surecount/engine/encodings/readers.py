@@ -58,7 +58,8 @@ class _Protobuf:
         self._file = protobuf_schema.compile_schema(schema)
         self._message = None
         if of.registry is None:
-            self._message = self._file.named(of.message) if of.message else self._file.at([0])
+            in_package = f"{self._file.name}.{of.message}"
+            self._message = self._file.named(in_package, of.message) if of.message else self._file.at([0])
             if self._message is None:
                 names = ", ".join(message.name for message in self._file.nested) or "none"
                 raise InvalidSchemaError(f"it lacks the message {of.message or 'of the records'}; it has: {names}")
