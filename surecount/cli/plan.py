@@ -12,6 +12,8 @@ from rich.text import Text
 from surecount.cli.console import Trimmed
 from surecount.config import Pipeline, format_duration
 from surecount.config.describe import condition_text, field_text, place_text, time_text, window_text
+from surecount.config.source import Source
+from surecount.engine.spec import MEASURE_KINDS, Aggregate, Transform
 from surecount.kafka.settings import KAFKA_RETENTION_MS
 
 
@@ -28,6 +30,8 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
             },
             **({"topic_pattern": source.topic_pattern} if source.topic_pattern else {}),
             "decode": source.decode or source.format,
+            **({"schemas": schemas} if (schemas := _schemas(source)) else {}),
+            **({"transform": _transform(spec.transform)} if spec.transform else {}),
             "event_time": time_text(spec.event_time),
             "watermark": "event time, per partition",
             "lenient": spec.lenient,
@@ -42,6 +46,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
                 "key": [*map(field_text, aggregate.key)],
                 "count": True,
                 "sum": [*map(field_text, aggregate.sums)],
+                **_other_measures(aggregate),
                 "window": window_text(aggregate.window),
                 **({"tzdata": rules[-1].version} if (rules := aggregate.window.rules) else {}),
             }
@@ -66,6 +71,21 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
             **_retention(pipeline),
         },
     }
+
+
+def _schemas(source: Source) -> str | None:
+    return source.schema_file if source.registry is None else source.registry.url
+
+
+def _transform(transform: Transform) -> dict[str, Any]:
+    return {"function": transform.function, "fields": [one.field.name for one in transform.inputs]}
+
+
+def _other_measures(aggregate: Aggregate) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for measure in aggregate.others:
+        found.setdefault(measure.kind, []).append(field_text(measure.field))
+    return found
 
 
 def _retention(pipeline: Pipeline) -> dict[str, str]:
@@ -130,6 +150,10 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
         for name, pathway in reads["pathways"].items()
     ]
     of_jobs += [("records", f"{reads['decode']}{', lenient' * reads['lenient']}, event time: {reads['event_time']}")]
+    if "schemas" in reads:
+        of_jobs.append(("schemas", reads["schemas"]))
+    if transform := reads.get("transform"):
+        of_jobs.append(("transform", f"{transform['function']} makes events of {', '.join(transform['fields'])}"))
     of_jobs += [("where", condition) for condition in content["where"]]
     of_jobs += [("check", check) for check in content["checks"]]
     if unique := content["deduplicates"]:
@@ -141,7 +165,7 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
 
 
 def _counts(aggregate: dict[str, Any]) -> str:
-    what = ", ".join(["count", *(f"sum of {field}" for field in aggregate["sum"])])
+    what = ", ".join(["count", *(f"{kind} of {field}" for kind in MEASURE_KINDS for field in aggregate.get(kind, ()))])
     per = f"{', '.join(aggregate['key'])} and " if aggregate["key"] else ""
     rules = f" (tzdata {aggregate['tzdata']})" if "tzdata" in aggregate else ""
     return "\n".join([f"{what} per {per}{aggregate['window']}{rules}", *(f"where {one}" for one in aggregate["where"])])

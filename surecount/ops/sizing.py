@@ -345,5 +345,5 @@ def _warnings(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> It
                 f"windows of {aggregate.name} ({window_text(aggregate.window)}) outlast the retention of "
                 f"{format_duration(load.retention_ms)}: only `surecount audit --follow` can prove them"
             )
-    if pipeline.source.decode is not None:
-        yield "source.decode is your own function: its time and memory are not included"
+    for setting in pipeline.source.functions:
+        yield f"{setting} is your own function: its time and memory are not included"

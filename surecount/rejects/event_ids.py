@@ -31,7 +31,7 @@ class EventIds:
     """Reads ids of 16 bytes. Importing the user's decode function may raise any exception."""
 
     def __init__(self, spec: Spec) -> None:
-        self._fields = spec.event_id
+        self._fields, self._has_events = spec.event_id, spec.transform is not None
         is_plain = spec.format.kind == "json" and not spec.transform
         self._is_json = is_plain and all(field.place.kind == "value" for field in spec.event_id)
         if not self._fields:
@@ -39,8 +39,9 @@ class EventIds:
         # A clean record keeps its id even if it breaks a rule that the pipeline got later.
         count_all = (Aggregate("all", (), (), 1),)
         rules: dict[str, Any] = {"checks": (), "where": (), "max_value_bytes": sys.maxsize}
-        # A timestamp in an id has the unit of the event time, if it is that, too.
-        time_field, places = spec.event_time.field, {field.place for field in spec.event_id}
+        # A timestamp in an id, or in what a transform makes it of, has the unit of the event time if it is that, too.
+        inputs = [one.field for one in spec.transform.inputs] if spec.transform else []
+        time_field, places = spec.event_time.field, {field.place for field in (*spec.event_id, *inputs)}
         has_time = spec.schemas is not None and time_field is not None and time_field.place in places
         rules |= {"max_ahead_ms": MAX_EVENT_TIME_MS} if has_time else {"event_time": EventTime()}
         self._only_ids = Decoder(replace(spec, aggregates=count_all, **rules))
@@ -50,7 +51,13 @@ class EventIds:
         """Return the id of each record, or None if it has none that can be read."""
         if not self._fields:
             return [*_split(of_origins(map(_origin, records)))]
-        return self._decoded(self._only_ids, records, [_now_ms()] * len(records))
+        ids = self._decoded(self._only_ids, records, [_now_ms()] * len(records))
+        # Filtered events may have another id than the events of their record that count, or none.
+        if self._has_events and (rows := [row for row, found in enumerate(ids) if found is None]):
+            again = self._decoded(self._all_rules, [records[row] for row in rows], [_now_ms()] * len(rows))
+            for row, found in zip(rows, again, strict=True):
+                ids[row] = found
+        return ids
 
     def are_accepted(self, records: Sequence[Reject]) -> list[bool]:
         """Return for each replayed record whether ingest takes it as an event, and neither rejects nor filters it."""

@@ -77,9 +77,10 @@ class LocalStack:
 
 def _filtered(pipeline: Pipeline, sent: Sequence[Record], report: Report) -> dict[str, list[int]]:
     """Return the filtered records. Jobs write them nowhere, so a run without a cluster names them."""
-    filtered = run(pipeline, sent).filtered if pipeline.spec().filters else {}
+    filtered = run(pipeline, sent).filtered if pipeline.spec().filters or pipeline.source.transform else {}
     for books in report.books:
-        if books.filtered != len(filtered.get(books.aggregate, ())):
+        # The books count filtered events, of which a record may have several.
+        if not books.more_events and books.filtered != len(filtered.get(books.aggregate, ())):
             raise SurecountError(f"{books.aggregate}: the jobs filtered other records than a run without a cluster")
     return filtered
 

@@ -8,6 +8,7 @@ import json
 import sys
 from contextlib import suppress
 from decimal import Decimal
+from types import SimpleNamespace
 
 import fastavro
 import numpy as np
@@ -18,10 +19,14 @@ from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount import config, testing
 from surecount.audit.records.truth import Truth
 from surecount.audit.recount import Recount
+from surecount.encoders.values import zigzag
 from surecount.engine import verdicts
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.record_batches import read_batch, read_records
 from surecount.errors import Retry, SurecountError
+from surecount.rejects.event_ids import EventIds
+from surecount.rejects.reading import Reject
+from surecount.testing import stack
 from tests.support import orders_transform as orders
 from tests.support.orders_transform import NOW
 from tests.support.shop_topics import CONTENT, empty_shop
@@ -287,3 +292,47 @@ def test_the_books_count_the_events_beyond_each_first(error):
 def test_wrong_settings_are_explained(source, message):
     with pytest.raises(SurecountError, match=message):
         config.parse(orders.content("items", **source), "test")
+
+
+@pytest.mark.parametrize(("lenient", "reason"), [(False, "mistyped_field"), (True, None)])
+def test_a_decimal_without_a_fraction_is_no_integer(monkeypatch, lenient, reason):
+    fields = [{"field": "a", "type": "decimal", "name": "n"}]
+    pipeline = with_function(monkeypatch, lambda table: table, fields, {"sum": ["n"]}, lenient=lenient)
+    assert reasons(pipeline, {"a": 5}, {"a": -5}) == [reason] * 2
+
+
+def stored(*values):
+    return [Reject(0, 0, 0, None, value, ()) for value in values]
+
+
+def test_a_replay_finds_the_id_of_the_events_that_count(monkeypatch):
+    def with_a_note(table):
+        both = pa.concat_tables([table, table])
+        return both.append_column("id", pa.array([*table["a"].to_pylist(), *["note"] * len(table)]))
+
+    pipeline = with_function(monkeypatch, with_a_note, event_id="id", where=[{"field": "id", "not_one_of": ["note"]}])
+    first, second, copy = EventIds(pipeline.spec()).of(stored(*(dump({"a": name}) for name in "xyx")))
+    assert first is not None and first == copy != second
+
+
+def test_a_replay_gives_the_function_timestamps_as_ingest_does(monkeypatch):
+    time = {"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}}
+    schema = {"type": "record", "name": "R", "fields": [time]}
+    pipeline = with_function(
+        monkeypatch, lambda table: table.append_column("id", table["at"].cast(pa.string())),
+        [{"field": "at", "type": "int"}], event_id="id", event_time={"field": "at", "unit": "us"}, format="avro",
+        schema_text=json.dumps(schema),
+    )  # fmt: skip
+    first, second = EventIds(pipeline.spec()).of(stored(*(zigzag(NOW * 1_000 + micros) for micros in (0, 1))))
+    assert None not in (first, second) and first != second
+
+
+@pytest.mark.parametrize(("where", "filtered", "more_events"), [([], 1, 0), ([{"field": "a", "equals": "x"}], 3, 2)])
+def test_the_stack_of_tests_accepts_what_a_transform_filters(monkeypatch, where, filtered, more_events):
+    def events(table):
+        return table.slice(0, 0) if table["a"][0].as_py() == "drop" else pa.concat_tables([table] * (1 + len(where)))
+
+    pipeline = with_function(monkeypatch, events, where=where)
+    sent = [testing.Record({"a": name}, NOW) for name in ("x", "drop", "y")]
+    report = SimpleNamespace(books=[SimpleNamespace(aggregate="all", filtered=filtered, more_events=more_events)])
+    assert stack._filtered(pipeline, sent, report) == {"all": [1, 2] if where else [1]}

@@ -29,3 +29,13 @@ def test_a_horizon_shorter_than_a_window_is_a_warning() -> None:
 
     assert 'set horizon = "1 d"' in warnings(event_id="id")[0]
     assert warnings() == warnings(event_id="id", horizon="1 d") == warnings(event_id="id", horizon="400 d") == []
+
+
+def test_the_plan_names_the_registry_the_transform_and_all_measures() -> None:
+    source = {"topics": ["in"], "format": "avro", "registry": {"url": "http://127.0.0.1:1"}}
+    source |= {"transform": "articles:items", "fields": ["sku"]}
+    aggregate = {"name": "a", "key": [], "max": ["price"], "distinct": ["sku"], "window": "1 min"}
+    content = plan.plan(config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "test"))
+    SafeConsole(file=(found := StringIO()), width=300).print(plan.view(content))
+    for part in ("http://127.0.0.1:1", "articles:items makes events of sku", "max of price", "distinct of sku"):
+        assert part in found.getvalue()

@@ -162,3 +162,8 @@ def test_a_month_has_few_results_and_outlasts_the_retention() -> None:
     assert needs(month, LOAD)["p.results"] < needs(metered("1 day", sum=["n"]), LOAD)["p.results"] / 27
     [warning] = estimate(month, LOAD).warnings
     assert warning.startswith("windows of a (1 month in Europe/Berlin) outlast the retention of 7 d")
+
+
+def test_a_transform_is_not_in_the_estimate() -> None:
+    [warning] = estimate(pipeline(transform="a:b", fields=["c"]), LOAD).warnings
+    assert warning.startswith("source.transform is your own function")
