@@ -32,4 +32,4 @@ class Pipeline:
         return Path(self._globals.get("__file__") or "pipeline.py")
 
     def __repr__(self) -> str:
-        return f"Pipeline({', '.join(f'{name}={value!r}' for name, value in self.settings.items())})"
+        return f"<Pipeline {self.settings.get('name')}>"  # client properties may hold secrets

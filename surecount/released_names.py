@@ -50,9 +50,10 @@ def _find_users(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
     else:
         entries = [entry for entry in path if not is_ours(Path(entry))]
     for finder in sys.meta_path:
-        if getattr(finder, "__name__", None) == "SurecountNames" or finder is Finder:  # the first is the wheel's
+        is_hook = getattr(finder, "__name__", None) == "SurecountNames"  # of deploy/wheel/surecount.pth
+        if is_hook or finder is Finder or not hasattr(finder, "find_spec"):
             continue
-        spec = finder.find_spec(name, entries if finder is PathFinder else path)
+        spec = finder.find_spec(name, entries if finder is PathFinder else path, None)
         if spec is not None and not (spec.origin and is_ours(Path(spec.origin).parent)):
             return spec
     return None

@@ -1,7 +1,7 @@
 """Find a user's modules, so that commands import them and jobs take them to the workers.
 
-A module is searched beside the pipeline file, then in the working directory, then in the other folders of
-``sys.path``, such as those of PYTHONPATH. Installed packages are left to Python: workers need them installed, too.
+A module is searched beside the pipeline file, then in ``sys.path``, which has PYTHONPATH, then in the working
+directory. Installed packages are left to Python: workers need them installed, too.
 """
 
 from __future__ import annotations
@@ -21,23 +21,22 @@ _NOT_DATA = (".py", ".pyc", ".pyi", ".typed", ".md")
 
 
 def root_of(folder: Path, module: str) -> Path | None:
-    """The folder from which ``module`` is imported, if it is the user's. ``folder`` has the pipeline file."""
+    """The folder from which ``module`` is imported, unless it is installed. ``folder`` has the pipeline file."""
     top = module.partition(".")[0]
-    if top == "surecount":
-        return None
-    return next(
-        (root for root in _roots(folder) if _has(root, module) and not released_names.is_ours(root / top)), None
-    )
+    for root in () if top == "surecount" else _roots(folder):
+        if _has(root, module) and not released_names.is_ours(root / top):
+            is_installed = root != folder and (_is_installed(root) or any(root.glob("*.dist-info")))
+            return None if is_installed else root
+    return None
 
 
 def _roots(folder: Path) -> Iterator[Path]:
+    """The entries of ``sys.path`` as they are after :func:`add_to_path`."""
     yield folder
     yield _above_packages(folder)
-    for entry in ("", *sys.path):
+    for entry in (*sys.path, ""):
         with suppress(OSError):  # the working directory may be deleted
-            root = Path(entry).resolve()
-            if not _is_installed(root) and not any(root.glob("*.dist-info")):
-                yield root
+            yield Path(entry).resolve()
 
 
 def _above_packages(folder: Path) -> Path:

@@ -132,7 +132,7 @@ def aggregate(
     | elements of your stream | are read |
     |---|---|
     | `Types.STRING()`, `Types.PRIMITIVE_ARRAY(Types.BYTE())` | like Kafka values: JSON, or by `format` or `decode` |
-    | `Types.ROW_NAMED(…)`, `Types.MAP(…)`, rows of the Table API | like JSON objects with these fields |
+    | `Types.ROW_NAMED(…)`, `Types.MAP(…)` | like JSON objects with these fields |
     | `Types.TUPLE(…)`, `Types.ROW(…)` | like JSON objects with the fields `f0`, `f1` and so on |
     | no type information: dicts, dataclasses, rows, tuples, strings, bytes | in the same ways, but more slowly |
 

@@ -24,7 +24,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount import config
+from surecount import config, pipelines
 from surecount.config import Pipeline
 from surecount.encoders.encoder import Writing, with_schema_file
 from surecount.engine import result_blocks, times
@@ -148,7 +148,7 @@ class Outcome:
 
 
 def run(
-    pipeline: Pipeline | str | Path,
+    pipeline: Pipeline | pipelines.Pipeline | str | Path,
     records: Iterable[Record | Watermark],
     *,
     end: bool = True,
@@ -165,8 +165,7 @@ def run(
     message.
     """
     if not isinstance(pipeline, Pipeline):
-        file = Path(pipeline)
-        pipeline = config.load(file)
+        pipeline, file = config.resolve(pipeline)
         check_decode(file, pipeline)
     pipeline = with_schema_file(pipeline, None if schema is None else Path(schema), message)
     simulation, written = _Simulation(pipeline), writer(pipeline, Writing(message=None if schema else message))

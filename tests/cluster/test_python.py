@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -23,13 +23,14 @@ from docs.python_reference import PAGE
 from surecount import config
 from surecount.config import Pipeline
 from surecount.flink.bounded import wait_until_running
+from surecount.flink.code import package_for
 from surecount.flink.rest import Flink
 from surecount.kafka import topics
-from surecount.local.layout import EXAMPLES
+from surecount.local.layout import EXAMPLES, PROJECT
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
-from tests.support.pipelines import read_committed
+from tests.support.pipelines import PIPELINE, Running, read_committed, send
 from tests.support.projects import write_packages
 
 pytestmark = pytest.mark.usefixtures("no_jobs_left")
@@ -174,6 +175,18 @@ def test_the_program_of_the_reference_page_counts_a_file(stack: Stack, project: 
     assert done.stdout.splitlines()[-2:] == ["sale 1 3", "spring 2 3"]
 
 
+def test_the_aggregate_job_can_be_submitted_by_hand(make: Callable[..., Running], project: Path) -> None:
+    run = make(PIPELINE, partitions=1)
+    send(run, 3, int(time.time()) * 1000)
+    package_for(project / "code", run.file, run.pipeline)
+    program = ("-py", PROJECT / "jobs" / "aggregate.py", "-pyfs", project / "code")
+
+    job = flink_run(run.stack, project, *program, "--pipeline", run.file, "--bounded")
+
+    wait_until(lambda: run.flink.state(job) == "FINISHED" or run.flink.cause(job), WAIT_S, "the job to end")
+    assert [json.loads(result.value())["count"] for result in run.read(run.pipeline.topics.results)] == [3]
+
+
 def test_the_example_of_an_own_job_survives_a_kill_and_a_savepoint(stack: Stack, tmp_path: Path) -> None:
     totals = {"name": "a", "key": [], "window": "1 min"}
     names = {"results": "access.totals", "rejects": "access.rejects"}
@@ -184,7 +197,7 @@ def test_the_example_of_an_own_job_survives_a_kill_and_a_savepoint(stack: Stack,
     flink, first = Flink(stack.flink_url), int(time.time()) // 60 * 60 - 3_600
     expected = Counter[tuple[str, int, str]]()
 
-    def send(step: int) -> None:
+    def send_step(step: int) -> None:
         """Send 90 s of requests, so that a window stays open, with one that is late and one that is bad."""
         requests = [(first + 90 * step + n // 10, f"site{n % 7}", n) for n in range(900)] + [(first, "site0", 1)]
         for ts, site, size in requests:
@@ -200,17 +213,17 @@ def test_the_example_of_an_own_job_survives_a_kill_and_a_savepoint(stack: Stack,
         return job
 
     job = submit()
-    send(0)
+    send_step(0)
     wait_for_rejects(1)
-    send(1)
+    send_step(1)
     for pid in stack.taskmanagers().values():
         os.kill(pid, signal.SIGKILL)
-    send(2)
+    send_step(2)
     wait_for_rejects(3)
     assert flink.checkpoints(job)["counts"]["restored"] >= 1
     savepoint = flink.savepoint(job, WAIT_S, stop=True)
     wait_until(lambda: flink.state(job) == "FINISHED", WAIT_S, "the job to stop")
-    send(3)
+    send_step(3)
     submit("--fromSavepoint", savepoint)
     produce(stack, "access.log", [f"{first + 600} last 0"])
 

@@ -7,13 +7,14 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 import surecount as sc
 from docs import typed_settings
-from surecount import config
+from surecount import config, testing
 from surecount.flink import code
 from surecount.flink.run_ledger import config_of, hash_of
 from surecount.local.layout import EXAMPLES, PROJECT
@@ -95,6 +96,13 @@ def test_errors_name_file_and_line(right: str, wrong: str, said: str) -> None:
     with pytest.raises(sc.SurecountError) as raised:
         sc.check(written(FILE.replace(right, wrong)))
     assert raised.value.message.startswith(said)
+
+
+def test_a_pipeline_that_a_test_has_imported_runs_without_a_cluster() -> None:
+    written(FILE, "imported_shop.py")
+    sys.path.insert(0, str(Path.cwd()))
+    [result] = testing.run(import_module("imported_shop").pipeline, [testing.Record(b"ada", 10**12)]).results
+    assert (result["key"], result["sum"]) == ({"customer": "ada"}, {"amount": 3})
 
 
 def test_a_changed_file_is_read_again_and_its_output_goes_to_standard_error(capsys: pytest.CaptureFixture[str]) -> None:

@@ -9,8 +9,10 @@ import tarfile
 from pathlib import Path
 
 import pytest
+from wheel.wheelfile import WheelFile
 
 from surecount.local.layout import PROJECT
+from tests.support.examples import full_suite_only
 
 
 def _hook(project: Path, call: str, *options: str, **environment: str) -> subprocess.CompletedProcess[str]:
@@ -55,6 +57,18 @@ def test_the_sdist_has_all_sources_and_nothing_built(sdist: Path) -> None:
                 assert os.access(sdist / name, os.X_OK if os.access(file, os.X_OK) else os.R_OK), name
     assert (sdist / "java" / "pom.xml").is_file()
     assert not [file for file in sdist.rglob("*") if file.suffix in (".jar", ".class", ".pyc")]
+
+
+@full_suite_only
+def test_a_wheel_takes_no_name_but_surecount(tmp_path: Path) -> None:
+    """Without its jars, which need Maven."""
+    call = "jars.build = surecount_backend.jar_licenses.declare = lambda *_: None; surecount_backend.build_wheel"
+    done = _hook(PROJECT, f"{call}({str(tmp_path)!r})", PATH="")
+    assert done.returncode == 0, done.stderr
+    with WheelFile(next(tmp_path.glob("*.whl"))) as wheel:
+        names = {name for name in wheel.namelist() if wheel.read(name) is not None}  # reading checks the hashes
+    assert {name.partition("/")[0].partition("-")[0] for name in names} == {"surecount", "surecount.pth"}
+    assert {"surecount/jobs/aggregate.py", "surecount/udfs/decode.py", "surecount/py.typed"} <= names
 
 
 @pytest.mark.parametrize("call", ["get_requires_for_build_wheel()", "build_wheel('out')", "build_editable('out')"])

@@ -12,6 +12,7 @@ import pytest
 
 from surecount.flink.code import PROJECT, package, program
 from surecount.released_names import PACKAGES
+from surecount.user_modules import root_of
 from tests.support.projects import DECODE, write_packages
 
 PIPELINE = f"""
@@ -113,6 +114,19 @@ def test_a_package_with_data_travels_only_from_beside_the_pipeline_file(
     monkeypatch.syspath_prepend(tmp_path / "elsewhere")
     package(tmp_path / "code", tmp_path / "own.toml", "mine:decode")
     assert sorted(path.name for path in (tmp_path / "code").iterdir()) == ["mine.py", "plain.py", "surecount"]
+
+
+def test_an_installed_package_is_preferred_to_its_source_in_the_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("site/rates.py", "site/rates-1.dist-info", "checkout/rates.py"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
+    monkeypatch.setattr(sys, "path", [str(tmp_path / "site")])
+    monkeypatch.chdir(tmp_path / "checkout")
+    assert root_of(tmp_path, "rates") is None
+    sys.path.clear()
+    assert root_of(tmp_path, "rates") == tmp_path / "checkout"
 
 
 def test_our_code_never_imports_the_names_that_may_be_the_users() -> None:
