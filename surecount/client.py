@@ -209,7 +209,8 @@ class Client:
         - ``zone``: the time zone of ``group_by``, and of times without an offset. Default: the aggregate's.
 
         A row is a ``dict`` with ``key``, ``start``, ``end``, ``count``, ``sum`` and the other measures, as far as the
-        grouping keeps them. ``on_note`` learns what the rows lack, for example because a job does not run.
+        grouping keeps them. Only closed windows count: ``as_of.watermark`` says up to when. ``on_note`` learns of other
+        gaps, for example that a job does not run.
         """
         from surecount.ops.query_notes import job_states, warnings
         from surecount.view import places, queries

@@ -60,7 +60,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
                 f"({format_duration(pipeline.checkpoint.interval)}) after its end"
             ),
             "state": "at most two rows for each key of an open window, plus 256 KiB for each open window and bucket "
-            f"({pipeline.state.buckets} buckets)",
+            f"({pipeline.state.buckets} buckets){_sets(pipeline)}",
             "outage": (
                 "the job must be restored within sink.transaction_timeout "
                 f"({format_duration(pipeline.sink.transaction_timeout)}) of its last checkpoint"
@@ -86,6 +86,14 @@ def _other_measures(aggregate: Aggregate) -> dict[str, list[str]]:
     for measure in aggregate.others:
         found.setdefault(measure.kind, []).append(field_text(measure.field))
     return found
+
+
+def _sets(pipeline: Pipeline) -> str:
+    if not any(aggregate.distinct for aggregate in pipeline.aggregate):
+        return ""
+    return (
+        f", and each distinct value until source.horizon ({format_duration(pipeline.source.horizon)}) after its window"
+    )
 
 
 def _retention(pipeline: Pipeline) -> dict[str, str]:

@@ -68,5 +68,8 @@ FUNCTION = rf"{MODULE}:[A-Za-z_]\w*"
 ImportPath = Annotated[str, _Name(FUNCTION, "write a function as module:function, such as 'shop:decode'")]
 RelativePath = Annotated[
     str,
-    _Name(r"(?!/)(?!(.*/)?\.\.(/|$))[^\x00-\x1f]+", "write a path in the folder of the pipeline file, without .."),
+    _Name(
+        r"(?!/)(?!(.*/)?\.\.(/|$))[^\x00-\x1f]+",
+        "write a path without .., from the folder of the pipeline file or the one that contains your package",
+    ),
 ]
