@@ -38,3 +38,9 @@ class BucketState(KeyedProcessFunction):
 
     def remove_segment(self, name: str) -> None:
         self._segments.remove(name)
+
+    def send_segments(self) -> None:
+        """Send the written segments to the JVM now. PyFlink holds up to 1,000 of them until the bundle ends."""
+        # It has no method for this. But after a removal, it has to send them to find out if the map is empty.
+        self._segments.remove("")
+        self._segments.is_empty()

@@ -25,17 +25,19 @@ _NEWEST_BYTES = 8
 """The size of an element that has only an event time. Partials are larger."""
 
 _RECENT_BYTES = 48 << 20
+_UNSENT_BYTES = 1 << 20
+"""With sets, segments go to the JVM at once when one element has written so much."""
 
 
 def flink_settings(spec: Spec, changes: AggregateChanges = NO_CHANGES) -> dict[str, str]:
     """Return the Flink settings that :class:`Windows` needs.
 
-    PyFlink keeps the last 1,000 segments that each bucket has read, and as many that it has written. That would be
-    whole sets of distinct values. So with these, the function has a cache of its own, which is limited in bytes.
+    PyFlink keeps the last 1,000 segments that each bucket has read or written. That would be whole sets of distinct
+    values. So with these, the function has a cache of its own, which is limited in bytes.
     """
     if not any(map(measures.distinct_of, (*spec.aggregates, *changes.removed))):
         return {}
-    return {"python.map-state.read-cache-size": "1", "python.map-state.write-cache-size": "8"}
+    return {"python.map-state.read-cache-size": "1"}
 
 
 class Windows(BucketState):
@@ -58,8 +60,9 @@ class Windows(BucketState):
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
         self._log = WindowLog(self._spec, self, self._changes)
-        self._recent = RecentSegments(_RECENT_BYTES if flink_settings(self._spec, self._changes) else 0)
-        self._bucket = 0
+        self._has_sets = bool(flink_settings(self._spec, self._changes))
+        self._recent = RecentSegments(_RECENT_BYTES if self._has_sets else 0)
+        self._bucket = self._unsent = 0
         self._starting_buckets: set[int] = set()
         self._restored_buckets: set[int] = set()
         self._flows = Flows(context.get_metrics_group())
@@ -69,7 +72,7 @@ class Windows(BucketState):
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         bucket, timers = context.get_current_key(), context.timer_service()
-        self._bucket = bucket
+        self._bucket, self._unsent = bucket, 0
         if bucket not in self._restored_buckets:
             self._restored_buckets.add(bucket)
             if not self._log.has_started():
@@ -92,7 +95,7 @@ class Windows(BucketState):
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
-        self._bucket = _context.get_current_key()
+        self._bucket, self._unsent = _context.get_current_key(), 0
         for closed in self._log.close(timestamp):
             yield from _rows(RESULT, closed)
 
@@ -102,6 +105,10 @@ class Windows(BucketState):
     def write_segment(self, name: str, data: bytes) -> None:
         self._recent.put(self._bucket, name, data)
         super().write_segment(name, data)
+        self._unsent += len(data)
+        if self._has_sets and self._unsent > _UNSENT_BYTES:
+            self._unsent = 0
+            self.send_segments()
 
     def remove_segment(self, name: str) -> None:
         self._recent.remove(self._bucket, name)

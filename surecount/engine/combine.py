@@ -61,9 +61,10 @@ def _pieces(columns: Columns, aggregate: Aggregate, number: int) -> Iterator[Pie
     bounds = [0, *changes.tolist(), len(order)]
     values = _values(columns, grouped, aggregate)
     in_order = grouped.drop_columns(["start", "rows"] if values else ["start"])
+    of_pieces = [distinct_values.encoded(one, bounds) for one in values]
     for first, last in pairwise(bounds):
         partial = partials.encode(in_order.slice(first, last - first), aggregate)
-        of_piece = tuple(one.of_keys(first, last).unique().encode() for one in values)
+        of_piece = tuple(map(next, of_pieces))
         yield Piece(int(buckets[first]), aggregate.name, int(starts[first]), partial, of_piece)
 
 

@@ -64,7 +64,7 @@ class DistinctSet:
         order = np.argsort(names)
         names, counts = names[order], np.zeros(len(keys), np.int64)
         for values in self._leaves(self._root, "", []):
-            counts[order[np.searchsorted(names, _names(values.keys))]] += values.unique().counts()
+            counts[order[np.searchsorted(names, _names(values.keys))]] += values.distinct_counts()
         return counts
 
     def insert(self, values: Values) -> Int64s:
@@ -79,8 +79,9 @@ class DistinctSet:
         if not self._write(node, digits, encoded):
             return
         size = sum(node.sizes)
-        # A leaf is read when it has grown fourfold, so that repeated values do not pile up.
-        if size >= _FULL or (not node.is_split and size >= max(4 * node.sizes[0], _FULL // 4)):
+        # There are many leaves, so each is read when it has grown fourfold: repeated values must not pile up. Most sets
+        # are only a root, which is then written once and read once.
+        if size >= _FULL or (digits and not node.is_split and size >= max(4 * node.sizes[0], _FULL // 4)):
             values = Values.joined(self._pop(node, digits))
             values = values if node.is_split else values.unique()
             if node.is_split or len(values) > _FULL // 2:
@@ -142,7 +143,7 @@ class DistinctSet:
 
     def _write(self, node: Node, digits: str, encoded: bytes) -> int:
         """Add a segment to a node, unless it has no values. Return their number."""
-        if size := len(Values.decode(encoded)):
+        if size := Values.count_in(encoded):
             self._store.write_segment(self._name(digits, len(node.sizes)), encoded)
             node.sizes.append(size)
         return size

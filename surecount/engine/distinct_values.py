@@ -5,6 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 import numpy as np
 import numpy.typing as npt
@@ -19,6 +20,8 @@ Bools = npt.NDArray[np.bool_]
 PARTS = 16
 """Into how many parts :meth:`Values.parts` divides: one for each hexadecimal digit."""
 
+_SAMPLE = 500
+"""So many values show whether those of a batch repeat."""
 _HEADER = struct.Struct("<II")  # number of values, number of keys
 
 
@@ -60,15 +63,15 @@ class Values:
         owners = np.frombuffer(data, np.min_scalar_type(keys), values, _HEADER.size + words.nbytes)
         return cls(words[:values], owners, words[values:])
 
+    @staticmethod
+    def count_in(data: bytes) -> int:
+        """Return the number of values in the output of :meth:`encode`."""
+        return int(_HEADER.unpack_from(data)[0])
+
     def encode(self) -> bytes:
         """Return both numbers, the hashes, the keys, and the owners in as few bytes each as the number of keys."""
         owners = self.owners.astype(np.min_scalar_type(len(self.keys)))
         return b"".join([_HEADER.pack(len(self), len(self.keys)), self.hashes.data, self.keys.data, owners.data])
-
-    def of_keys(self, first: int, end: int) -> Values:
-        """Return the values of a range of keys. ``owners`` must be sorted."""
-        low, high = np.searchsorted(self.owners, (first, end))
-        return Values(self.hashes[low:high], self.owners[low:high] - first, self.keys[first:end])
 
     def take(self, rows: Rows) -> Values:
         """Return some of the values."""
@@ -84,11 +87,16 @@ class Values:
     def unique(self) -> Values:
         """Return each pair once."""
         order, is_first = _sorted(self.hashes)
-        return self if is_first.all() else self.take(order[is_first])
+        return self if is_first.all() else self.take(order.compress(is_first))
 
     def counts(self) -> npt.NDArray[np.intp]:
         """Return the number of values of each key."""
         return np.bincount(self.owners, minlength=len(self.keys))
+
+    def distinct_counts(self) -> npt.NDArray[np.intp]:
+        """Return the number of different values of each key."""
+        order, is_first = _sorted(self.hashes)
+        return np.bincount(self.owners.take(order.compress(is_first)), minlength=len(self.keys))
 
     def trimmed(self) -> Values:
         """Leave out the keys that have no value."""
@@ -103,6 +111,21 @@ class Values:
         order = np.argsort(digits, kind="stable")
         bounds = np.searchsorted(digits.take(order), np.arange(1, PARTS, dtype=np.uint8))
         return ((digit, rows) for digit, rows in enumerate(np.split(order, bounds)) if len(rows))
+
+
+def encoded(values: Values, bounds: Sequence[int]) -> Iterator[bytes]:
+    """Encode the values of each range of keys between two ``bounds``. The ``owners`` must be sorted.
+
+    Repetitions are left out for as long as that saves an eighth. The set finds the others.
+    """
+    rows = np.searchsorted(values.owners, np.array(bounds, values.owners.dtype)).tolist()
+    has_repetitions = True
+    for (first, end), (low, high) in zip(pairwise(bounds), pairwise(rows), strict=True):
+        part = Values(values.hashes[low:high], values.owners[low:high] - first, values.keys[first:end])
+        if has_repetitions:
+            part = part.unique()
+            has_repetitions = high - low < _SAMPLE or 8 * len(part) <= 7 * (high - low)
+        yield part.encode()
 
 
 def _sorted(hashes: Hashes) -> tuple[Rows, Bools]:

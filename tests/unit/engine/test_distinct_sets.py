@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import random
 import tracemalloc
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ import pytest
 
 from surecount.engine import distinct_sets, value_hashes
 from surecount.engine.arrow_columns import WIDE
+from surecount.engine.combine import combine
 from surecount.engine.decode import Columns
 from surecount.engine.distinct_sets import DistinctSet, Node
 from surecount.engine.distinct_values import Values
@@ -96,9 +98,17 @@ def test_repeated_values_and_a_trickle_do_not_pile_up(monkeypatch: pytest.Monkey
     for size in [1] * 300 + [50] * 300:
         column = pa.array(chance.sample(range(100), size))
         values_of.append(Values.of(column, np.arange(size), np.zeros(size, np.int32), keys).encode())
-        assert sum(root.sizes) < 450
+        assert sum(root.sizes) < 1_000
         assert len(store) < 100
     assert values_of.count(keys).tolist() == [100]
+
+
+def test_a_batch_sends_each_value_once_while_values_repeat() -> None:
+    def sent(values: Any) -> int:
+        pieces = combine(batch(values, np.arange(8_000) % 8), replace(SPEC, buckets=4))
+        return sum(Values.count_in(piece.values[0]) for piece in pieces)
+
+    assert (sent(np.arange(8_000) // 800), sent(np.arange(8_000))) == (80, 8_000)
 
 
 def test_the_manifest_does_not_grow_with_the_closed_windows_in_the_horizon() -> None:
