@@ -50,7 +50,7 @@ COMMANDS = {
     "watch": ("watch.watch", "Show windows as they close, with rates and checkpoints."),
     "audit": ("audit.audit", "Recount the input, and compare; exit 1 unless the books balance."),
     "view": ("view.view", "Keep results and corrections in a database, for queries."),
-    "query": ("query.query", "Show counts and sums from the database of a view."),
+    "query": ("query.query", "Show counts and measures from the database of a view."),
     "demo": ("demo.demo", "Run an example: submit, generate, kill -9, audit."),
     "snapshots": ("snapshots.app", "List and prune savepoints and checkpoints."),
     "rejects": ("rejects.app", "List, count and replay rejected records."),
