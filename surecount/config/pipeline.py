@@ -13,12 +13,13 @@ from surecount.config.base import Model, is_stored
 from surecount.config.field_conflicts import check_names, check_nesting, check_types
 from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
+from surecount.config.running import Checkpoint, Performance, State
 from surecount.config.sink import LARGEST_RECORD as LARGEST_RECORD  # a released name
 from surecount.config.sink import Sink
 from surecount.config.source import Kafka, Pathway, Source
 from surecount.config.spool import Spool
 from surecount.config.topic_patterns import matches
-from surecount.config.units import duration, format_duration, size_between
+from surecount.config.units import format_duration
 from surecount.config.view import View
 from surecount.engine import spec as specs
 from surecount.engine.headers import PREFIX
@@ -26,24 +27,6 @@ from surecount.errors import SurecountError
 
 _WATERMARK_MARGIN_MS = 60_000
 _INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
-
-
-class Checkpoint(Model):
-    """When Flink saves state and the sinks commit."""
-
-    interval: duration("100 ms", "1 h") = 10_000  # type: ignore[valid-type]
-    """Time between checkpoints. Results become readable at checkpoints. Shorter: results sooner, more work."""
-    timeout: duration("1 s", "6 h") = 300_000  # type: ignore[valid-type]
-    """Time after which Flink gives up a checkpoint. Raise it for large state on slow storage."""
-
-
-class State(Model):
-    """The layout of state. These settings are fixed as long as state is kept."""
-
-    buckets: int = Field(16, ge=1, le=4096)
-    """Number of parts that the keys are split into. Choose more than the highest parallelism you will need."""
-    max_parallelism: int = Field(128, ge=1, le=32768)
-    """Highest parallelism that `rescale` can set."""
 
 
 class Topics(Model):
@@ -66,25 +49,6 @@ class Topics(Model):
     def all(self) -> tuple[str, str, str]:
         """The topics for readers: results, corrections and rejects."""
         return self.results, self.corrections, self.rejects
-
-
-class Performance(Model):
-    """Batching: throughput against memory and latency."""
-
-    batch_records: int = Field(100_000, ge=1, le=1_000_000)
-    """Maximum number of records in a batch for Python. Fewer need less memory."""
-    batch_time: duration("10 ms", "10 s") = 100  # type: ignore[valid-type]
-    """Maximum time to gather a batch. Shorter: results sooner, more work."""
-    worker_memory: size_between("512 MiB", "1024 GiB") | None = None  # type: ignore[valid-type]
-    """Memory that a Python worker may use; there is one for each slot. Without it there is no limit. A job whose worker
-    needs more restarts, and `surecount status` names the limit."""
-    replace_internals: bool = True
-    """Whether to replace parts of PyFlink with faster ones. Set it to false if a new version of PyFlink breaks them."""
-
-    @property
-    def bundle_time(self) -> int:
-        """Maximum time that a bundle waits for its next batch, in ms."""
-        return int(2 * self.batch_time)
 
 
 class Pipeline(Model):

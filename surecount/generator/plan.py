@@ -15,9 +15,9 @@ from functools import cached_property
 import numpy as np
 
 from surecount.config import Pipeline, format_duration
-from surecount.engine import spec, window_bounds
+from surecount.engine import spec
 from surecount.errors import SurecountError
-from surecount.generator import windows
+from surecount.generator import extent, roles, windows
 from surecount.generator.domain import Domain, Routes, domains
 from surecount.generator.field_types import FLOAT_STEP, Value, reading, spot
 from surecount.generator.options import Options
@@ -81,7 +81,7 @@ class Plan:
     @cached_property
     def first(self) -> str | None:
         """The field that has another value for each key number, if there is one."""
-        return _first(self.spec)
+        return roles.first_key(self.spec)
 
     def follows_key(self, name: str) -> bool:
         """Whether a field's value depends on the key number."""
@@ -90,7 +90,7 @@ class Plan:
     @cached_property
     def steady(self) -> frozenset[str]:
         """The event time and the unique ids. They differ from event to event, and meet all conditions."""
-        return frozenset(_steady(self.spec, self.domains))
+        return frozenset(roles.steady(self.spec, self.domains))
 
     @cached_property
     def window_ms(self) -> int:
@@ -158,7 +158,7 @@ class Plan:
     @cached_property
     def ids(self) -> tuple[str, ...]:
         """The fields of the event id that are unique for each event."""
-        return _free_ids(self.spec, self.domains)
+        return roles.free_ids(self.spec, self.domains)
 
 
 def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
@@ -175,18 +175,20 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
             f"source.transform = {pipeline.source.transform!r}: the events that it makes of a record are not known",
             "send records of your own with `surecount send`",
         )
-    _check_roles(data)
+    roles.check(data)
     routes = _routes(pipeline, options)
     passing = domains(data, routes)
-    for name in _steady(data, passing):
+    for name in roles.steady(data, passing):
         conditions = [one for one in data.filters if spot(one.field) == name and not one.absent]
         passing[name] = passing[name].meeting(*conditions)
-    _check_ids(data, passing, options.events)
+    roles.check_ids(data, passing, options.events)
     notes: list[str] = []
-    kinds = shapes(data, {name: passing[name] for name in _steady(data, passing)}, routes, notes)
-    first = _first(data)
-    keys = _keys(options, window, passing[first] if first else None, len(kinds))
-    per_window = options.per_window if options.rate is None else _per_window(options.rate, keys, window, notes)
+    kinds = shapes(data, {name: passing[name] for name in roles.steady(data, passing)}, routes, notes)
+    first = roles.first_key(data)
+    keys = extent.number_of_keys(options, window, passing[first] if first else None, len(kinds))
+    per_window = (
+        options.per_window if options.rate is None else extent.events_per_window(options.rate, keys, window, notes)
+    )
     if per_window < len(kinds):
         notes.append(
             f"a key has {per_window} events in a window, too few for all {len(kinds)} kinds of event: give "
@@ -198,11 +200,11 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
             "give fewer --keys or a lower --rate",
         )
     leading, in_window = data.aggregates[0], per_window * keys
-    start = _start(options, leading, -(-options.events // in_window), now_ms, notes)
+    start = extent.first_time(options, leading, -(-options.events // in_window), now_ms, notes)
     # One window more, since the event after the last one has a time, too.
     bounds = None if windows.is_regular(leading) else windows.listed(leading, start, options.events // in_window + 1)
-    span = _span(options.events, in_window, window, bounds)
-    _check_past(options, start, span, now_ms)
+    span = extent.duration(options.events, in_window, window, bounds)
+    extent.check_past(options, start, span, now_ms)
     check_windows(data.event_time, start, start + span, leading, bounds)
     if options.disorder_ms and options.disorder_ms >= pipeline.source.out_of_orderness:
         notes.append(
@@ -274,58 +276,6 @@ def _routes(pipeline: Pipeline, options: Options) -> Routes:
     return {"topic": tuple(pathways[0].topics if pathways else ()), "partition": tuple(range(options.partitions))}
 
 
-def _first(data: spec.Spec) -> str | None:
-    key = data.aggregates[0].key
-    return spot(key[0]) if key and key[0].place.kind not in ROUTE else None
-
-
-def _steady(data: spec.Spec, passing: Mapping[str, Domain]) -> list[str]:
-    time = data.event_time.field
-    return [*([spot(time)] if time else []), *_free_ids(data, passing)]
-
-
-def _in_roles(data: spec.Spec) -> list[str]:
-    """Return the places of event time, keys and sums; a place that has two of these roles is there twice."""
-    time = [spot(data.event_time.field)] if data.event_time.field else []
-    keys = {spot(f) for aggregate in data.aggregates for f in aggregate.key}
-    keys |= {spot(f) for f in data.used if f.place.kind in ROUTE}
-    sums = {spot(f) for aggregate in data.aggregates for f in aggregate.sums}
-    return [*time, *keys, *sums]
-
-
-def _check_roles(data: spec.Spec) -> None:
-    """Raise SurecountError if a field has two roles, such as key and sum: the roles need different values."""
-    paths = _in_roles(data)
-    if twice := next((field.name for field in data.used if paths.count(spot(field)) > 1), None):
-        raise SurecountError(
-            f"field {twice!r} has two roles (event time, key or sum), and their generated values differ",
-            "generate events for a pipeline whose fields have one role each",
-        )
-
-
-def _free_ids(data: spec.Spec, passing: Mapping[str, Domain]) -> tuple[str, ...]:
-    """Return the fields of the event id that have no other role and no list of allowed values."""
-    in_roles = _in_roles(data)
-    return tuple(name for name in map(spot, data.event_id) if name not in in_roles and passing[name].allowed is None)
-
-
-def _check_ids(data: spec.Spec, passing: Mapping[str, Domain], events: int) -> None:
-    """Raise SurecountError if event ids would repeat: deduplication would drop events then."""
-    free = _free_ids(data, passing)
-    if data.event_id and not free:
-        named = ", ".join(field.path for field in data.event_id)
-        raise SurecountError(
-            f"source.event_id = {named}: generated ids would repeat, since each of these fields is the event time, "
-            "a key or a sum, or has a one_of",
-            "generate events for a pipeline whose event_id has another field",
-        )
-    if few := next((passing[path] for path in free if passing[path].size < events), None):
-        raise SurecountError(
-            f"--events {events:,}: only {few.size:,} values of the event id {few.field.path!r} pass its checks",
-            f"give at most --events {few.size}",
-        )
-
-
 def _check_values(run: Plan) -> None:
     """Raise SurecountError if checks reject event times or amounts, which cannot be adapted without new answers."""
     time = run.spec.event_time
@@ -364,79 +314,6 @@ def _check_horizon(run: Plan, options: Options, horizon_ms: int) -> None:
         )
 
 
-def _keys(options: Options, window_ms: int, domain: Domain | None, kinds: int) -> int:
-    """Return the number of distinct values of the first key field, which has this domain."""
-    if domain is None or domain.absent:
-        return options.keys or _default_keys(options, window_ms, kinds)
-    keys = options.keys or int(min(_default_keys(options, window_ms, kinds), domain.size))
-    if keys > domain.size:
-        raise SurecountError(
-            f"--keys {keys:,}: only {domain.size:,} values of {domain.field.path!r} pass its checks",
-            f"give at most --keys {domain.size}",
-        )
-    return keys
-
-
-def _default_keys(options: Options, window_ms: int, kinds: int) -> int:
-    """Return a power of ten up to 1,000, for several windows that have all kinds of event for each key."""
-    most = options.events // (5 * options.per_window)
-    if options.rate is not None:
-        most = min(options.events, int(options.rate * window_ms / 1_000) // kinds)
-    return max(keys for keys in (1, 10, 100, 1_000) if keys <= max(1, most))
-
-
-def _per_window(rate: float, keys: int, window_ms: int, notes: list[str]) -> int:
-    in_window = rate * window_ms / 1_000
-    # The tolerance is for rounding errors, as in 0.1 * 30.
-    per_window = int(in_window / keys + 1e-9)
-    if per_window < 1:
-        most, least = max(1, int(in_window)), keys * 1_000 / window_ms
-        raise SurecountError(
-            f"--rate {rate:g} gives {in_window:g} events in a window of {format_duration(window_ms)}, "
-            f"fewer than --keys {keys:,}",
-            f"give at most --keys {most:,}, or at least --rate {least:.6g}",
-        )
-    even = per_window * keys * 1_000 / window_ms
-    if abs(even - rate) > 1e-6 * rate:
-        notes.append(f"{even:.6g} events a second instead of {rate:g}, so that all windows hold the same number")
-    return per_window
-
-
-def _start(options: Options, aggregate: spec.Aggregate, filled: int, now_ms: int, notes: list[str]) -> int:
-    """Return the first event time. At full speed, the ``filled`` windows are by default the last that are over."""
-    start = window_bounds.start(aggregate.window, now_ms if options.start_ms is None else options.start_ms)
-    if options.start_ms is None:
-        start = windows.earlier(aggregate, start, filled if options.rate is None else 0)
-        if start < 0:
-            span = format_duration(filled * aggregate.window_ms)
-            raise SurecountError(
-                f"{options.events:,} events would span {span}, and begin before 1970",
-                "give more --keys or fewer --events",
-            )
-    elif start < 0:
-        raise SurecountError("the window of --start begins before 1970", "give a later --start")
-    elif start != options.start_ms:
-        notes.append(f"starts {format_duration(options.start_ms - start)} before --start, at the start of a window")
-    return start
-
-
-def _span(events: int, in_window: int, window_ms: int, bounds: Ints | None) -> int:
-    """Return the time that the events take."""
-    if bounds is None:
-        return -(-events * window_ms // in_window)
-    return int(bounds[-2] - bounds[0]) - (-(events % in_window) * int(bounds[-1] - bounds[-2]) // in_window)
-
-
-def _check_past(options: Options, start_ms: int, span_ms: int, now_ms: int) -> None:
-    end = start_ms if options.rate is not None else start_ms + span_ms
-    if end > now_ms:
-        raise SurecountError(
-            f"--start and {options.events:,} events over {format_duration(span_ms)} would end "
-            f"{format_duration(end - now_ms)} in the future, where event times are rejected",
-            "give an earlier --start, more --keys or fewer --events",
-        )
-
-
 def _digits(data: spec.Spec, keys: int, passing: Mapping[str, Domain], routes: Routes) -> dict[str, tuple[int, int]]:
     """Choose the values of further key fields: each is a digit of the key's number.
 
@@ -448,7 +325,7 @@ def _digits(data: spec.Spec, keys: int, passing: Mapping[str, Domain], routes: R
     digits = {spot(field): spread[field.place.kind] for field in data.used if field.place.kind in ROUTE}
     stride = 1
     for name in dict.fromkeys(spot(field) for aggregate in data.aggregates for field in aggregate.key):
-        if name == _first(data) or name in digits:
+        if name == roles.first_key(data) or name in digits:
             continue
         left = keys // stride
         most = int(min(_CARDINALITY, passing[name].size)) or 1
