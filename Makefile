@@ -77,6 +77,8 @@ clean: ## remove what set-up made
 $(VENV)/.installed: requirements-dev.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] < (3, 13))' 2>/dev/null || \
 		{ echo "surecount needs Python 3.11 or 3.12 as $(PYTHON); name another: make PYTHON=python3.11 …" >&2; exit 2; }
+	@# An archive of the source may lack these two links.
+	@for name in jobs udfs; do test -d surecount/$$name || ln -sfn ../$$name surecount/$$name; done
 	@echo "installing the locked packages into $(VENV) …"
 	@$(PYTHON) -m venv $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
