@@ -14,7 +14,7 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.ops.submit import check_outputs_empty
 from surecount.waiting import wait_until
-from tests.support.pipelines import Running, repeated
+from tests.support.pipelines import Running, repeated, wait_for_checkpoint
 
 PIPELINE = """
 [source]
@@ -110,3 +110,23 @@ def test_a_start_without_state_is_refused_if_there_are_results(make: Callable[..
     producer.flush()
     with pytest.raises(SurecountError, match="earlier run"):
         check_outputs_empty(run.pipeline, run.job)
+
+
+def test_an_idle_source_commits_its_offsets_with_the_outputs(make: Callable[..., Running]) -> None:
+    """The audit takes both for one state. The connector's own poll would delay the offsets by about nine checkpoints."""
+    run = make(PIPELINE, partitions=1)
+    job = run.submit()
+    producer = Producer(clients.properties(run.pipeline.kafka))
+
+    def checkpoints() -> int:
+        return run.flink.checkpoints(job)["counts"]["completed"]
+
+    delays = []
+    for sent in (1, 2, 3):
+        producer.produce(f"{run.pipeline.name}.one", b"no JSON")
+        producer.flush()
+        wait_until(lambda sent=sent: len(run.read(run.pipeline.topics.rejects)) == sent, 60, "the reject")
+        before = checkpoints()
+        wait_for_checkpoint(run, sent, topic="one")
+        delays.append(checkpoints() - before)
+    assert sorted(delays)[1] <= 2, delays

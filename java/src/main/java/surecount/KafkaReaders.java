@@ -22,7 +22,10 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaCons
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.PollLimit;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 
-/** Creates the reader of a Kafka source from the connector's parts, with a {@link PollLimit} and a {@link Progress}. */
+/**
+ * Creates the reader of a Kafka source from the connector's parts, with a {@link PollLimit}, {@link ShortPolls} and a
+ * {@link Progress}.
+ */
 final class KafkaReaders {
 
     private KafkaReaders() {}
@@ -59,6 +62,7 @@ final class KafkaReaders {
             this.started = started;
             client = Internals.get(this, "consumer");
             PollLimit.install(client);
+            ShortPolls.install(client);
         }
 
         /** A split may start at its group's offset, which only the consumer knows. It has looked it up by now. */
