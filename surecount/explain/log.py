@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from itertools import groupby
 from typing import Any, Protocol
 
-from confluent_kafka import Consumer, KafkaError, Message
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
@@ -26,7 +27,10 @@ Offsets = dict[TopicPartition, int]
 SAMPLE = 31
 """The number of records in a sample."""
 _PATIENCE_S = 60.0
+_LOOKUP_S = 1.0
 _BATCH_BYTES = 8 << 20
+_MAX_BATCH = 400
+"""So many records stay in the CPU's cache until they are freed. In batches of 10,000, each takes 70 % longer."""
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
 # What a client fetches ahead is decompressed in vain when the next range begins.
 _FOR_RANGES = {"queued.min.messages": 20_000, "max.partition.fetch.bytes": 256 << 10}
@@ -68,7 +72,7 @@ class KafkaLog:
     def __init__(self, kafka: Kafka, needed: Iterable[str], on_poll: Callable[[], object]) -> None:
         self._kafka, self._needed, self._on_poll = kafka, [*needed], on_poll
         self._admin = Admin(kafka)
-        self._consumers: dict[bool, Consumer] = {}
+        self._consumers: dict[bool, tuple[Consumer, set[str]]] = {}
 
     def partitions(self) -> Mapping[str, int]:
         return {name: len(topic.partitions) for name, topic in self._admin.metadata(self._needed).topics.items()}
@@ -102,9 +106,8 @@ class KafkaLog:
         left = {partition: end for partition, (begin, end) in ranges.items() if begin < end}
         if not left:
             return
-        if is_sample not in self._consumers:
-            self._consumers[is_sample] = open_consumer(self._kafka, **(_FOR_SAMPLES if is_sample else _FOR_RANGES))
-        consumer, most, heard = self._consumers[is_sample], 500, time.monotonic()
+        consumer = self._consumer({topic for topic, _ in left}, is_sample=is_sample)
+        most, heard = _MAX_BATCH, time.monotonic()
         consumer.assign([ClientPartition(*partition, ranges[partition][0]) for partition in left])
         while left:
             self._on_poll()
@@ -118,12 +121,24 @@ class KafkaLog:
                     del left[partition]
                     records = [message for message in records if offset_of(message) < end]
                 if records:
-                    most = most if is_sample else max(1, min(10_000, _BATCH_BYTES // (len(records[0]) + 1)))
+                    most = most if is_sample else max(1, min(_MAX_BATCH, _BATCH_BYTES // (len(records[0]) + 1)))
                     yield Run(partition, records)
             if done := before - left.keys():
                 consumer.incremental_unassign([ClientPartition(*partition) for partition in done])
             if time.monotonic() - heard > _PATIENCE_S:
                 raise NoAnswerError(f"no records of {', '.join(map(named, left))} arrived for {_PATIENCE_S:g} s")
+
+    def _consumer(self, topics: set[str], *, is_sample: bool) -> Consumer:
+        """The consumer for some topics. A connected one would look for a new topic's leaders only once a second."""
+        if is_sample not in self._consumers:
+            settings = _FOR_SAMPLES if is_sample else _FOR_RANGES
+            self._consumers[is_sample] = open_consumer(self._kafka, **settings), {*topics}
+        consumer, known = self._consumers[is_sample]
+        for topic in topics - known:
+            with suppress(KafkaException):  # the reading will tell the cause
+                consumer.list_topics(topic, _LOOKUP_S)
+        known |= topics
+        return consumer
 
     def _records(self, messages: list[Message]) -> tuple[list[Message], int]:
         """The records among some messages of a partition, and the offset that they reach."""
@@ -145,7 +160,7 @@ class KafkaLog:
 
     def close(self) -> None:
         while self._consumers:
-            self._consumers.popitem()[1].close()
+            self._consumers.popitem()[1][0].close()
 
 
 def _by_partition(messages: list[Message]) -> Iterator[tuple[TopicPartition, list[Message]]]:
