@@ -104,6 +104,7 @@ class Operator:
     def __init__(self, run: Running, model: Model, sender: Sender) -> None:
         self.run, self._model, self._sender, self._random = run, model, sender, random.Random(SEED)
         self._statements: dict[tuple[str, str], Any] = {}
+        self._has_taken_in = self._has_doubled = False
 
     def line(self, command: str, *arguments: str) -> list[str]:
         where = [] if command == "rejects replay" else ["--dir", str(self.run.stack.directory)]
@@ -165,7 +166,9 @@ class Operator:
         self._model.stale |= {block} if self._model.has_ids else set()
 
     def replay(self) -> None:
+        """A replayed backfill counts again. The audit sees that for the events which a recount has taken in."""
         self.do("rejects replay", "--reason", "beyond_horizon")
+        self._has_doubled = self._has_taken_in and bool(self._model.stale) and self._model.has_ids
 
     def void(self) -> None:
         """Void the largest events of a closed and of the open block, and any other two."""
@@ -194,8 +197,11 @@ class Operator:
         between = ("--from", iso(blocks[0]), "--to", iso(blocks[-1] + BLOCK))
         (self.troubled if is_troubled else self.do)("recount", *between, "--reason", "a backfill", "--yes")
         self._model.stale -= {*blocks}
+        self._has_taken_in |= self._model.is_upgraded
 
     def close(self) -> None:
+        if self._has_doubled:
+            self.recount(self._sender.closed, is_troubled=False)
         name, first = f"p{len(self._statements)}", self._random.randrange(len(self._sender.old))
         blocks = self._sender.old[first:]
         between = ("--from", iso(blocks[0]), "--to", iso(blocks[-1] + BLOCK))

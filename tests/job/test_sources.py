@@ -113,7 +113,7 @@ def test_a_start_without_state_is_refused_if_there_are_results(make: Callable[..
 
 
 def test_an_idle_source_commits_its_offsets_with_the_outputs(make: Callable[..., Running]) -> None:
-    """The audit takes both for one state. The connector's own poll would delay the offsets by about nine checkpoints."""
+    """The audit takes both for one state. The connector's own poll would delay the offsets by nine checkpoints."""
     run = make(PIPELINE, partitions=1)
     job = run.submit()
     producer = Producer(clients.properties(run.pipeline.kafka))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import compress
 
@@ -90,16 +90,32 @@ class Recounting:
             kept, positions = accepted.tolist(), self._numbers.positions(batch.runs)
             timestamps = compress(timestamps_of(batch.messages), kept)
             copies.add(compress(events, kept), timestamps, batch.origins[accepted], positions[accepted])
-        duplicates = copies.duplicates(clean)
+        duplicates, taken_in = copies.duplicates(clean), [self._sorted([])]
         for batch, ids in self._batches(ranges):
             counts = self._count(batch, ids, among(self._numbers.positions(batch.runs), duplicates))
-            self._note_ingest(batch, counts & ~among(batch.origins, clean))
+            is_new = counts & ~among(batch.origins, clean)
+            self._note_ingest(batch, is_new)
             counted.append(batch.origins[counts])
+            # A later void takes all copies of its event out.
+            new = filter(None, compress(ids, is_new.tolist()))
+            taken_in.append(_hashes(event for event in new if event not in context.journal.void_ids))
         self._book()
-        origins = np.sort(np.concatenate(counted))
+        self._find_later_copies(np.sort(np.concatenate(counted)), np.sort(np.concatenate(taken_in)))
+
+    def _find_later_copies(self, origins: Origins, taken_in: Origins) -> None:
+        """Report what counts again: a record with one of the counted ``origins``, or an event that was ``taken_in``.
+
+        Ingest does not know the ids of these events, so it lets a copy of one pass.
+        """
         for batch, counts in self._after_the_cut():
-            for message in compress(batch.messages, (counts & among(batch.origins, origins)).tolist()):
+            is_replay = counts & among(batch.origins, origins)
+            for message in compress(batch.messages, is_replay.tolist()):
                 self._counts_twice(where(message))
+            if len(taken_in) and counts.any():
+                ids = ids_of(self._truth, judge(self._truth, self._numbers, batch.runs, batch.origins, self._clean))
+                is_copy = counts & ~is_replay & among(_hashes(ids), taken_in)
+                for message in compress(batch.messages, is_copy.tolist()):
+                    self._differs(f"it has taken in an event, and a later copy counts too; {_AGAIN}", where(message))
 
     def _without_ingest(self, ranges: Ranges) -> None:
         """Each record is its own event. But a replay has sent rejected records again, with another origin."""
@@ -210,6 +226,10 @@ class Recounting:
     def _differs(self, detail: str, position: str = "") -> None:
         if self._context.is_due(self._entry):
             self._context.found.differs("recount_differs", self._entry.id, detail, position)
+
+
+def _hashes(ids: Iterable[EventId | None]) -> Origins:
+    return np.fromiter(map(hash, ids), np.int64).view(np.uint64)
 
 
 def _content(message: Message) -> int:

@@ -334,6 +334,23 @@ def test_a_replay_of_what_a_recount_has_taken_in_counts_twice() -> None:
     assert "a replay of it counts as well" in job.audit().summary()
 
 
+@pytest.mark.parametrize("cure", [JournaledJob.recount, lambda job: job.void("small")], ids=["recount", "void"])
+def test_a_copy_of_an_event_that_a_recount_has_taken_in_counts_twice(cure: Callable[[JournaledJob], None]) -> None:
+    """Ingest had filtered the event, so it does not know its id."""
+    job = JournaledJob(ingest=True, measures=ADDITIVE, least=5)
+    job.send(use("small", 0, 1), use("large", 0, 9))
+    job.advance(1)
+    job.change(least=0)
+    job.recount()
+    job.send(use("large", 0, 9), use("late", 0, 2))
+    right(job)
+    job.send(use("small", 0, 1))
+    [difference] = job.audit().differences
+    assert difference.kind == "recount_differs" and "a later copy counts too" in difference.detail
+    cure(job)
+    right(job)
+
+
 def test_without_ingest_a_replayed_record_is_left_out_for_its_copy() -> None:
     job = JournaledJob(ingest=False, most=5)
     job.send(use("a", 0, 9))
