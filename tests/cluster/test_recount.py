@@ -6,8 +6,6 @@ import json
 import signal
 import subprocess
 import sys
-import time
-from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -33,10 +31,9 @@ from surecount.rejects.reading import no_progress
 from surecount.rejects.replay import replay
 from surecount.waiting import wait_until
 from tests.support.commands import run_for
+from tests.support.past_days import DAY, HOUR, WAIT_S, added, bounds, day, outputs, wait_for
 from tests.support.pipelines import Running, changed, life_of
 
-HOUR, DAY = 3_600_000, 86_400_000
-WAIT_S = 180
 PIPELINE = """
 [checkpoint]
 interval = "1 s"
@@ -62,10 +59,6 @@ main()
 """
 
 
-def day(ago: int) -> int:
-    return (time.time_ns() // 1_000_000 // DAY - ago) * DAY
-
-
 def send(run: Running, *events: tuple[str, int, int], **more: Any) -> None:
     """Send events of id, event time and amount. Their Kafka timestamp is their event time."""
     producer = Producer(clients.properties(run.pipeline.kafka))
@@ -73,28 +66,6 @@ def send(run: Running, *events: tuple[str, int, int], **more: Any) -> None:
         value = json.dumps({"id": name, "ts": at, "customer": "ada", "amount": amount}).encode()
         producer.produce(run.pipeline.first_topic, value, partition=0, **{"timestamp": at, **more})
     assert producer.flush(WAIT_S) == 0
-
-
-def outputs(run: Running, *topics: str) -> list[dict[str, Any]]:
-    names = topics or (run.pipeline.topics.results, run.pipeline.topics.corrections)
-    return [json.loads(message.value()) for topic in names for message in run.read(topic)]
-
-
-def added(run: Running, begin: int, end: int) -> dict[str, int]:
-    """The amount of each aggregate, as a consumer has it who only adds up."""
-    found: Counter[str] = Counter()
-    for output in outputs(run):
-        if to_rfc3339(begin) <= output["start"] < to_rfc3339(end):
-            found[output["aggregate"]] += output["sum"]["amount"]
-    return dict(found)
-
-
-def wait_for(run: Running, begin: int, end: int, **amounts: int) -> None:
-    wait_until(lambda: added(run, begin, end) == amounts, WAIT_S, str(amounts), seen=lambda: added(run, begin, end))
-
-
-def bounds(begin: int, end: int) -> tuple[str, ...]:
-    return "--from", to_rfc3339(begin), "--to", to_rfc3339(end), "--reason", "it was wrong"
 
 
 def delete_before(run: Running, topic: str, offset: int) -> None:
