@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from surecount.amend.progress import read_messages
 from surecount.config import Pipeline
@@ -15,6 +16,7 @@ from surecount.errors import SurecountError
 from surecount.explain import records
 from surecount.journal.entries import EventId, Origin
 from surecount.kafka import topics
+from surecount.send.unpack import encoding_of
 
 MOST = 10_000
 """The ids and origins of one command. They are all in one record of the journal."""
@@ -23,6 +25,7 @@ NOT_FOUND = "not_found"
 
 GivenId = str | int | Sequence[str | int]
 
+_MOST_BYTES = 16 << 20
 _ORIGIN = re.compile(r"(?:([^/]+)/)?([a-zA-Z0-9._-]+):([0-9]{1,9}):([0-9]{1,18})")
 _INT = re.compile(r"-?[0-9]{1,19}")
 _INT64 = range(-(1 << 63), 1 << 63)
@@ -64,6 +67,20 @@ def request(
         reason,
         NOT_FOUND in accept,
     )
+
+
+def read_ids(file: Path) -> list[str]:
+    """The lines of a file that are not blank. Spaces belong to an id. Raises SurecountError."""
+    hint = f"give a file in UTF-8 or UTF-16 with up to {MOST:,} ids, one on each line"
+    try:
+        with file.open("rb") as opened:
+            content = opened.read(_MOST_BYTES + 1)
+        if len(content) > _MOST_BYTES:
+            raise SurecountError(f"--ids-from {file}: it has over {_MOST_BYTES >> 20} MiB", hint)
+        text = content.decode(encoding_of(content) or "utf-8")
+    except (OSError, UnicodeDecodeError) as error:
+        raise SurecountError(f"--ids-from {file}: {error}", hint) from error
+    return [line for line in re.split("[\r\n]", text) if line.strip()]
 
 
 def parse_id(given: GivenId, fields: Sequence[Field]) -> EventId:

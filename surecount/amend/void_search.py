@@ -64,8 +64,9 @@ def search(
     unknown = tuple(one for one in ids if one not in known)
     if unknown and not request.accepts_unknown:
         gone = f"; Kafka has deleted early records of {deleted}, which cannot be subtracted" if deleted else ""
+        texts = [text if text == text.strip() else repr(text) for text in map(id_text, unknown)]
         raise SurecountError(
-            f"the jobs have read no record with the id {_listed([id_text(one) for one in unknown])}{gone}",
+            f"the jobs have read no record with the id {_listed(texts)}{gone}",
             f"check it with `surecount explain`; to void an event before it comes, add --accept {NOT_FOUND}",
             exit_code=1,
         )

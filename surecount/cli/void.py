@@ -14,7 +14,7 @@ from rich.status import Status
 from surecount import config
 from surecount.amend.merging import to_json
 from surecount.amend.void import Plan, Voiding
-from surecount.amend.void_request import NOT_FOUND, id_text, origin_text, request
+from surecount.amend.void_request import NOT_FOUND, id_text, origin_text, read_ids, request
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, Trimmed, err, out, print_json, table
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -69,7 +69,8 @@ def void(
     wait_s, timeout_s = _seconds("--wait", wait), _seconds("--timeout", timeout)
     if settle and (ids or ids_from or origins or reason or accept):
         raise SurecountError("--settle takes no events and no reason", "leave out --settle: every void also settles")
-    asked = None if settle else request(loaded, [*(ids or ()), *_lines(ids_from)], origins or (), reason, accept or ())
+    given = [*(ids or ()), *(read_ids(ids_from) if ids_from else ())]
+    asked = None if settle else request(loaded, given, origins or (), reason, accept or ())
     # Settling only completes what somebody has confirmed, so a timer may run it.
     asks = not (yes or dry_run or settle)
     if asks and (as_json or not sys.stdin.isatty()):
@@ -101,15 +102,6 @@ def _seconds(option: str, text: str) -> float:
         return 0.0 if text == "0" else config.parse_duration(text) / 1000
     except ValueError as error:
         raise SurecountError(f"{option}: {error}") from error
-
-
-def _lines(file: Path | None) -> list[str]:
-    if file is None:
-        return []
-    try:
-        return [line for line in file.read_text("utf-8-sig").split("\n") if line]
-    except (OSError, UnicodeDecodeError) as error:
-        raise SurecountError(f"--ids-from {file}: {error}", "give a file in UTF-8 with one id on each line") from error
 
 
 @dataclass

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from surecount.amend.void_request import MOST, id_text, origin_text, request
+from surecount.amend.void_request import MOST, id_text, origin_text, read_ids, request
 from surecount.config import parse
 from surecount.errors import SurecountError
 from surecount.journal.entries import Origin
@@ -52,3 +53,17 @@ def test_wrong_usage_is_explained(given: dict[str, Any], error: str) -> None:
     with pytest.raises(SurecountError) as raised:
         request(**{"pipeline": BY_ID, "ids": [], "origins": [], "reason": "why", **given})
     assert error in str(raised.value) and raised.value.exit_code == 2
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_a_file_of_ids_may_come_from_any_editor(tmp_path: Path, encoding: str, end: str) -> None:
+    (file := tmp_path / "ids.txt").write_bytes(end.join(["bücher-1", " ", "", " 007", ""]).encode(encoding))
+    assert read_ids(file) == ["bücher-1", " 007"]
+
+
+def test_an_endless_or_unreadable_file_of_ids_is_refused(tmp_path: Path) -> None:
+    (file := tmp_path / "ids.txt").write_bytes("bücher".encode("cp1252"))
+    for path, why in ((file, "can't decode byte 0xfc"), (Path("/dev/zero"), "over 16 MiB"), (tmp_path, "directory")):
+        with pytest.raises(SurecountError, match=why):
+            read_ids(path)
