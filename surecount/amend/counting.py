@@ -222,7 +222,7 @@ def _check_ids(pipeline: Pipeline, cut: Cut, ranges: Sequence[Range]) -> None:
 
 
 def _check_offsets(pipeline: Pipeline, ranges: Sequence[Range]) -> None:
-    """The job would fail for a begin that Kafka lacks, and wait for ever for such an end."""
+    """The job would fail for a begin that Kafka lacks, and wait forever for such an end."""
     kept = topics.offsets(pipeline.kafka, {topic for topic, *_ in ranges})
     for topic, partition, begin, end in ranges:
         low, high = kept.get((topic, partition), (0, 0))

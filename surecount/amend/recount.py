@@ -89,7 +89,7 @@ class Recounted:
 
 
 class Observer:
-    """Is told how a recount goes on, and agrees to it. Subclasses override what they need."""
+    """Is told how a recount proceeds, and agrees to it. Subclasses override what they need."""
 
     def __init__(self, on_note: Callable[[str], object] = lambda _: None) -> None:
         self._on_note = on_note

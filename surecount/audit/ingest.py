@@ -186,7 +186,7 @@ class IngestJudge:
             is_passed = (records.verdicts == _ACCEPTED) & (records.found == _CLEAN)
             passed = np.flatnonzero(is_passed & np.isin(records.origins, np.fromiter(too_late, np.uint64)))
             detail = "is in clean, but ingest had been told that its id is void"
-            self._differences.add_all(passed.tolist(), lambda at: self._difference("void_counted", at, detail))
+            self._differences.add_all(passed.tolist(), lambda at: self._difference("void_passed", at, detail))
 
     def close(self, pathways: Iterable[str]) -> IngestBooks:
         """Judge missing outputs and all events. Completes the differences, and returns the books."""

@@ -97,7 +97,7 @@ def _expiring(
     topic_partitions: list[ClientPartition],
     high: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, int]:
-    """Find the first offset of each partition that does not expire soon. Topics that are kept for ever are left out."""
+    """Find the first offset of each partition that does not expire soon. Topics that are kept forever are left out."""
     now_ms = time.time() * 1000
     found: dict[TopicPartition, int] = {}
     for name, topic in known.items():

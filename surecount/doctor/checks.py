@@ -83,7 +83,7 @@ CHECKS: tuple[Check, ...] = (
         "outputs",
         "timestamps, clean-up policy, size limits, replicas and retention of output topics",
         "retention by event time deletes old results at once, and compaction loses records; a record that exceeds a "
-        "limit of the topic stops the job for ever",
+        "limit of the topic stops the job forever",
         "run `surecount topics PIPELINE --apply`",
         kafka_rules.outputs,
     ),
@@ -381,7 +381,7 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "java_versions",
         "the Java version of the JobManager and of each TaskManager",
-        "surecount's jar needs Java 17: with an older one, the job restarts for ever",
+        "surecount's jar needs Java 17: with an older one, the job restarts forever",
         "install Java 17 or later there",
         flink_rules.java_versions,
         before_start=True,

@@ -90,7 +90,7 @@ class Offsets:
     """The first offset of a partition, its high watermark, and its last stable offset.
 
     ``expiring`` is the first offset whose record has more than a fifth of its retention left. None if records are kept
-    for ever.
+    forever.
     """
 
     low: int

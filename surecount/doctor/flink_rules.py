@@ -52,7 +52,7 @@ _LET_THEM_TRAVEL = (
     f"stop the jobs, remove {OURS}* and the Kafka connector from every lib folder, restart Flink, and "
     "`surecount start`: jobs then bring their jars; on a local stack, `surecount down` and `up` replace the jars"
 )
-_WITHOUT_ZSTD = "the first record that is compressed with zstd would restart the job for ever"
+_WITHOUT_ZSTD = "the first record that is compressed with zstd would restart the job forever"
 
 # Packages whose versions change what the Python workers compute, or whether they start at all.
 PACKAGES = ("python", "apache-flink", "pyarrow", "numpy")

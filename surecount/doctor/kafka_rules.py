@@ -319,7 +319,7 @@ def _raw(facts: Facts, topic: Topic) -> Iterator[Finding]:
             "when it arrived, not when it was sent",
         )
     if "compact" not in policy and not arrival:
-        kept = "for ever" if topic.retention_ms < 0 else f"for {rough_duration(topic.retention_ms)}"
+        kept = "forever" if topic.retention_ms < 0 else f"for {rough_duration(topic.retention_ms)}"
         yield Finding("ok", f"{topic.name} is kept {kept}, with {topic.timestamp_type}")
 
 

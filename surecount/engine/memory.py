@@ -40,7 +40,7 @@ class Limit:
         """
         if self.bytes or not most or sys.platform != "linux":
             return
-        # Arrow's default allocator keeps freed memory mapped, which would count for ever.
+        # Arrow's default allocator keeps freed memory mapped, which would count forever.
         pa.set_memory_pool(pa.system_memory_pool())
         lines = Path("/proc/self/status").read_text(encoding="utf-8").splitlines()
         sizes = {name: size for name, _, size in (line.partition(":") for line in lines)}

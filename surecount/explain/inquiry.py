@@ -229,7 +229,7 @@ class Inquiry:
         return all(within(self._read.get(one, ()), whole) == merged([whole]) for one, whole in bounds.items())
 
     def _look_again(self, *, patient: bool) -> bool:
-        """Take the present offsets, since a commit may have been half done. Whether the search begins anew."""
+        """Take the present offsets, since a commit may have been half done. Whether the search begins again."""
         if self._reading.cut is not None:
             return False
         entries = self._now.journal.entries

@@ -143,7 +143,7 @@ class Taken:
 
 @dataclass(frozen=True, kw_only=True)
 class Void(_Entry):
-    """Events were taken out: all records with one of ``ids``, and those at ``origins``, for ever.
+    """Events were taken out: all records with one of ``ids``, and those at ``origins``, forever.
 
     - ``taken``: those of them that counted at the cut.
     - ``unsettled``: the windows in which a min, max, latest or distinct may still have them.

@@ -17,7 +17,7 @@ from surecount.waiting import wait_until
 _TIMEOUT_S = 60.0
 _RESTORE = (
     "`surecount journal PIPELINE --restore BACKUP` restores it; only surecount may write to the topic, and it has to "
-    "keep its records for ever"
+    "keep its records forever"
 )
 
 

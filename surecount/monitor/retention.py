@@ -47,7 +47,7 @@ def headrooms(facts: Facts) -> dict[tuple[str, str], int]:
     """Ask Kafka for how long it keeps the oldest record that a job has not read, in ms, by job and topic.
 
     The answer is at most 1 minute too low. Topics that a job has read to their end are left out, and those
-    that are kept for ever. A limit by size (``retention.bytes``) is not considered.
+    that are kept forever. A limit by size (``retention.bytes``) is not considered.
     """
     found: dict[tuple[str, str], int] = {}
     for job in facts.pipeline.jobs:

@@ -264,7 +264,7 @@ class Life:
         wait_until_running(self._flink, running.id)  # during a failover Flink refuses savepoints
         timeout_s = self._pipeline.checkpoint.timeout / 1000 + 10
         note_failed_commits(self._flink, self.ledger(job), running.id)
-        state = "may have stopped, see `surecount jobs`" if stop else "goes on as before"
+        state = "may have stopped, see `surecount jobs`" if stop else "continues as before"
         with noted(f"{job.name} {state}"):
             return self._flink.savepoint(running.id, timeout_s, stop=stop)
 

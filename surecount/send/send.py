@@ -108,7 +108,7 @@ class Summary:
         text += f"; {self.without_key:,} records without key" if self.without_key else ""
         text += f"; read as {self.read_as}" if self.read_as else ""
         if self.stopped_by is not None:
-            go_on = f"at byte {self.position:,} of the input; --id {self.id} --resume goes on there"
+            go_on = f"at byte {self.position:,} of the input; --id {self.id} --resume continues there"
             text += f"\nstopped {go_on if self.position else 'before anything was sent; the same command sends it'}"
         return text
 
@@ -341,7 +341,7 @@ def _refuse_used_id(known: Position | None, run_id: str) -> None:
     if known is not None and known.byte:
         raise SurecountError(
             f"{known.byte:,} bytes ({known.line:,} lines) were already sent with ID {run_id}",
-            "--resume goes on there, --again sends the whole input once more",
+            "--resume continues there, --again sends the whole input once more",
         )
 
 

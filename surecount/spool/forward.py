@@ -265,7 +265,7 @@ class Forwarder:
             return known.position
         raise StuckError(
             f"Kafka at {route.kafka.bootstrap_servers} {why}, so it is unknown which events to send",
-            f"the spool goes on accepting events; restart it with --accept copies to send all from number "
+            f"the spool keeps accepting events; restart it with --accept copies to send all from number "
             f"{known.position:,} on, of which some may be there already",
         )
 

@@ -176,7 +176,7 @@ def _check_format(pipeline: Pipeline, options: Options) -> None:
 
 
 def _check_limit(pipeline: Pipeline, options: Options) -> None:
-    """Raise SurecountError if the log could be too small for a request or a line, which would then wait for ever."""
+    """Raise SurecountError if the log could be too small for a request or a line, which would then wait forever."""
     largest, what = pipeline.spool.max_request, "requests of {} (spool.max_request)"
     if (options.follow or options.reads_stdin) and largest < LONGEST_LINE:
         largest, what = LONGEST_LINE, "lines, which may have {}"

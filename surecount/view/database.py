@@ -222,7 +222,7 @@ def _switch_to_wal(connection: sqlite3.Connection) -> None:
 def _limit(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: float) -> threading.Timer:
     """End a connection after a time, unless the timer is cancelled before.
 
-    A driver waits for ever for a server that is silent.
+    A driver waits forever for a server that is silent.
     """
 
     def cut() -> None:

@@ -95,7 +95,7 @@ def test_an_interrupted_send_is_resumed(run: Running, tmp_path: Path, number: si
         process.send_signal(number)
         found, output = wait_for_end(process)
     assert found == code, output
-    assert f"stopped at byte {size:,} of the input; --id x --resume goes on there" in output
+    assert f"stopped at byte {size:,} of the input; --id x --resume continues there" in output
     with sending(tmp_path, str(run.file), "--id", "x", "--resume") as process:
         feed(process, lines, last=True)
         found, output = wait_for_end(process)

@@ -15,7 +15,7 @@ from surecount.waiting import wait_until
 
 
 def rounds(names: Collection[str], chance: random.Random) -> Iterator[str]:
-    """Yield names for ever: all of them in random order, before any comes again."""
+    """Yield names forever: all of them in random order, before any comes again."""
     while True:
         yield from chance.sample([*names], len(names))
 

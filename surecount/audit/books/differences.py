@@ -26,7 +26,7 @@ Kind = Literal[
     "duplicate_changed",
     "marker_missing",
     "marker_unexpected",
-    "void_counted",
+    "void_passed",
     "relay_missing",
     "relay_doubled",
     "relay_unexpected",

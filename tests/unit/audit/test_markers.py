@@ -68,6 +68,6 @@ def test_markers_and_journal_have_to_agree() -> None:
 
 def test_a_clean_copy_is_a_fault_only_after_a_checkpoint_that_has_the_marker() -> None:
     clusters = sent_twice(is_clean=True)
-    assert kinds(clusters, void(1, EVENT), void(2, raw={REPLAY: [1], "a": [0]})) == ["void_counted"]
+    assert kinds(clusters, void(1, EVENT), void(2, raw={REPLAY: [1], "a": [0]})) == ["void_passed"]
     assert kinds(clusters, void(1, EVENT), void(2, raw={REPLAY: [0], "a": [0]})) == []
     assert kinds(clusters, void(1, EVENT), void(2, raw={REPLAY: [1], "a": [2]})) == []

@@ -81,7 +81,7 @@ def test_unsettled_and_left_out_windows_concern_only_their_period() -> None:
 
 @pytest.mark.parametrize("has_finished", [True, False])
 def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its group may stay behind for ever, so the audit must not wait for that."""
+    """Its group may stay behind forever, so the audit must not wait for that."""
     shop, audit = pipeline(hourly={"window": "1 h"}), Mock(side_effect=SurecountError("asked"))
     monkeypatch.setattr("surecount.amend.close.finished_run", lambda *_: Mock() if has_finished else None)
     monkeypatch.setattr("surecount.amend.close.audit", audit)

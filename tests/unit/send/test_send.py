@@ -71,7 +71,7 @@ def test_the_text_of_a_summary() -> None:
     summary.without_key, summary.stopped_by = 2, 15
     assert str(summary).splitlines() == [
         "3 records in 0.5 s to shop.orders; 1 blank lines skipped; 2 records without key",
-        "stopped at byte 10 of the input; --id orders --resume goes on there",
+        "stopped at byte 10 of the input; --id orders --resume continues there",
     ]
     assert "nothing left to send" in str(Summary("shop.orders", "orders", 10, 10))
     assert summary.to_dict() == {

@@ -226,7 +226,7 @@ def test_events_arrive_over_tls(serve: Serve, pem: Path) -> None:
 
 @pytest.mark.parametrize("connection", ["keep-alive", "close"])
 def test_a_client_that_sends_its_whole_body_first_gets_the_refusal(serve: Serve, connection: str) -> None:
-    """If the server closed the connection, the client would see a reset, and try again for ever."""
+    """If the server closed the connection, the client would see a reset, and try again forever."""
     with serve('max_request = "1 KiB"') as served:
         assert served.send(b"x" * 20_000_000, connection=connection).status == 413
 
