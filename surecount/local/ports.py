@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import random
 import socket
+from collections import deque
 
 from surecount.errors import SurecountError
 from surecount.local.processes import owner_of_port
@@ -14,6 +16,8 @@ HOST = "127.0.0.1"
 _FREE_PORTS = range(15_000, 32_000)
 _ATTEMPTS = 200
 _CONNECT_TIMEOUT_S = 2.0
+_MOST_RESERVED = 48
+_reserved = deque[int]()
 
 
 def is_free(port: int) -> bool:
@@ -42,10 +46,26 @@ def pick(taken: set[int]) -> int:
     """Choose a free port that is not in ``taken``, and add it there."""
     for _ in range(_ATTEMPTS):
         port = random.choice(_FREE_PORTS)
-        if port not in taken and is_free(port):
+        if port not in taken and is_free(port) and _reserve(port):
             taken.add(port)
             return port
     raise SurecountError(f"no free port found among {_FREE_PORTS.start}–{_FREE_PORTS.stop - 1}")
+
+
+def _reserve(port: int) -> bool:
+    """Keep other processes from picking a port, since its server will listen only many seconds later.
+
+    The sign is a UDP socket with that number. This process keeps its newest ones. Returns False if another has it.
+    """
+    with socket.socket(type=socket.SOCK_DGRAM) as sign:
+        try:
+            sign.bind((HOST, port))
+        except OSError:
+            return False
+        _reserved.append(sign.detach())
+    if len(_reserved) > _MOST_RESERVED:
+        os.close(_reserved.popleft())
+    return True
 
 
 def claim(port: int, user: str, option: str, taken: set[int]) -> int:

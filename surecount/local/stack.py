@@ -35,6 +35,7 @@ from surecount.waiting import wait_until
 
 DEFAULT_DIRECTORY = Path(".surecount")
 READY_TIMEOUT_S = 120.0
+_CAUSE_WITHIN = 1_000
 _LOG_LINES_SHOWN = 15
 
 
@@ -344,4 +345,8 @@ def _check_counts(brokers: int, taskmanagers: int, slots: int) -> None:
 def _last_lines(file: Path) -> list[str]:
     if not file.exists():
         return []
-    return file.read_text(encoding="utf-8", errors="replace").splitlines()[-_LOG_LINES_SHOWN:]
+    lines = file.read_text(encoding="utf-8", errors="replace").splitlines()
+    earlier, last = lines[:-_LOG_LINES_SHOWN], lines[-_LOG_LINES_SHOWN:]
+    # A broker logs hundreds of lines while it shuts down.
+    causes = [line for line in earlier[-_CAUSE_WITHIN:] if line.startswith("Caused by: ")]
+    return [causes[-1], "…", *last] if causes else last

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -33,3 +35,11 @@ def test_a_port_can_be_claimed_once() -> None:
 def test_a_port_out_of_range_is_refused(port: int) -> None:
     with pytest.raises(SurecountError, match="1–65535"):
         ports.claim(port, "a", "--a", set())
+
+
+def test_two_processes_do_not_pick_the_same_port() -> None:
+    port = ports.pick(set())
+    code = f"from surecount.local import ports; ports._FREE_PORTS = range({port}, {port + 1}); ports.pick(set())"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert "no free port found" in done.stderr
+    assert ports.is_free(port)

@@ -51,3 +51,11 @@ def test_a_file_in_place_of_the_folder_is_no_stack_and_is_not_removed(tmp_path: 
     assert stack.status().problems == (f"there is no stack in {stack.directory}",)
     with pytest.raises(SurecountError, match="was not removed"):
         stack.down(purge=True)
+
+
+def test_the_cause_of_a_death_is_shown_before_the_lines_of_the_shutdown(tmp_path: Path) -> None:
+    stack, cause = Stack(tmp_path), "Caused by: java.net.BindException: Address already in use"
+    stack.logs_dir.mkdir(parents=True)
+    (stack.logs_dir / "kafka-1.log").write_text("\n".join(["started", cause, *["closing"] * 100, "closed"]))
+    lines = [line.strip() for line in stack._died("kafka-1", 1).message.splitlines()]
+    assert (lines[1], lines[-1]) == (cause, "closed")
