@@ -104,7 +104,7 @@ def test_a_day_is_recounted_explained_voided_and_closed(
     run = make(PIPELINE + case.source.replace("WEST", west).replace("HERE", str(tmp_path)), partitions=case.partitions)
     then = day(3)
     that_day, between = (then, then + DAY), ("--from", to_rfc3339(then), "--to", to_rfc3339(then + DAY))
-    send(run, case, ("e1", then + HOUR, 10), ("wrong", then + HOUR, 70))
+    send(run, case, ("e1", then + HOUR, 10), ("wrong", then + HOUR, 70), ("later", then + 2 * DAY, 2))
     life_of(run).start(run.pipeline.jobs)
     wait_for(run, *that_day, usage=80)
 
