@@ -67,7 +67,7 @@ REST = (
           f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules')}"),
     Group("recount", 7, THIRD, "cluster/test_recount job/test_counting",
           f"{_JOBS} {_ours('amend/ journal/ cli/recount')}"),
-    Group("amended-inputs", 10, THIRD, "cluster/test_amended_inputs", f"{_JOBS} {_ours('amend/ explain/')}"),
+    Group("amended-inputs", 12, THIRD, "cluster/test_amended_inputs", f"{_JOBS} {_ours('amend/ explain/')}"),
     Group("void", 5, THIRD, "cluster/test_void cluster/test_explain",
           f"udfs/ {_ours('amend/ journal/ explain/ engine/id_log cli/void cli/explain')}"),
     Group("periods", 4, THIRD, "cluster/test_periods job/test_journal_operations job/test_audit_journal",
