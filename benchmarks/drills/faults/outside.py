@@ -109,7 +109,7 @@ def ledger_unreadable(scene: Scene) -> Iterator[None]:
 
 @contextmanager
 def file_hangs(scene: Scene) -> Iterator[None]:
-    """The monitor waits for a file forever, as on a network drive that is away: a pipe has the file's name."""
+    """The monitor waits for a file forever, as on an unreachable network drive: a pipe has the file's name."""
     file = scene.file("hanging")
     text = file.read_text(encoding="utf-8")
     file.unlink()

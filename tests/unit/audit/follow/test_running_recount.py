@@ -1,4 +1,4 @@
-"""The recount that goes on forever, without the reader and the store around it."""
+"""The continuous recount, without the reader and the store around it."""
 
 from __future__ import annotations
 
