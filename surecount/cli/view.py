@@ -13,6 +13,7 @@ import typer
 from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
+from surecount.cli.deadline import ending_within
 from surecount.cli.page_health import Health
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -25,6 +26,7 @@ from surecount.view.stores import Filling, Member, members
 
 _GONE = "records_gone"
 _MOST_CONNECTIONS = 64
+_END_S = 20.0
 
 
 def view(
@@ -62,11 +64,11 @@ def view(
     def tell(text: str) -> None:
         err.print(text, soft_wrap=True)
 
-    stores = members(loaded, tell)
     if once:
-        _fill_once(loaded, stores)
+        _fill_once(loaded, members(loaded, tell))
         return
-    with ExitStack() as running:
+    with ending_within(_END_S), ExitStack() as running:
+        stores = members(loaded, tell)
         if listen is not None:
             url = running.enter_context(serving(loaded, listen, _flink(places.find(directory, pipeline), flink)))
             out.print(f"page at {url}, API at {url}/v1", soft_wrap=True)

@@ -9,6 +9,7 @@ import os
 import random
 import signal
 import time
+import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import islice
@@ -91,8 +92,10 @@ def test_no_number_is_ever_wrong(count: int, world: tuple[World, Pipeline]) -> N
     (REPORTS / f"view-{seed}.md").write_text(table(seed, len(written), happened, asked))
     check_answers(asked, written, readable)
     check_stores(pipeline)
-    assert codes == [128 + signal.SIGTERM] * len(codes)
+    assert codes == [128 + signal.SIGTERM] * len(codes), broken.log
     assert "Traceback" not in broken.log and PASSWORD not in broken.log
+    if "by force" in broken.log:
+        warnings.warn(f"a view did not end by itself:\n{broken.log[-8_000:]}", stacklevel=1)
     # Transactions fail while the broker is away.
     assert len(written) >= 0.9 * RATE * (happened[-1][0] - happened[0][0]), "the faults came under less load"
 

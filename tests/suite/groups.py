@@ -88,7 +88,7 @@ REST = (
     Group("send", 4, THIRD, "job/test_send* job/test_admin", _ours("send/ cli/send kafka/")),
     Group("spool", 4, THIRD, "job/test_spool*", _ours("spool/ cli/spool http_server")),
     Group("view", 9, THIRD, "job/test_view cluster/test_view*",
-          _ours("view/ audit/view/ explain/ periods/ cli/view cli/query cli/page")),
+          _ours("view/ audit/view/ explain/ periods/ cli/view cli/deadline cli/query cli/page")),
     Group("doctor", 7, THIRD,
           "cluster/test_doctor* cluster/test_topic_ids cluster/test_transactions job/test_flink_metrics",
           _ours("doctor/ flink/ cli/doctor cli/status")),
