@@ -24,6 +24,7 @@ from surecount.explain.judging import Batch, Judge
 from surecount.explain.records import Position, Question, Seen, Story
 from surecount.journal.entries import EventId, Origin, Recount
 from surecount.kafka.alignment import Run
+from surecount.kafka.needles import Needles, sift
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of
 
@@ -123,19 +124,16 @@ class Collector:
         self.stories: dict[Origin, Story] = {}
         self.given_up: dict[Position, str] = {}
 
-    def sieve(self, choice: Choice) -> prefilter.Prefilter:
-        """A quick filter that lets all chosen records pass."""
-        return prefilter.Prefilter(self._needles(choice))
-
     def taker(self, choice: Choice) -> Callable[[Run], None]:
-        """Make a function that keeps the chosen records of a run."""
-        passing = self.sieve(choice)
+        """Make a function that keeps the chosen records of a run. It sifts only rejects by their :meth:`needles`."""
+        needles = self.needles(choice)
 
         def take(run: Run) -> None:
-            messages = passing(run.messages)
+            are_rejects = run.topic_partition[0] == self._topics.rejects
+            messages = sift(run.messages, needles) if are_rejects else run.messages
             if choice.origins is not None:
                 messages = [message for message in messages if self._topics.origin_of(message) in choice.origins]
-            if run.topic_partition[0] == self._topics.rejects:
+            if are_rejects:
                 self._note_given_up([*messages, *(one for one in run.messages if one.value() is None)])
             for judge, several in self._by_judge(Run(run.topic_partition, messages)) if messages else ():
                 self._take(judge, several, choice)
@@ -149,7 +147,8 @@ class Collector:
         read = (seen.verdict for seen in raw if seen.position[2] < ingested.get(seen.position[:2], 0))
         return [event.time for verdict in read if verdict.event_id not in clean for event in verdict.events]
 
-    def _needles(self, choice: Choice) -> prefilter.Needles:
+    def needles(self, choice: Choice) -> Needles:
+        """Bytes of which each chosen record has one."""
         if (question := choice.question) is not None:
             plans = [(judge.spec, judge.plans.get(question.aggregate)) for judge in self._all]
             return prefilter.either(

@@ -70,7 +70,8 @@ class Inquiry:
         self._recounts = [entry for entry in now.journal.recounts if any(map(question.meets, entry.spans))]
         self._plans = self._judges.plans(question.aggregate, self._recounts)
         self._collector = Collector(now.topics, self._judges, self._recounts, [question.aggregate])
-        self._take, self._sieve = self._collector.taker(Choice(question)), self._collector.sieve(Choice(question))
+        self._take, self._needles = self._collector.taker(Choice(question)), self._collector.needles(Choice(question))
+        self._reading.expect(now.whole({*self._topics.inputs, *self._topics.raw}), self._needles)
         self._outputs = Outputs(question, self._plans)
         self._read: Intervals = {}
         self._sought: set[EventId] = set()
@@ -175,7 +176,7 @@ class Inquiry:
             )
 
     def _read_records(self, wanted: Intervals) -> None:
-        self._reading.read(self._now, wanted, self._take, self._read, self._sieve)
+        self._reading.read(self._now, wanted, self._take, self._read, self._needles)
 
     def _take_rejects(self, run: Run) -> None:
         self._take(run)
@@ -262,7 +263,8 @@ class Inquiry:
         if new := {*filter(None, ids)} - self._sought:
             self._sought |= new
             wanted = {partition: some for partition, some in self._read.items() if partition[0] in self._needed()}
-            self._reading.read(self._now, wanted, self._collector.taker(Choice(ids=new)))
+            take, needles = self._collector.taker(Choice(ids=new)), self._collector.needles(Choice(ids=new))
+            self._reading.read(self._now, wanted, take, needles=needles)
 
     def _compare(self) -> tuple[Accounts, Balance]:
         now, collector, cut = self._now, self._collector, self._reading.cut

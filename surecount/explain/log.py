@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import os
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
-from itertools import groupby
 from typing import Any, Protocol
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message
@@ -18,9 +17,11 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.alignment import Run
 from surecount.kafka.consumer_groups import committed
 from surecount.kafka.partition import TopicPartition, named
-from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges, offset_of, open_consumer
+from surecount.kafka.ranges import read_ranges
+from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges, consumer_config, open_consumer
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import AUDIT_GROUP, Right
+from surecount.kafka.sifter import Sifter
 
 Offsets = dict[TopicPartition, int]
 
@@ -28,9 +29,6 @@ SAMPLE = 31
 """The number of records in a sample."""
 _PATIENCE_S = 60.0
 _LOOKUP_S = 1.0
-_BATCH_BYTES = 8 << 20
-_MAX_BATCH = 400
-"""So many records stay in the CPU's cache until they are freed. In batches of 10,000, each takes 70 % longer."""
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
 # What a client fetches ahead is decompressed in vain when the next range begins.
 _FOR_RANGES = {"queued.min.messages": 20_000, "max.partition.fetch.bytes": 256 << 10}
@@ -61,6 +59,9 @@ class Log(Protocol):
 
     def sample(self, ranges: Ranges) -> dict[TopicPartition, list[Message]]:
         """The first few records of each range."""
+
+    def sifter(self) -> Sifter | None:
+        """Start a process that reads beside this one. None if that would save no time."""
 
     def close(self) -> None:
         """Close the clients."""
@@ -102,31 +103,26 @@ class KafkaLog:
     def sample(self, ranges: Ranges) -> dict[TopicPartition, list[Message]]:
         return {run.topic_partition: run.messages[:SAMPLE] for run in self._runs(ranges, is_sample=True)}
 
+    def sifter(self) -> Sifter | None:
+        if (os.cpu_count() or 1) < 2:
+            return None
+        return Sifter(consumer_config(self._kafka, **_FOR_RANGES))
+
     def _runs(self, ranges: Ranges, *, is_sample: bool) -> Iterator[Run]:
-        left = {partition: end for partition, (begin, end) in ranges.items() if begin < end}
-        if not left:
-            return
-        consumer = self._consumer({topic for topic, _ in left}, is_sample=is_sample)
-        most, heard = _MAX_BATCH, time.monotonic()
-        consumer.assign([ClientPartition(*partition, ranges[partition][0]) for partition in left])
-        while left:
-            self._on_poll()
-            before = {*left}
-            for partition, messages in _by_partition(consumer.consume(most, 0.002 if is_sample else 0.02)):
-                heard = time.monotonic()
-                if (end := left.get(partition)) is None:
-                    continue
-                records, reached = self._records(messages)
-                if reached >= end or (is_sample and records):
-                    del left[partition]
-                    records = [message for message in records if offset_of(message) < end]
-                if records:
-                    most = most if is_sample else max(1, min(_MAX_BATCH, _BATCH_BYTES // (len(records[0]) + 1)))
-                    yield Run(partition, records)
-            if done := before - left.keys():
-                consumer.incremental_unassign([ClientPartition(*partition) for partition in done])
-            if time.monotonic() - heard > _PATIENCE_S:
-                raise NoAnswerError(f"no records of {', '.join(map(named, left))} arrived for {_PATIENCE_S:g} s")
+        if topics := {topic for (topic, _), (begin, end) in ranges.items() if begin < end}:
+            consumer = self._consumer(topics, is_sample=is_sample)
+            yield from read_ranges(consumer, ranges, self._polled, self._failed, is_sample=is_sample)
+
+    def _polled(self, silent_s: float, left: Collection[TopicPartition]) -> None:
+        if silent_s > _PATIENCE_S:
+            raise NoAnswerError(f"no records of {', '.join(map(named, left))} arrived for {_PATIENCE_S:g} s")
+        self._on_poll()
+
+    def _failed(self, message: Message, error: KafkaError) -> None:
+        failure = f"{message.topic()}-{message.partition()} cannot be read"
+        rights = (Right("topic", message.topic() or "", ("Read",)), Right("group", AUDIT_GROUP, ("Describe",)))
+        check_allowed(self._kafka, error, failure, rights)
+        raise (DeletedError if error.code() in _OUT_OF_RANGE else SurecountError)(f"{failure}: {error.str()}")
 
     def _consumer(self, topics: set[str], *, is_sample: bool) -> Consumer:
         """The consumer for some topics. A connected one would look for a new topic's leaders only once a second."""
@@ -140,30 +136,6 @@ class KafkaLog:
         known |= topics
         return consumer
 
-    def _records(self, messages: list[Message]) -> tuple[list[Message], int]:
-        """The records among some messages of a partition, and the offset that they reach."""
-        if not any(map(Message.error, messages)):
-            return messages, offset_of(messages[-1]) + 1
-        records, reached = [], 0
-        for message in messages:
-            if (error := message.error()) is None:
-                records.append(message)
-                reached = offset_of(message) + 1
-            elif error.code() == KafkaError._PARTITION_EOF:
-                reached = offset_of(message)
-            elif not error.retriable():
-                failure = f"{message.topic()}-{message.partition()} cannot be read"
-                rights = (Right("topic", message.topic() or "", ("Read",)), Right("group", AUDIT_GROUP, ("Describe",)))
-                check_allowed(self._kafka, error, failure, rights)
-                raise (DeletedError if error.code() in _OUT_OF_RANGE else SurecountError)(f"{failure}: {error.str()}")
-        return records, reached
-
     def close(self) -> None:
         while self._consumers:
             self._consumers.popitem()[1][0].close()
-
-
-def _by_partition(messages: list[Message]) -> Iterator[tuple[TopicPartition, list[Message]]]:
-    for topic, of_topic in groupby(messages, Message.topic):
-        for partition, several in groupby(of_topic, Message.partition):
-            yield (topic or "", partition or 0), [*several]

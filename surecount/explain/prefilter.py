@@ -1,4 +1,4 @@
-"""Leave out records whose bytes show that they lack a value. No record that has it is left out. Pure.
+"""Choose bytes that each record with some value contains, so that others are left out unparsed. Pure.
 
 JSON spells a string as its UTF-8 bytes, unless it uses escapes. So a record passes if it has these bytes, or an escape
 that could stand for one of the characters.
@@ -7,19 +7,13 @@ that could stand for one of the characters.
 from __future__ import annotations
 
 import re
-from bisect import bisect_right
 from collections.abc import Collection, Iterable, Mapping
-from itertools import accumulate
 from typing import Any
-
-from confluent_kafka import Message
 
 from surecount.engine.spec import Field, Spec
 from surecount.explain.records import Question
 from surecount.journal.entries import EventId
-
-Needles = frozenset[bytes] | None
-"""A record may be wanted only if its value has one of these. None if every record may be."""
+from surecount.kafka.needles import Needles
 
 _MOST = 64
 """To look for more needles takes longer than to parse."""
@@ -79,31 +73,3 @@ def _of_values(values: Collection[Any], *, lenient: bool) -> Needles:
         else:
             found.add(str(value).lower().encode())
     return frozenset(found) if len(found) <= _MOST else None
-
-
-class Prefilter:
-    """Keeps the records whose value has a needle."""
-
-    def __init__(self, wanted: Needles) -> None:
-        self._needles = wanted
-
-    def __call__(self, messages: list[Message]) -> list[Message]:
-        if self._needles is None:
-            return messages
-        values: list[Any] = [*map(Message.value, messages)]
-        try:
-            text = b"".join(values)
-        except TypeError:  # a tombstone
-            text = b"".join(values := [value or b"" for value in values])
-        rows: set[int] = set()
-        ends: list[int] = []
-        for needle in self._needles:
-            # To find one byte is many times faster, and most texts have no backslash.
-            at = text.find(needle) if needle[:1] in text else -1
-            while at >= 0:
-                ends = ends or [*accumulate(map(len, values))]
-                row = bisect_right(ends, at)
-                if at + len(needle) <= ends[row]:
-                    rows.add(row)
-                at = text.find(needle, ends[row])
-        return [messages[row] for row in sorted(rows)]

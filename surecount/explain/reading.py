@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from confluent_kafka import Message
@@ -12,16 +13,22 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.explain.collecting import Topics
 from surecount.explain.log import KafkaLog, Log, Offsets
-from surecount.explain.search import Interval, Intervals, Probe, merged, size, within, without
+from surecount.explain.search import Interval, Intervals, Probe, merged, size, split, turns, within, without
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
 from surecount.kafka.alignment import Run
+from surecount.kafka.needles import Needles, sift
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of
+from surecount.kafka.sifter import Sifter
 
 _POLL_S = 0.1
 _GATHERED = 500
+_WORTH_A_PROCESS = 200_000
+_WORTH_SHARING = 8_000
+_PART = 500_000
+"""At most so many offsets are sifted by the second process before it answers."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +65,13 @@ class Reading:
         self._done = self._planned = 0
         needed = [*pipeline.ingested_topics, *pipeline.aggregated_topics, *pipeline.topics.all]
         self.log = log or KafkaLog(pipeline.kafka, needed, self._report)
+        self._sifter: Sifter | None = None
+
+    def close(self) -> None:
+        """End the second process, and close the clients."""
+        if self._sifter is not None:
+            self._sifter.close()
+        self.log.close()
 
     def _report(self) -> None:
         if self._on_progress is not None:
@@ -108,34 +122,58 @@ class Reading:
         wanted: Intervals,
         take: Callable[[Run], object],
         done: Intervals | None = None,
-        sieve: Callable[[list[Message]], list[Message]] | None = None,
+        needles: Needles = None,
     ) -> None:
         """Pass on the records of some offsets. Those in ``done`` are left out, and the others are added to it.
 
-        What passes a ``sieve`` is gathered first, since each call of ``take`` has a fixed cost.
+        Records that have one of the ``needles`` are gathered first, since each call of ``take`` has a fixed cost.
         """
         gathered: dict[TopicPartition, list[Message]] = {}
         done = {} if done is None else done
         left = {one: without(within(some, now.bounds[one]), done.get(one, ())) for one, some in wanted.items()}
         self._planned += size(left)
-        for turn in range(max(map(len, left.values()), default=0)):
-            ranges = {partition: some[turn] for partition, some in left.items() if turn < len(some)}
-            reached = {partition: begin for partition, (begin, _) in ranges.items()}
-            for run in self.log.read(ranges):
-                some = gathered.setdefault(run.topic_partition, [])
-                some += run.messages if sieve is None else sieve(run.messages)
-                if sieve is None or len(some) >= _GATHERED:
-                    take(Run(run.topic_partition, gathered.pop(run.topic_partition)))
-                after = offset_of(run.messages[-1]) + 1
-                self._done += after - reached[run.topic_partition]
-                reached[run.topic_partition] = after
-            self._done += sum(end - reached[partition] for partition, (_, end) in ranges.items())
+        for run in self._runs(left, None) if needles is None else self._shared(left, needles):
+            some = gathered.setdefault(run.topic_partition, [])
+            some += run.messages
+            if needles is None or len(some) >= _GATHERED:
+                take(Run(run.topic_partition, gathered.pop(run.topic_partition)))
         for partition, messages in gathered.items():
-            if messages:
-                take(Run(partition, messages))
+            take(Run(partition, messages))
         for partition, intervals in left.items():
             done[partition] = merged([*done.get(partition, ()), *intervals])
         self._report()
+
+    def expect(self, wanted: Intervals, needles: Needles) -> None:
+        """Start a second process, if some offsets are so many that it would help to sift them."""
+        if self._sifter is None and needles is not None and size(wanted) >= _WORTH_A_PROCESS:
+            self._sifter = self.log.sifter()
+
+    def _shared(self, wanted: Intervals, needles: frozenset[bytes]) -> Iterator[Run]:
+        """Sift every other part in the second process. The records of a partition stay in order."""
+        self.expect(wanted, needles)
+        if (sifter := self._sifter) is None or size(wanted) < _WORTH_SHARING:
+            yield from self._runs(wanted, needles)
+            return
+        parts = split(wanted, 2 * math.ceil(size(wanted) / _PART / 2))
+        for own, other in zip(parts[::2], parts[1::2], strict=True):
+            sifter.ask(turns(other), needles)
+            yield from self._runs(own, needles)
+            if (found := sifter.answer(self._report)) is None:
+                yield from self._runs(other, needles)
+            else:
+                self._done += size(other)
+                yield from found
+
+    def _runs(self, wanted: Intervals, needles: Needles) -> Iterator[Run]:
+        for ranges in turns(wanted):
+            reached = {partition: begin for partition, (begin, _) in ranges.items()}
+            for partition, messages in self.log.read(ranges):
+                if passed := sift(messages, needles):
+                    yield Run(partition, passed)
+                after = offset_of(messages[-1]) + 1
+                self._done += after - reached[partition]
+                reached[partition] = after
+            self._done += sum(end - reached[partition] for partition, (_, end) in ranges.items())
 
     def probe(self, now: Moment, clock: Callable[[Sequence[Message]], int | None]) -> Probe:
         """Make a probe that asks ``clock`` for the time of a sample."""

@@ -67,6 +67,27 @@ def size(intervals: Mapping[TopicPartition, Sequence[Interval]]) -> int:
     return sum(end - begin for several in intervals.values() for begin, end in several)
 
 
+def split(intervals: Intervals, count: int) -> list[Intervals]:
+    """The merged offsets of each partition in so many consecutive parts, of about equal sizes."""
+    parts: list[Intervals] = [{} for _ in range(count)]
+    for partition, several in intervals.items():
+        total, before = size({partition: several}), 0
+        for begin, end in several:
+            for number, part in enumerate(parts):
+                low, high = (begin - before + total * edge // count for edge in (number, number + 1))
+                part.setdefault(partition, []).extend(within([(begin, end)], (low, high)))
+            before += end - begin
+    return parts
+
+
+def turns(intervals: Intervals) -> list[dict[TopicPartition, Interval]]:
+    """The first interval of each partition, then the second, and so on."""
+    return [
+        {partition: some[turn] for partition, some in intervals.items() if turn < len(some)}
+        for turn in range(max(map(len, intervals.values()), default=0))
+    ]
+
+
 class Search:
     """Finds times in partitions, and remembers its samples."""
 

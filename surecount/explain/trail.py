@@ -59,7 +59,7 @@ class Trail:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.reading.log.close()
+        self.reading.close()
 
     def of_question(self, question: Question, *, everything: bool = False) -> Proof:
         """The records of a question, compared with what was written. With ``everything``, all offsets are read."""
@@ -121,7 +121,9 @@ class Trail:
                 reading.read(now, rejects, collector.taker(Choice(origins=origins)))
             wanted = {*ids, *filter(None, (story.first.verdict.event_id for story in collector.stories.values()))}
             if wanted:
-                reading.read(now, scope | rejects, collector.taker(Choice(ids=wanted)))
+                take = collector.taker(choice := Choice(ids=wanted))
+                reading.read(now, scope, take, needles=collector.needles(choice))
+                reading.read(now, rejects, take)
         accountant = Accountant(topics, now.journal, recounts, collector.stories, collector.given_up, now.ingested)
         records = sorted(accountant.accounts().records, key=lambda record: record.origin)
         for event in (event for record in records for event in record.events):

@@ -12,10 +12,11 @@ from confluent_kafka import Message
 
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.times import NEVER, parse_rfc3339
-from surecount.explain.prefilter import Prefilter, needles_of_outputs
+from surecount.explain.prefilter import needles_of_outputs
 from surecount.explain.records import Question
 from surecount.explain.totals import Totals
 from surecount.kafka.alignment import Run
+from surecount.kafka.needles import sift
 from surecount.kafka.reader import offset_of, where
 
 Group = tuple[Key, int]
@@ -83,7 +84,7 @@ class Outputs:
 
     def __init__(self, question: Question, plans: Sequence[AggregatePlan]) -> None:
         self._question, self._plans = question, plans
-        self._prefilter = Prefilter(needles_of_outputs(question))
+        self._needles = needles_of_outputs(question)
         self.groups: dict[Group, Written] = {}
         self.closed_until = NEVER
         self.malformed: list[str] = []
@@ -92,7 +93,7 @@ class Outputs:
         """Take records of ``results`` or of ``corrections``."""
         self.closed_until = max(self.closed_until, closed_end(run.messages[-1]) or NEVER)
         question = self._question
-        for message in self._prefilter(run.messages):
+        for message in sift(run.messages, self._needles):
             key = message.key() or b""
             start = _time(key[key.rfind(b'"start":"') + 9 : -2])
             if start is None or question.begin <= start < question.end:

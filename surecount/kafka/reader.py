@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from itertools import groupby
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from confluent_kafka import (
     Consumer,
@@ -76,12 +76,9 @@ def client_config(kafka: Kafka) -> dict[str, str | int | float | bool]:
     return {"log_level": 2, **for_librdkafka(kafka)}
 
 
-def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
-    """A consumer of committed records that joins no group and reports the end of each partition.
-
-    ``settings`` are further properties of librdkafka. Raises SurecountError for invalid ones in the pipeline file.
-    """
-    config = {
+def consumer_config(kafka: Kafka, **settings: object) -> dict[str, Any]:
+    """The properties of :func:`open_consumer`."""
+    return {
         **client_config(kafka),
         # librdkafka requires it, although this consumer joins no group and commits no offsets.
         "group.id": AUDIT_GROUP,
@@ -100,8 +97,15 @@ def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
         "message.max.bytes": _FETCH_BYTES,
         **settings,
     }
+
+
+def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
+    """A consumer of committed records that joins no group and reports the end of each partition.
+
+    ``settings`` are further properties of librdkafka. Raises SurecountError for invalid ones in the pipeline file.
+    """
     try:
-        return Consumer(config)
+        return Consumer(consumer_config(kafka, **settings))
     except KafkaException as error:
         raise SurecountError(
             f"kafka.properties: {error.args[0].str()}", "use property names and values of librdkafka"

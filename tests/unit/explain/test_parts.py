@@ -15,8 +15,9 @@ from confluent_kafka import Message
 
 from surecount.errors import SurecountError
 from surecount.explain.answer import key_of, plan_of
-from surecount.explain.prefilter import Prefilter, needles
-from surecount.explain.search import Search, Steps, merged, size, without
+from surecount.explain.prefilter import needles
+from surecount.explain.search import Search, Steps, merged, size, split, turns, without
+from surecount.kafka.needles import sift
 from surecount.ops.explaining import Request, explained
 from tests.unit.explain.world import HOUR, NOW, T0, World, pipeline
 
@@ -32,6 +33,12 @@ def test_intervals_are_sets_of_numbers(seed: int) -> None:
         return [number for interval in intervals for number in range(*interval)]
 
     assert numbers(without(one, merged(other))) == sorted({*numbers(one)} - {*numbers(other)})
+    parts = [
+        [number for turn in turns(part) for number in range(*turn[P])]
+        for part in split({P: merged([*one, *other])}, rng.randrange(1, 7))
+    ]
+    assert [number for part in parts for number in part] == sorted({*numbers(one), *numbers(other)})
+    assert max(map(len, parts)) - min(map(len, parts)) <= 1
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -77,7 +84,7 @@ def test_times_in_no_order_are_read_and_not_sampled_forever() -> None:
 def test_the_prefilter_passes_every_spelling(key: str, spelling: str, is_lenient: bool) -> None:
     spec = pipeline(ids=False, source={"lenient": is_lenient}).spec()
     messages = [Message(value=f'{{"customer":{text}}}'.encode()) for text in (spelling, '"bob"')]
-    assert Prefilter(needles(spec, spec.aggregates[0].key, {"customer": {key}}))(messages) == messages[:1]
+    assert sift(messages, needles(spec, spec.aggregates[0].key, {"customer": {key}})) == messages[:1]
 
 
 def written(world: World, topic: str, start: str, end: str, key: dict[str, Any], **members: Any) -> None:

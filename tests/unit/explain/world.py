@@ -81,6 +81,9 @@ class MemoryLog:
         firsts = {one: (begin, min(end, begin + SAMPLE // 6)) for one, (begin, end) in ranges.items()}
         return dict(self.read(firsts))
 
+    def sifter(self) -> None:
+        return None
+
     def close(self) -> None:
         pass
 
