@@ -8,14 +8,15 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from surecount.audit.records.times import format_rfc3339
 from surecount.client import Client
 from surecount.explain.records import Question
 from surecount.explain.search import Steps, size
 from surecount.explain.trail import Trail
-from surecount.kafka import clients
+from surecount.kafka import clients, topics
 from surecount.waiting import wait_until
 from tests.support.commands import run_for
 from tests.support.pipelines import Running
@@ -99,3 +100,15 @@ def test_the_records_of_a_window_have_their_accounts_and_add_up(make: Callable[.
     assert "the records add up" in shown
     rows = [*csv.DictReader(run_for(run, "explain", *asked, "--csv", "--limit", "2").splitlines()[:3])]
     assert [(row["event_id"], row["fields.amount"]) for row in rows] == [("a", "10"), ("b", "3")]
+
+    clean, admin = run.pipeline.topics.clean, AdminClient(clients.properties(run.pipeline.kafka))
+    client.stop()
+    ends = {(topic, 0): 100} | {at: end for at, (_, end) in topics.offsets(run.pipeline.kafka, [clean]).items()}
+    for deleted in admin.delete_records([TopicPartition(*at, end) for at, end in ends.items()]).values():
+        deleted.result(120)
+    answer = client.explain(key={"customer": "ada"}, since=since, until=until)
+    assert (answer["verdict"], answer["written"]) == ("deleted", totals)
+    assert answer["deleted"] == [{"topic": clean, "partition": 0, "before": ends[clean, 0]}]
+    shown = run_for(run, "explain", *asked, expect=1)
+    assert f"Kafka has deleted the offsets of {clean}-0 before {ends[clean, 0]}" in shown
+    assert f"Kafka has deleted the offsets of {topic}-0 before 100" in shown

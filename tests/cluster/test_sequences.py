@@ -115,6 +115,7 @@ class Operator:
         with suppress(subprocess.TimeoutExpired):
             done = subprocess.run(
                 self.line(command, *arguments), cwd=self.run.file.parent, stdin=subprocess.DEVNULL,
+                env=os.environ | {"TMPDIR": str(self.run.file.parent)},  # a killed command leaves its folders
                 capture_output=True, text=True, check=False, timeout=kill_after_s,
             )  # fmt: skip
             shown = done.stdout[-1500:] if "--json" not in arguments or done.returncode else ""
