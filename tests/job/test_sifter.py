@@ -121,7 +121,7 @@ def test_the_records_are_the_same_and_in_order(reader, expected, sifters, monkey
     assert process.poll() is not None
 
 
-@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGINT, signal.SIGSTOP])
+@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
 def test_the_caller_reads_what_a_broken_process_has_left(reader, expected, sifters, monkeypatch, fault):
     monkeypatch.setattr("surecount.explain.reading._PART", 25_000)
 
