@@ -115,21 +115,21 @@ class Total:
         self.unsettled |= other.unsettled
 
     def members(self) -> dict[str, Any]:
-        """The members of a result from ``count`` on, for :func:`to_json`."""
+        """The members of a result from ``count`` on, for :func:`to_json`. A lacking measure has no marks."""
         members: dict[str, Any] = {"count": self.count, "sum": {}}
         for kind in MEASURE_KINDS:
             for name, value in self.values.items():
                 if name[0] == kind and name not in self.lacking:
                     for member, spelled in _spelled(kind, value):
                         members.setdefault(member, {})[name[1]] = spelled
-        if self.lower_bound:
-            members["lower_bound"] = by_kind(self.lower_bound)
-        if self.partial or self.partial_measures:
+        if lower_bound := self.lower_bound - self.lacking:
+            members["lower_bound"] = by_kind(lower_bound)
+        if self.partial:
             members["partial"] = True
-        if self.partial_measures and not self.partial:
-            members["partial_measures"] = by_kind(self.partial_measures)
-        if self.unsettled:
-            members["unsettled"] = by_kind(self.unsettled)
+        elif partial_measures := self.partial_measures - self.lacking:
+            members |= {"partial": True, "partial_measures": by_kind(partial_measures)}
+        if unsettled := self.unsettled - self.lacking:
+            members["unsettled"] = by_kind(unsettled)
         return members
 
 

@@ -100,7 +100,10 @@ class Adjusted:
             ordinary = [(one, 0) for one in self._later_results()]
             ordinary += [(_not_partial(one.total), one.late_by_ms) for one in later if not one.adjustment]
             for total, late_by_ms in ordinary:
-                row = plus(row, _unsettled(total) if late_by_ms <= horizon_ms else total)
+                more = _unsettled(total) if late_by_ms <= horizon_ms else total
+                row = (
+                    plus(row, more) if row.count else _changed(more, row)
+                )  # no record of an empty total lacks a measure
         if row is None:  # the window is still open, or its result has not been read
             return None
         for one in later:

@@ -55,6 +55,14 @@ class RereadError(Exception):
         self.offsets, self.windows = offsets, windows
 
 
+class ColumnsError(Exception):
+    """The tables of an entry lack columns for marks that only the merging of a window's outputs gives."""
+
+    def __init__(self, entry: Entry, marks: Collection[Part]) -> None:
+        super().__init__()
+        self.wanted = {entry.shape: marks}
+
+
 def adjusted_in(
     connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch, kept_since: str
 ) -> list[Change]:
@@ -101,7 +109,7 @@ class Adjusting:
         self._lacking: dict[At, Adjusted] = {}
 
     def apply(self, changes: Sequence[Change]) -> None:
-        """Overwrite the rows of these windows. Raises RereadError; then roll the transaction back."""
+        """Overwrite the rows of these windows. Raises RereadError or ColumnsError; then roll the transaction back."""
         for begin in range(0, len(changes), _AT_ONCE):
             self._apply(changes[begin : begin + _AT_ONCE])
         if self._lacking:
@@ -128,6 +136,8 @@ class Adjusting:
             adjusted = self._adjusted(change, old, of_window)
             new = adjusted.merged(of_window, self._horizon_ms)
             if new is not None:
+                if marks := [part for part in new.parts if ROLES[part[0]].is_mark and part not in self._entry.parts]:
+                    raise ColumnsError(self._entry, marks)
                 rows.append((*wanted[index], *self._cells(new, self._entry.parts)))
             elif old is not None:
                 gone.append(wanted[index])

@@ -214,7 +214,7 @@ def mark_of(kind: str) -> str:
 
 
 def unsettled_of(kind: str) -> str:
-    """The role that marks a measure as unsettled. Its column is added with the first adjustment that needs it."""
+    """The role that marks a measure as unsettled. Its column is added when the first row has the mark."""
     return f"{UNSETTLED}_{kind}"
 
 

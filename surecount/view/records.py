@@ -31,7 +31,6 @@ from surecount.view.measures import (
     read_average_changes,
     read_parts,
     read_unsettled,
-    unsettled_of,
 )
 from surecount.view.values import EXACT, Amount, UnreadableError, add, amount, format_ms, moment, ordered_text
 
@@ -254,8 +253,6 @@ class Batch:
         names = self.sums[window.shape]
         if (total := adjustment.total) is not None and not {*total.sums, *total.parts} <= names.keys():
             names.update(dict.fromkeys([*total.sums, *total.parts]))
-        if total is not None:  # a later correction may make these unsettled
-            names.update({(unsettled_of(role), name): None for role, name in total.parts if role == "distinct"})
         booked = self._book(topic_partition, window.shape.aggregate)
         booked.records += window.count
         booked.adjusted += window.count

@@ -32,7 +32,7 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.kafka.partition import TopicPartition, named
 from surecount.view import layout
-from surecount.view.adjusting import Adjusting, Reread, RereadError, adjusted_in
+from surecount.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
 from surecount.view.bulk import Staged, stage
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
@@ -160,6 +160,8 @@ class Store:
                 is_alone = True
             except RereadError as needed:
                 self._reread(needed, reread)
+            except ColumnsError as needed:
+                self._grow(needed.wanted)
 
     def _reread(self, needed: RereadError, reread: Reread) -> None:
         """Outside a transaction, as Kafka may be slow."""

@@ -174,7 +174,7 @@ class JournaledJob(LoggedJob):
         cut = entries.Cut(ends(self._input), ends("results", "corrections"), self.closed_until, *upstream, ids)
         return {"number": len(self.entries) + 1, "at": self._now, "by": "", "cut": cut}
 
-    def merged(self) -> dict[Window, merging.Merged]:
+    def outputs(self) -> dict[Window, list[merging.Output]]:
         """The outputs of each key and window."""
         outputs = defaultdict(list)
         for topic in ("results", "corrections"):
@@ -183,7 +183,10 @@ class JournaledJob(LoggedJob):
                 window = from_rfc3339(members["start"]), members["key"]["who"]
                 if members["aggregate"] == "usage":
                     outputs[window].append(merging.Output(topic == "corrections", 0, message.offset() or 0, value))
-        return {window: merging.merge(its, HORIZON) for window, its in outputs.items()}
+        return outputs
+
+    def merged(self) -> dict[Window, merging.Merged]:
+        return {window: merging.merge(its, HORIZON) for window, its in self.outputs().items()}
 
     def _total(self, records: Sequence[Sent]) -> Total:
         """What the job makes of some records of one window. They lack the fields of measures that they did not have."""
@@ -218,13 +221,17 @@ class JournaledJob(LoggedJob):
         entry = entries.Recount(
             **self._head(), reason="why", spans=(span,), begins=begins, config=config_of(self.pipeline)
         )
-        old = self.merged()
         with Adjustments(self.pipeline, entry.id, entry.reason, entry.cut) as adjustments:
-            for window in dict.fromkeys([*old, *(one.window for one in self.sent if one.measures)]):
-                new, was = self._total(self._counting(window)), old.get(window)
-                if span.has("usage", window[0]) and not (was and was.total.members() == new.members()):
-                    adjustments.add(_cell(window), difference(new, was.added if was else Total()), total=new)
+            windows = dict.fromkeys([*self.outputs(), *(one.window for one in self.sent if one.measures)])
+            self._adjust_to_recount([window for window in windows if span.has("usage", window[0])], adjustments)
             self._append(entry, adjustments)
+
+    def _adjust_to_recount(self, windows: Sequence[Window], adjustments: Adjustments) -> None:
+        old = self.merged()
+        for window in windows:
+            new, was = self._total(self._counting(window)), old.get(window)
+            if not (was and was.total.members() == new.members()):
+                adjustments.add(cell_of(window), difference(new, was.added if was else Total()), total=new)
 
     def void(self, *ids: str, marks: bool = True) -> None:
         """Void events, settle windows, and take out slipped copies. A wrong void ``marks`` nothing as unsettled."""
@@ -239,18 +246,22 @@ class JournaledJob(LoggedJob):
         entry = entries.Void(**self._head(), reason="why", taken=listed, **what)
         with Adjustments(self.pipeline, entry.id, entry.reason, entry.cut) as adjustments:
             for window in dict.fromkeys([*(one.window for one in taken), *unsettled]):
-                both = self._counting(window)
-                before, rest = self._total(both), self._total([one for one in both if one not in taken])
-                change = difference(self._total([]), self._total([one for one in both if one in taken]))
-                if window[0] < self.closed_until:
-                    adjustments.add(_cell(window), change, total=rest)
-                    continue
-                changed = [n for n, v in rest.values.items() if n[0] not in merging.ADDITIVE and v != before.values[n]]
-                adjustments.add(_cell(window), change, is_open=True, unsettled=changed * marks)
-                entry = replace(entry, unsettled=(*entry.unsettled, Span("usage", window[0], window[0] + 1)))
+                self._adjust_to_void(window, taken, adjustments, marks=marks)
+                if window[0] >= self.closed_until:
+                    entry = replace(entry, unsettled=(*entry.unsettled, Span("usage", window[0], window[0] + 1)))
             self._append(entry, adjustments)
         for one in taken:
             one.measures = None
+
+    def _adjust_to_void(self, window: Window, taken: Sequence[Sent], adjustments: Adjustments, *, marks: bool) -> None:
+        both = self._counting(window)
+        before, rest = self._total(both), self._total([one for one in both if one not in taken])
+        change = difference(self._total([]), self._total([one for one in both if one in taken]))
+        if window[0] < self.closed_until:
+            adjustments.add(cell_of(window), change, total=rest)
+        else:
+            changed = [n for n, v in rest.values.items() if n[0] not in merging.ADDITIVE and v != before.values[n]]
+            adjustments.add(cell_of(window), change, is_open=True, unsettled=changed * marks)
 
     def close(self, name: str, first: int, end: int) -> None:
         """Freeze some minutes."""
@@ -281,7 +292,7 @@ class JournaledJob(LoggedJob):
         self.entries[-1] = replace(entry, adjustments=entries.Digest().plus(values), counts=counts)
 
 
-def _cell(window: Window) -> Cell:
+def cell_of(window: Window) -> Cell:
     return Cell("usage", window[0], window[0] + MINUTE, dump({"who": window[1]}))
 
 

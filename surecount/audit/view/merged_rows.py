@@ -67,7 +67,8 @@ def adjusted(outputs: Sequence[tuple[Cells, Source]], horizon_ms: int) -> dict[s
             marks = {f"unsettled_distinct.{one}": True for one in fields if not cells[f"lower_bound.{one}"]}
             is_judged = newest is not None and source.late_by_ms is not None  # the total tells what is partial
             kept = {name: cell for name, cell in cells.items() if not (is_judged and name.startswith("partial_"))}
-            row = cells if row is None else merge(row, kept | marks)
+            of_empty = kept if row is not None and not row["count"] else {}  # no record in it lacks a measure
+            row = cells if row is None else of_empty | merge(row, kept | marks)
     if row is None:
         return {}
     for cells, source in outputs:
