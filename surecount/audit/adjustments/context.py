@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 @dataclass
 class Context:
-    """One proof of the entries after the number ``proven``.
+    """One proof of the entries after the number ``proven``, and of the recounts whose ids are in ``again``.
 
     - ``versions``: the configurations of each job, by its short name
     - ``inputs``, ``outputs``: what Kafka has of the aggregate job's input, and of results and corrections
@@ -55,6 +55,7 @@ class Context:
     reach: Reach
     proven: int = 0
     is_part: bool = False
+    again: Collection[str] = ()
     numbers: Numbers = field(default_factory=Numbers)
     sheets: Sheets = field(default_factory=Sheets)
     found: Findings = field(default_factory=Findings)
@@ -134,7 +135,7 @@ class Context:
 
     def is_due(self, entry: Entry) -> bool:
         """Whether an entry is to be proven, and its positions mean something."""
-        return entry.number > self.proven and entry.id not in self.foreign
+        return (entry.number > self.proven or entry.id in self.again) and entry.id not in self.foreign
 
     def bounds_of(self, entry: Entry) -> list[int]:
         """Times between which the windows of an entry start. There are none if that is not known."""

@@ -25,6 +25,7 @@ class Findings:
     - ``wrong``: the entries with a difference
     - ``unproven``: by entry and cause, the number of windows, and their first and last start in ms
     - ``replaced``: the number of faults that each recount has replaced
+    - ``taking_in``: the recounts that count records which the jobs do not know, so that a copy would count again
     - ``moves``: by account, the records that it gains, by the audit's own count
     - ``adjusted``: what the adjustments in Kafka add up to.
     - ``is_exact``: whether Kafka has all that the books need
@@ -35,6 +36,7 @@ class Findings:
     wrong: set[str] = field(default_factory=set)
     unproven: dict[tuple[str, str], tuple[int, int, int]] = field(default_factory=dict)
     replaced: Counter[str] = field(default_factory=Counter)
+    taking_in: set[str] = field(default_factory=set)
     moves: defaultdict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     adjusted: defaultdict[str, Tally] = field(default_factory=lambda: defaultdict(Tally))
     is_exact: bool = True

@@ -6,7 +6,7 @@ of these is judged for all entries that concern it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -61,8 +61,9 @@ def prove(
     has_adjustments: bool,
     proven: int = 0,
     is_part: bool = False,
+    again: Collection[str] = (),
 ) -> Proof:
-    """Prove the entries after the number ``proven``.
+    """Prove the entries after the number ``proven``, and the earlier recounts whose ids are in ``again``.
 
     - ``versions``: the configurations of each job, by its short name
     - ``reach``: the windows that Kafka's retention may concern. Without it, a deleted record may concern all.
@@ -87,7 +88,7 @@ def prove(
         # Kafka may have begun to delete since the reach was found.
         pairs = ((reach.input, inputs), (reach.outputs, outputs))
         reach = Reach(*((FOREVER if ms == NEVER else ms) if trimmed(ranges) else NEVER for ms, ranges in pairs))
-        context = Context(pipeline, journal, log, versions, inputs, outputs, reach, proven, is_part)
+        context = Context(pipeline, journal, log, versions, inputs, outputs, reach, proven, is_part, again)
         with rare_garbage_collection(), closing(context.sheets):
             return _Prover(context).run()
     except DamagedError as error:

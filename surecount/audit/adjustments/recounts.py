@@ -100,6 +100,8 @@ class Recounting:
             new = filter(None, compress(ids, is_new.tolist()))
             taken_in.append(_hashes(event for event in new if event not in context.journal.void_ids))
         self._book()
+        if any(map(len, taken_in)):
+            context.found.taking_in.add(self._entry.id)
         self._find_later_copies(np.sort(np.concatenate(counted)), np.sort(np.concatenate(taken_in)))
 
     def _find_later_copies(self, origins: Origins, taken_in: Origins) -> None:
@@ -137,6 +139,8 @@ class Recounting:
         if lacking := sum(max(0, number - len(copies[content])) for content, number in originals.items()):
             detail = f"it has left out {lacking:,} records as replayed, but the raw topics have no copies of them"
             self._differs(detail)
+        if taken_in:
+            self._context.found.taking_in.add(self._entry.id)
         for batch, counts in self._after_the_cut() if taken_in else ():
             for message in filter(_is_replayed, compress(batch.messages, counts.tolist())):
                 copies[_content(message)].append(where(message))

@@ -1,14 +1,16 @@
-"""Prove the entries of the journal as they come, each once, and watch the adjustments that follow."""
+"""Prove the entries of the journal as they come, and watch the adjustments and corrections that follow."""
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from surecount.audit.adjustments.log import Log
-from surecount.audit.adjustments.proof import HIDDEN, prove
+from surecount.audit.adjustments.proof import HIDDEN, Proof, prove
 from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.follow.running_recount import RunningRecount
+from surecount.audit.follow.state import Watch
 from surecount.audit.offsets.config_versions import ConfigVersion
 from surecount.journal.entries import Close, Void
 from surecount.journal.log import Journal
@@ -20,6 +22,8 @@ if TYPE_CHECKING:
 SETTLING_MS = 10_000
 """`surecount void` gets this long, and three checkpoints, to take out copies that came at the same time."""
 _LONGEST_WAIT_MS = 300_000
+_PAUSE_MS, _PAUSE_FACTOR = 60_000, 10
+"""A recount is proven again a minute after the last proof at the earliest, and after ten times its duration."""
 
 
 class Entries:
@@ -48,19 +52,51 @@ class Entries:
         ripe_ms = now_ms - SETTLING_MS - 3 * self._pipeline.checkpoint.interval
         new = journal.entries[state.proven :]
         is_young = any(isinstance(entry, Void) and entry.at > ripe_ms for entry in new)
-        if not new or (is_young and abs(now_ms - new[0].at) < _LONGEST_WAIT_MS):
+        if is_young and abs(now_ms - new[0].at) < _LONGEST_WAIT_MS:
             return []
-        proof = prove(self._pipeline, self._log, versions(), has_adjustments=False, proven=state.proven, is_part=True)
-        recount = self._recount()
-        recount.report_all(proof.found.differences)
+        is_rested = now_ms >= state.paused_until
+        again = {name: one.late for name, one in state.watched.items() if one.late > one.checked and is_rested}
+        return self._prove(versions(), again, now_ms) if new or again else []
+
+    def _prove(
+        self, versions: Mapping[str, Sequence[ConfigVersion]], again: Mapping[str, int], now_ms: int
+    ) -> list[str]:
+        state, began, read = self._recount().journal, time.monotonic(), self._corrections_read()
+        proof = prove(
+            self._pipeline, self._log, versions, has_adjustments=False, proven=state.proven, is_part=True, again=again
+        )
+        self._recount().report_all(proof.found.differences)
         if proof.books is None:
             return []
-        new, unproven = proof.journal.entries[state.proven :], proof.books.unproven_entries
+        took_ms = round((time.monotonic() - began) * 1000)
+        state.paused_until = now_ms + took_ms + max(_PAUSE_MS, _PAUSE_FACTOR * took_ms)
+        self._watch(proof, again, has_read_more=self._corrections_read() != read)
+        new = proof.journal.entries[state.proven :]
+        doubts = [one for one in proof.books.unproven if one.entry not in again]
+        unproven = {one.entry for one in doubts}
         state.proven, state.unproven = len(proof.journal.entries), state.unproven + len(unproven)
         state.voided = -sum(count for void in proof.journal.voids for count in void.counts.values())
         state.reported += sorted(proof.found.wrong - {*state.reported})
         right = [entry.id for entry in new if entry.id not in {*unproven, *proof.found.wrong}]
-        return [*proof.found.notes, *map(str, proof.books.unproven), *(f"{entry} is proven" for entry in right)]
+        return [*(proof.found.notes if new else ()), *map(str, doubts), *(f"{entry} is proven" for entry in right)]
+
+    def _corrections_read(self) -> int:
+        topic = self._pipeline.topics.corrections
+        return sum(offset for (its, _), offset in self._recount().positions.items() if its == topic)
+
+    def _watch(self, proof: Proof, again: Mapping[str, int], *, has_read_more: bool) -> None:
+        """Note which recounts a later record can make wrong. Corrections that were read meanwhile are not checked."""
+        state = self._recount().journal
+        for recount in proof.journal.recounts:
+            if recount.id not in again and recount.number <= state.proven:
+                continue
+            if recount.id not in proof.found.taking_in - proof.found.wrong:
+                state.watched.pop(recount.id, None)
+            elif recount.id in again:
+                state.watched[recount.id].checked = again[recount.id]
+            else:
+                begin, end = min(span.begin for span in recount.spans), max(span.end for span in recount.spans)
+                state.watched[recount.id] = Watch(begin, end, late=int(has_read_more))
 
     def _check_numbers(self, journal: Journal, seen: Mapping[str, int]) -> None:
         """Find adjustments of no entry, and those that came after their entry was proven."""

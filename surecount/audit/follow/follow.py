@@ -265,7 +265,7 @@ class Follower:
         status = Status(*of_job, state.filtered, *of_journal)
         self._on_progress(Progress(status, replace(found, notes=tuple(notes))))
         began = time.monotonic()
-        content = dict(state.positions), state.windows, state.differences, state.unjudged, journal.proven
+        content = dict(state.positions), state.windows, state.differences, state.unjudged, asdict(journal)
         if content != self._saved:
             self._store.save(state)
             self._saved = content

@@ -41,6 +41,19 @@ class OpenReject:
 
 
 @dataclass
+class Watch:
+    """The windows of a recount that has taken in records start from ``begin`` to before ``end`` (ms).
+
+    ``late`` counts their corrections since its first proof; ``checked`` is that number before its last one.
+    """
+
+    begin: int
+    end: int
+    late: int = 0
+    checked: int = 0
+
+
+@dataclass
 class JournalState:
     """What a continuous audit remembers of the journal.
 
@@ -48,6 +61,8 @@ class JournalState:
     - ``adjustments``: the number of those that were read, by the entry that they name
     - ``reported``: the entries, and the journal, whose lasting difference was reported
     - ``voided``: records that voids have taken out, once for each aggregate
+    - ``watched``: by id, the recounts that are proven again after corrections, which may count a record twice
+    - ``paused_until``: none is proven again before this time, in ms since 1970
     """
 
     proven: int = 0
@@ -55,6 +70,8 @@ class JournalState:
     adjustments: dict[str, int] = field(default_factory=dict)
     reported: list[str] = field(default_factory=list)
     voided: int = 0
+    watched: dict[str, Watch] = field(default_factory=dict)
+    paused_until: int = 0
 
 
 @dataclass
@@ -287,4 +304,6 @@ def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
     offsets = {name: _offsets(content[name]) for name in ("positions", "judged_at", "rejects_from")}
     others = {name: content[name] for name in _PLAIN} | {name: content[name] for name in _LATER if name in content}
     given: dict[str, Any] = {**offsets, **others, "tables": tables, "rejects": rejects}
-    return State(**given, reach=Reach(*content["reach"]), journal=JournalState(**content.get("journal", {})))
+    journal = content.get("journal", {})
+    watched = {entry: Watch(**one) for entry, one in journal.get("watched", {}).items()}
+    return State(**given, reach=Reach(*content["reach"]), journal=JournalState(**journal | {"watched": watched}))

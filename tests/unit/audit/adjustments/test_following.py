@@ -1,4 +1,4 @@
-"""A continuous audit proves each entry of the journal once."""
+"""A continuous audit proves each entry of the journal once, and a recount again if a copy may count twice."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Store, status_of
 from surecount.audit.offsets.config_versions import Past
-from tests.support.journaled_job import JournaledJob, MemoryLog
+from tests.support.journaled_job import JournaledJob, MemoryLog, use
 from tests.support.topics_in_memory import MINUTE
 from tests.unit.audit.adjustments.test_proof import backfilled, copy
 
@@ -54,3 +54,31 @@ def test_a_wrong_entry_and_later_forgeries_are_each_reported_once(tmp_path: Path
     assert followed(job, tmp_path) == ([], [])
     status = status_of(tmp_path, "shop")
     assert status and status.differences == 4
+
+
+def test_a_copy_of_an_event_that_a_proven_recount_has_taken_in_is_reported_once(tmp_path: Path) -> None:
+    job = JournaledJob(ingest=True, measures={"sum": ["n"]}, least=5)
+    job.send(use("small", 0, 1), use("large", 0, 9))
+    job.advance(1)
+    job.change(least=0)
+    job.recount()
+    assert followed(job, tmp_path) == ([], ["recount-1 is proven"])
+    job.send(use("late", 0, 2))
+    assert followed(job, tmp_path) == ([], [])
+    job.send(use("small", 0, 1))
+    assert followed(job, tmp_path, -9 * MINUTE) == ([], [])  # so soon after the last proof
+    assert followed(job, tmp_path) == (["recount_differs"], [])
+    job.send(use("later", 0, 3))
+    assert followed(job, tmp_path) == ([], [])
+    job.recount()
+    assert followed(job, tmp_path) == ([], ["recount-2 is proven"])
+
+
+def test_other_corrections_cost_no_proof(tmp_path: Path) -> None:
+    job = backfilled()
+    job.recount(0, 1)  # takes in an event
+    job.recount(1, 8)
+    assert followed(job, tmp_path) == ([], ["recount-1 is proven", "recount-2 is proven"])
+    job.send(use("late", 7, 4))
+    readings = job.readings
+    assert followed(job, tmp_path) == ([], []) and job.readings == readings + 2  # the job's input and outputs
