@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,6 +21,7 @@ from surecount.flink.run_ledger import Run, now_ms
 from surecount.kafka.record_limits import limits_of
 from surecount.kafka.refusals import mend_of
 from surecount.local import job_settings
+from surecount.temporary import Folder
 
 _KIND = "recount"
 _POLL_S = 0.25
@@ -78,8 +78,7 @@ class BoundedJob:
         )  # fmt: skip
         environment = job_jars.choose(flink, self.environment).environment
         settings = job_settings.to_add(flink.settings(), self.environment)
-        with tempfile.TemporaryDirectory(prefix="surecount-recount-") as name:
-            folder = Path(name)
+        with Folder("recount") as folder:
             package_for(folder / "code", self.pipeline_file, pipeline)
             (file := folder / "recount task.json").write_bytes(task.encode())
             try:

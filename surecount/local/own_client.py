@@ -7,8 +7,6 @@ import json
 import os
 import shutil
 import sys
-import tempfile
-from pathlib import Path
 
 from surecount.flink import keystores
 from surecount.flink.client import client_settings
@@ -16,6 +14,7 @@ from surecount.flink.rest_tls import RestTls
 from surecount.local import flink
 from surecount.local.layout import FLINK_CONF, Layout
 from surecount.local.prerequisites import check_prerequisites
+from surecount.temporary import Folder
 
 _LOGGING = "log4j-cli.properties"
 _TLS = ("security.ssl.rest.enabled", "security.ssl.enabled")
@@ -30,8 +29,9 @@ def environment(url: str) -> dict[str, str]:
     """
     java = check_prerequisites()
     settings = client_settings(os.environ) | {"python.client.executable": sys.executable}
-    layout = Layout(Path(tempfile.mkdtemp(prefix="surecount-client-")).resolve())
-    atexit.register(shutil.rmtree, layout.root, ignore_errors=True)
+    folder = Folder("client")
+    atexit.register(folder.__exit__)
+    layout = Layout(folder.path)
     layout.conf.mkdir()
     layout.logs.mkdir()
     if url.startswith("https:") and not any(str(settings.get(key)).lower() == "true" for key in _TLS):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -28,6 +27,7 @@ from surecount.local import job_settings
 from surecount.ops.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
 from surecount.ops.restore_rules import EARLIEST, refused_successor
 from surecount.ops.unfinished import Outcome, check_not_finished, check_same, outcome_of
+from surecount.temporary import Folder
 
 
 def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
@@ -174,8 +174,8 @@ def _origin(
 @contextmanager
 def _shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | None) -> Iterator[Path]:
     """A temporary folder named ``code``, with the ``archived`` code or else the present one."""
-    with tempfile.TemporaryDirectory(prefix="surecount-submit-") as folder:
-        shipped = Path(folder) / "code"
+    with Folder("submit") as folder:
+        shipped = folder / "code"
         if archived is None:
             package_for(shipped, pipeline_file, pipeline)
         else:

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
-import tempfile
-import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Any
@@ -15,6 +12,7 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
 from surecount.periods import rows
+from surecount.temporary import Folder
 from surecount.view.answers import Answer, Answers
 from surecount.view.database import Database
 from surecount.view.entries import shape_of
@@ -33,9 +31,9 @@ class Loaded:
     """Rows of one aggregate in a SQLite file. It is deleted by :meth:`close`, or with this object."""
 
     def __init__(self, pipeline: Pipeline, aggregate: Aggregate, lines: Iterable[bytes]) -> None:
-        folder = tempfile.mkdtemp(prefix="surecount-period-")
-        self.close = weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
-        view = config.View().model_copy(update={"store": f"sqlite:///{folder}/period.db"})
+        self._folder = Folder("period")
+        self.close = self._folder.close
+        view = config.View().model_copy(update={"store": f"sqlite:///{self._folder.path}/period.db"})
         self._pipeline = pipeline.model_copy(update={"view": view})
         try:
             _fill(Database(pipeline.name, view, timeout_s=_LONGEST_S), pipeline.name, aggregate, iter(lines))
