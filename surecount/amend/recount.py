@@ -264,7 +264,7 @@ class _Attempt:
 
     def _warn_of_copies(self, plan: Plan, comparison: Comparison) -> None:
         """Ingest does not know the ids of events that it has filtered or rejected under earlier rules."""
-        pipeline, ends = self._pipeline, [one.raised_until for one in comparison.aggregates.values()]
+        pipeline, ends = self._pipeline, [one.changed_until for one in comparison.aggregates.values()]
         is_young = any(end and end + pipeline.source.horizon > plan.cut.closed_until for end in ends)
         if is_young and pipeline.has_ingest and self._runs.had_other_rules(pipeline, plan.spans):
             self._note(

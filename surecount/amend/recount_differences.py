@@ -37,13 +37,13 @@ class Difference:
 class Changes:
     """The differences of one aggregate: how many keys and windows were compared and differ, and by how much in all.
 
-    ``raised_until`` is the end of the last window that gains records.
+    ``changed_until`` is the end of the last window that differs.
     """
 
     change: Total
     compared: int = 0
     adjustments: int = 0
-    raised_until: int | None = None
+    changed_until: int | None = None
     first: list[Difference] = field(default_factory=list)
 
     def to_dict(self) -> dict[str, Any]:
@@ -103,8 +103,7 @@ def compare(
             changes.first.append(Difference(cell, before.total, after, change))
         if takes_away(before.total, after):
             found.lowered.setdefault(cell.aggregate, cell)
-        if change.count > 0:
-            changes.raised_until = cell.end
+        changes.changed_until = cell.end
     return found
 
 

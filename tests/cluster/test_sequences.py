@@ -24,7 +24,7 @@ from confluent_kafka import Producer
 
 from surecount.kafka import clients
 from surecount.waiting import wait_until
-from tests.support.amended_model import BLOCK, HOUR, Model, block_of, differences, iso
+from tests.support.amended_model import BLOCK, HOUR, Model, block_of, differences, iso, ms_of
 from tests.support.commands import COMMAND
 from tests.support.pipelines import Running, changed, life_of, repeated
 
@@ -33,6 +33,7 @@ PARTITIONS = 2
 LATE_MS = 3 * HOUR
 """The load has records that are so late. The horizon is longer."""
 FIRST_BLOCKS = 6
+DOUBLED = "a later copy counts too"
 STEPS = ("advance", "advance", "backfill", "void", "void", "upgrade", "recount", "recount", "close", "replay")
 
 
@@ -104,7 +105,9 @@ class Operator:
     def __init__(self, run: Running, model: Model, sender: Sender) -> None:
         self.run, self._model, self._sender, self._random = run, model, sender, random.Random(SEED)
         self._statements: dict[tuple[str, str], Any] = {}
-        self._has_taken_in = self._has_doubled = False
+        self._taken_in: set[int] = set()
+        self.doubled: set[int] = set()
+        """The blocks with a backfill after a recount had taken in their events. Ingest may let these copies pass."""
 
     def line(self, command: str, *arguments: str) -> list[str]:
         where = [] if command == "rejects replay" else ["--dir", str(self.run.stack.directory)]
@@ -164,12 +167,12 @@ class Operator:
         block = self._random.choice(self._sender.old)
         again = [one for one in [*self._model.events.values()] if block_of(one["ts"]) == block and self._model.has_ids]
         self._sender.send([*again, *(self._sender.new(block, block + BLOCK) for _ in range(10))])
-        self._model.stale |= {block} if self._model.has_ids else set()
+        if self._model.has_ids:
+            self._model.stale.add(block)
+            self.doubled |= {block} & self._taken_in
 
     def replay(self) -> None:
-        """A replayed backfill counts again. The audit sees that for the events which a recount has taken in."""
         self.do("rejects replay", "--reason", "beyond_horizon")
-        self._has_doubled = self._has_taken_in and bool(self._model.stale) and self._model.has_ids
 
     def void(self) -> None:
         """Void the largest events of a closed and of the open block, and any other two."""
@@ -198,11 +201,11 @@ class Operator:
         between = ("--from", iso(blocks[0]), "--to", iso(blocks[-1] + BLOCK))
         (self.troubled if is_troubled else self.do)("recount", *between, "--reason", "a backfill", "--yes")
         self._model.stale -= {*blocks}
-        self._has_taken_in |= self._model.is_upgraded
+        self._taken_in |= {*blocks} if self._model.is_upgraded else set()
 
     def close(self) -> None:
-        if self._has_doubled:
-            self.recount(self._sender.closed, is_troubled=False)
+        if doubled := self.doubled & self._model.stale:
+            self.recount([*range(min(doubled), max(doubled) + 1, BLOCK)], is_troubled=False)
         name, first = f"p{len(self._statements)}", self._random.randrange(len(self._sender.old))
         blocks = self._sender.old[first:]
         between = ("--from", iso(blocks[0]), "--to", iso(blocks[-1] + BLOCK))
@@ -253,7 +256,7 @@ class Operator:
 
 @contextmanager
 def following(operator: Operator) -> Iterator[None]:
-    """Run the continuous audit, which must find no difference."""
+    """Run the continuous audit, which must find no difference but the copies that count until the next recount."""
     log = operator.run.file.with_name("follow.jsonl")
     line = operator.line("audit", "--follow", "--json", "--state", "follow")
     with log.open("w") as out, subprocess.Popen(line, cwd=log.parent, stdout=out) as process:
@@ -264,7 +267,9 @@ def following(operator: Operator) -> Iterator[None]:
             process.kill()
     printed = [json.loads(text) for text in log.read_text().split("\n")[:-1]]
     assert printed
-    assert [one for one in printed if one["new_differences"]] == []
+    for found in (difference for one in printed for difference in one["new_differences"]):
+        print(f"audit --follow: {found}")
+        assert DOUBLED in found["detail"] and block_of(ms_of(found["start"])) in operator.doubled, found
 
 
 @pytest.mark.timeout(2_400)

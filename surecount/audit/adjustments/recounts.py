@@ -116,8 +116,14 @@ class Recounting:
             if len(taken_in) and counts.any():
                 ids = ids_of(self._truth, judge(self._truth, self._numbers, batch.runs, batch.origins, self._clean))
                 is_copy = counts & ~is_replay & among(_hashes(ids), taken_in)
-                for message in compress(batch.messages, is_copy.tolist()):
-                    self._differs(f"it has taken in an event, and a later copy counts too; {_AGAIN}", where(message))
+                self._report_copies(batch, is_copy)
+
+    def _report_copies(self, batch: Batch, are_copies: Mask) -> None:
+        wrong = f"it has taken in an event, and a later copy counts too; {_AGAIN}", ()
+        for events in batch.events(self._scope, are_copies) if self._context.is_due(self._entry) else ():
+            for record, window in dict.fromkeys(zip(events.records, events.windows, strict=True)):
+                position = where(batch.messages[record])
+                self._context.found.differs_in("recount_differs", self._entry.id, window, wrong, position)
 
     def _without_ingest(self, ranges: Ranges) -> None:
         """Each record is its own event. But a replay has sent rejected records again, with another origin."""

@@ -15,7 +15,7 @@ from surecount.audit.adjustments import sheets
 from surecount.audit.books.report import Report
 from surecount.journal.entries import Origin
 from tests.support.journaled_job import MEASURES, JournaledJob, Sent, use
-from tests.support.topics_in_memory import MINUTE, T0, dump
+from tests.support.topics_in_memory import MINUTE, T0, dump, rfc3339
 
 CORRECTIONS = ("corrections", 0)
 ADDITIVE = {"sum": ["n"]}
@@ -347,6 +347,7 @@ def test_a_copy_of_an_event_that_a_recount_has_taken_in_counts_twice(cure: Calla
     job.send(use("small", 0, 1))
     [difference] = job.audit().differences
     assert difference.kind == "recount_differs" and "a later copy counts too" in difference.detail
+    assert (difference.aggregate, difference.key, difference.start) == ("usage", {"who": "ada"}, rfc3339(T0))
     cure(job)
     right(job)
 
