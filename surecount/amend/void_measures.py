@@ -52,17 +52,17 @@ def change(void: Sequence[Event], others: Sequence[Event] | None, written: Total
     less = difference(_total((), measures), taken)
     if written is None:
         return Change(less, None, _at_stake(void, others or (), None))
+    zeros = difference(written, written).values
     if not measures:  # no event is left to name the sums, which a consumer expects
-        zeros = difference(written, written).values
         less.values = {name: zero for name, zero in zeros.items() if name[0] == "sum" and name not in written.lacking}
     total = replace(written, count=written.count - len(void), values=dict(written.values))
     total.values |= difference(written, taken).values
     if others is not None and _adds_up(_total([*void, *others], measures), written):
         # A sum of doubles is replaced, too: what was written is rounded, and may have lost the small values.
         exact = {name: value for name, value in _total(others, measures).values.items() if name in written.values}
-        # An unsettled measure may have no event left.
-        gone = (written.unsettled & written.values.keys()) - measures.keys()
-        exact |= {name: 0 if name[0] == "distinct" else None for name in gone}
+        # Such a sum, or an unsettled measure, may have no event left.
+        gone = ((written.unsettled | written.rounding.keys()) & written.values.keys()) - measures.keys()
+        exact |= {name: zeros.get(name, 0 if name[0] == "distinct" else None) for name in gone}
         total.values |= exact
         total.unsettled, total.lower_bound = total.unsettled - exact.keys(), total.lower_bound - exact.keys()
     else:

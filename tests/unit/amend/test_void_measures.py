@@ -107,6 +107,13 @@ def test_a_measure_is_settled_if_no_event_that_has_it_is_left(left: list[Any]) -
     assert settled.difference.members()["sum"] == ({"n": 0} if left else nothing["sum"])
 
 
+def test_settling_a_window_without_events_leaves_no_rounding_error() -> None:
+    """1e20 and 8193 were voided while it was open, and its result had their rounded sum."""
+    written = Total.of({"count": 0, "sum": {"seconds": 8191.0}, "max": {"n": 7}, "unsettled": {"max": ["n"]}})
+    total = change((), [], written).total
+    assert total is not None and total.members() == {"count": 0, "sum": {"seconds": 0.0}, "max": {"n": None}}
+
+
 def test_events_that_do_not_add_up_settle_nothing() -> None:
     void, other = event(n=1, price=None, seconds=None), event(n=2, price=None, seconds=None)
     written = Total.of(result([void, event(n=3, price=None, seconds=None)]))

@@ -1,9 +1,10 @@
-"""What the job, `void` and `recount` really write around upgrades is read alike by the view, `close` and the audit."""
+"""What the job, `void` and `recount` really write around upgrades is read alike by all: view, close, audit, explain."""
 
 from __future__ import annotations
 
 import json
 import random
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
 from decimal import Decimal
@@ -17,14 +18,19 @@ from surecount.amend.adjustments import Adjustments
 from surecount.amend.merging import to_json
 from surecount.amend.recount_differences import compare
 from surecount.amend.totals import Written
+from surecount.audit.offsets.config_versions import Past
 from surecount.audit.records.plans import plan
 from surecount.config import Pipeline, parse
 from surecount.config.stored import config_of
+from surecount.explain.answer import describe
+from surecount.explain.records import Question
+from surecount.explain.trail import Trail
 from surecount.periods.rows import dumps, fitted, loads
 from surecount.view.period_source import opened
 from tests.support.adjusted_view import CORRECTIONS, RESULTS, Topics
 from tests.support.journaled_job import HORIZON, JournaledJob, Sent, Window, billing, cell_of, use
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
+from tests.unit.explain.world import MemoryLog
 
 MARKS = ("lower_bound", "partial_measures", "unsettled")
 ADDED = {"sum": ["price"], "min": ["price"], "max": ["price"], "avg": ["n"], "latest": ["user"], "distinct": ["user"]}
@@ -90,6 +96,15 @@ class AmendedJob(JournaledJob):
             rows = source.windows(pipeline.spec().aggregates[0], T0, T0 + 100 * MINUTE)
             return sorted((spelled(pipeline, row) for row in rows), key=lambda row: (row["start"], row["key"]["who"]))
 
+    def explained(self) -> dict[str, Any]:
+        """What `explain` says of all windows."""
+        log, question = MemoryLog(), Question("usage", T0, T0 + 100 * MINUTE)
+        log.records |= self.topics.messages
+        log.partitions = lambda: Counter(topic for topic, _ in self.topics.messages)
+        history = {"aggregate": Past(self.versions), "ingest": Past(self.of_ingest)}
+        with Trail(self.pipeline, history=history, journal=self.journal, log=log) as trail:
+            return describe(self.pipeline, question, trail.of_question(question))
+
 
 def spelled(pipeline: Pipeline, row: dict[str, Any]) -> Any:
     return loads(dumps(fitted(pipeline.spec().aggregates[0], row)))
@@ -100,6 +115,8 @@ def check(job: AmendedJob, view: dict[str, str]) -> list[Any]:
     assert job.viewed(view) == [rows[window] for window in sorted(rows)]
     report = job.audit()
     assert report.balanced, report.summary()
+    answer = job.explained()
+    assert answer["verdict"] == "adds_up" or not rows, answer
     for window, row in rows.items():
         right = job.right(window)
         assert row["count"] == right["count"]
