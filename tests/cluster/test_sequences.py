@@ -246,6 +246,8 @@ class Operator:
             for aggregate in self._model.aggregates:
                 rows = self._query(aggregate, "--from", iso(self._sender.first))["rows"]
                 wrong.extend(differences(self._model.rows(aggregate, blocks), rows, blocks))
+                if not any(ms_of(row["end"]) == self._sender.now for row in rows):  # a recount would leave it out
+                    wrong.append(f"the last block of {aggregate} is still open")
                 wrong.extend(row for row in rows if not has_marks and {"lower_bound", "unsettled"} & row.keys())
             return not wrong
 
