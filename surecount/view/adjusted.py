@@ -101,9 +101,8 @@ class Adjusted:
             ordinary += [(_not_partial(one.total), one.late_by_ms) for one in later if not one.adjustment]
             for total, late_by_ms in ordinary:
                 more = _unsettled(total) if late_by_ms <= horizon_ms else total
-                row = (
-                    plus(row, more) if row.count else _changed(more, row)
-                )  # no record of an empty total lacks a measure
+                # An empty total has no record that could lack a measure.
+                row = plus(row, more) if row.count else _changed(more, row)
         if row is None:  # the window is still open, or its result has not been read
             return None
         for one in later:

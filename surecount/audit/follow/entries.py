@@ -1,4 +1,4 @@
-"""Prove the entries of the journal as they come, and watch the adjustments and corrections that follow."""
+"""Prove the entries of the journal as they come, and watch the outputs that follow."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.follow.state import Watch
 from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.journal.entries import Close, Void
+from surecount.journal.entries import Close, Recount, Void
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError
 
@@ -55,13 +55,18 @@ class Entries:
         if is_young and abs(now_ms - new[0].at) < _LONGEST_WAIT_MS:
             return []
         is_rested = now_ms >= state.paused_until
-        again = {name: one.late for name, one in state.watched.items() if one.late > one.checked and is_rested}
+        has_recount = any(isinstance(entry, Recount) for entry in new)  # it may have put a wrong one right
+        again = {
+            name: one.late
+            for name, one in state.watched.items()
+            if (has_recount if one.is_wrong else is_rested and one.late > one.checked)
+        }
         return self._prove(versions(), again, now_ms) if new or again else []
 
     def _prove(
         self, versions: Mapping[str, Sequence[ConfigVersion]], again: Mapping[str, int], now_ms: int
     ) -> list[str]:
-        state, began, read = self._recount().journal, time.monotonic(), self._corrections_read()
+        state, began, read = self._recount().journal, time.monotonic(), self._outputs_read()
         proof = prove(
             self._pipeline, self._log, versions, has_adjustments=False, proven=state.proven, is_part=True, again=again
         )
@@ -70,7 +75,7 @@ class Entries:
             return []
         took_ms = round((time.monotonic() - began) * 1000)
         state.paused_until = now_ms + took_ms + max(_PAUSE_MS, _PAUSE_FACTOR * took_ms)
-        self._watch(proof, again, has_read_more=self._corrections_read() != read)
+        self._watch(proof, again, has_read_more=self._outputs_read() != read)
         new = proof.journal.entries[state.proven :]
         doubts = [one for one in proof.books.unproven if one.entry not in again]
         unproven = {one.entry for one in doubts}
@@ -80,23 +85,22 @@ class Entries:
         right = [entry.id for entry in new if entry.id not in {*unproven, *proof.found.wrong}]
         return [*(proof.found.notes if new else ()), *map(str, doubts), *(f"{entry} is proven" for entry in right)]
 
-    def _corrections_read(self) -> int:
-        topic = self._pipeline.topics.corrections
-        return sum(offset for (its, _), offset in self._recount().positions.items() if its == topic)
+    def _outputs_read(self) -> int:
+        topics = self._pipeline.topics.results, self._pipeline.topics.corrections
+        return sum(offset for (topic, _), offset in self._recount().positions.items() if topic in topics)
 
     def _watch(self, proof: Proof, again: Mapping[str, int], *, has_read_more: bool) -> None:
-        """Note which recounts a later record can make wrong. Corrections that were read meanwhile are not checked."""
+        """Note which recounts a later record can make wrong. Outputs that were read meanwhile are not checked."""
         state = self._recount().journal
         for recount in proof.journal.recounts:
             if recount.id not in again and recount.number <= state.proven:
                 continue
-            if recount.id not in proof.found.taking_in - proof.found.wrong:
+            if recount.id not in proof.found.taking_in:
                 state.watched.pop(recount.id, None)
-            elif recount.id in again:
-                state.watched[recount.id].checked = again[recount.id]
-            else:
-                begin, end = min(span.begin for span in recount.spans), max(span.end for span in recount.spans)
-                state.watched[recount.id] = Watch(begin, end, late=int(has_read_more))
+                continue
+            begin, end = min(span.begin for span in recount.spans), max(span.end for span in recount.spans)
+            watch = state.watched.setdefault(recount.id, Watch(begin, end, late=int(has_read_more)))
+            watch.checked, watch.is_wrong = again.get(recount.id, 0), recount.id in proof.found.wrong
 
     def _check_numbers(self, journal: Journal, seen: Mapping[str, int]) -> None:
         """Find adjustments of no entry, and those that came after their entry was proven."""

@@ -302,7 +302,7 @@ class RunningRecount:
             self._tables[index].find(shared := self._shared(index, rows))
             self._state.results += len(shared.starts) if are_results else 0
         self._unknown.update(outputs.unknown)
-        for watch in () if are_results else self._state.journal.watched.values():
+        for watch in self._state.journal.watched.values():  # after a restore, a late record may get a result
             watch.late += int(((watch.begin <= outputs.starts) & (outputs.starts < watch.end)).sum())
         seen = self._state.journal.adjustments
         for entry, number in Counter(outputs.adjustments.values()).items():

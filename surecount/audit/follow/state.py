@@ -44,13 +44,15 @@ class OpenReject:
 class Watch:
     """The windows of a recount that has taken in records start from ``begin`` to before ``end`` (ms).
 
-    ``late`` counts their corrections since its first proof; ``checked`` is that number before its last one.
+    ``late`` counts their outputs since its first proof; ``checked`` is that number before its last one.
+    If that proof found that it ``is_wrong``, the next one waits for another recount.
     """
 
     begin: int
     end: int
     late: int = 0
     checked: int = 0
+    is_wrong: bool = False
 
 
 @dataclass
@@ -61,7 +63,7 @@ class JournalState:
     - ``adjustments``: the number of those that were read, by the entry that they name
     - ``reported``: the entries, and the journal, whose lasting difference was reported
     - ``voided``: records that voids have taken out, once for each aggregate
-    - ``watched``: by id, the recounts that are proven again after corrections, which may count a record twice
+    - ``watched``: by id, the recounts that are proven again after new outputs, which may count a record twice
     - ``paused_until``: none is proven again before this time, in ms since 1970
     """
 

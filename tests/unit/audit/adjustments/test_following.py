@@ -82,3 +82,20 @@ def test_other_corrections_cost_no_proof(tmp_path: Path) -> None:
     job.send(use("late", 7, 4))
     readings = job.readings
     assert followed(job, tmp_path) == ([], []) and job.readings == readings + 2  # the job's input and outputs
+
+
+def test_the_other_windows_of_a_recount_stay_watched_once_a_copy_is_taken_out(tmp_path: Path) -> None:
+    job = JournaledJob(ingest=True, measures={"sum": ["n"]}, least=5)
+    job.send(use("a", 0, 1), use("b", 1, 1), use("large", 0, 9))
+    job.advance(2)
+    job.change(least=0)
+    job.recount()
+    assert followed(job, tmp_path) == ([], ["recount-1 is proven"])
+    job.send(use("a", 0, 1))
+    assert followed(job, tmp_path) == (["recount_differs"], [])
+    job.recount(0, 1)
+    assert followed(job, tmp_path) == ([], ["recount-2 is proven"])
+    job.send(use("b", 1, 1))
+    job.advance(3)  # the watermark began again at the upgrade, so this copy gets a result, and no correction
+    assert len(job.topics.messages["results", 0]) == 2
+    assert followed(job, tmp_path) == (["recount_differs"], [])
