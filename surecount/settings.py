@@ -340,6 +340,9 @@ class Source(TypedDict, total=False):
     horizon: str
     """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more state. (1 s
     to 400 d)"""
+    remember: str | None
+    """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
+    its id came with the same event time, and else it counts. Without it, such a record is rejected."""
     where: Array[Condition]
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: Array[Check]

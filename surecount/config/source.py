@@ -14,7 +14,7 @@ from surecount.config.schemas import Registry, with_content
 from surecount.config.security import Clients
 from surecount.config.topic_patterns import TopicPattern
 from surecount.config.transform import InputField, inputs
-from surecount.config.units import duration, size_between
+from surecount.config.units import duration, format_duration, size_between
 from surecount.engine import spec as specs
 from surecount.registry.schemas import TYPES, Schema
 
@@ -51,7 +51,10 @@ class Pathway(Clients):
 class Source(Model):
     """Which topics to read, and how to interpret their records."""
 
-    dumped_if_set = ("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields", "files")
+    dumped_if_set = (
+        *("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields", "files"),
+        "remember",
+    )
 
     topics: list[TopicName] = Field(default_factory=list)
     """The topics to read, on the pipeline's own cluster. Set this, `topic_pattern` or both, or else pathways."""
@@ -88,6 +91,9 @@ class Source(Model):
     """The field or fields that identify an event. If set, an ingest job removes duplicates."""
     horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
     """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more state."""
+    remember: duration("1 s", "3660 d") | None = None  # type: ignore[valid-type]
+    """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
+    its id came with the same event time, and else it counts. Without it, such a record is rejected."""
     where: list[Condition] = Field(default_factory=list)
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: list[Check] = Field(default_factory=list)
@@ -150,6 +156,19 @@ class Source(Model):
             raise ValueError(f"event_id names the field {twice!r} twice")
         if optional := next((field for field in self.id_fields if field.optional), None):
             raise ValueError(f"event_id {optional.name!r} is optional, but every event needs an id")
+        return self
+
+    @model_validator(mode="after")
+    def _remembers_ids(self) -> Self:
+        if self.remember is None:
+            return self
+        if self.event_id is None:
+            raise ValueError("remember keeps event ids, but there are none; set event_id, or remove remember")
+        if self.remember < self.horizon:
+            raise ValueError(
+                f'remember = "{format_duration(self.remember)}" is shorter than horizon = '
+                f'"{format_duration(self.horizon)}"; both count back from the watermark, so raise remember or remove it'
+            )
         return self
 
     @property
