@@ -23,6 +23,7 @@ _SHIPPED = (
     *("__init__.py", "credentials.py", "errors.py", "foreign_text.py", "released_names.py"),
     *("user_modules.py", "pipelines.py", "settings.py"),
     "client.py",  # it only works where surecount is installed, but a module with the user's functions may import it
+    "_released/**/*.py",
     *("jobs/*.py", "udfs/*.py", "datastream/*.py"),
     *("engine/**/*.py", "registry/*.py", "config/*.py", "kafka/__init__.py", "kafka/security.py"),
 )

@@ -172,7 +172,7 @@ def parameters(value: Any) -> str | None:
 
 def _defined(module: ModuleType, path: Path) -> Iterator[str]:
     """The names that a module defines or passes on, without those that it only imports, and type variables."""
-    names = [*getattr(module, "__all__", ())]
+    names = [*vars(module).get("__all__", ())]
     for node in ast.parse(path.read_text()).body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             names.append(node.name)
@@ -212,7 +212,7 @@ def documented(names: dict[str, dict[str, str | None]]) -> list[str]:
         for module, defined in names.items()
         for name in defined
         if module in whole
-        or name in getattr(import_module(module), "__all__", ())
+        or name in vars(import_module(module)).get("__all__", ())
         or re.search(rf"\b{re.escape(module)}(\.| import .*\b){re.escape(name)}\b", text)
     ]
     found: set[tuple[str, str]] = set()

@@ -29,6 +29,11 @@ MOVED_FIELDS: dict[str, tuple[str, ...]] = {
 """The modules that now write JSON fields of a released module."""
 
 
+def passed_on(module: str) -> dict[str, str]:
+    """The names that a module passes on from ``surecount._released``, each with the module that has it."""
+    return getattr(vars(import_module(module)).get("__getattr__"), "home_of", {})
+
+
 @pytest.mark.parametrize("kind", ["commands", "settings", "routes", "metrics", "codes"])
 def test_every_released_name_is_there(kind: str) -> None:
     present = getattr(interface, kind)()
@@ -47,7 +52,9 @@ def test_the_source_still_writes_every_json_field() -> None:
     """A tripwire that needs no cluster. test_samples.py and test_released_upgrade.py check real outputs."""
     files, lacking = interface.files(), []
     for module, names in RELEASED["json_fields"].items():
-        source = "".join(files[home].read_text() for home in (module, *MOVED_FIELDS.get(module, ())))
+        homes = {module, *MOVED_FIELDS.get(module, ())}
+        homes |= {superseded for home in homes for superseded in passed_on(home).values()}
+        source = "".join(files[home].read_text() for home in homes)
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
     assert lacking == []
 
