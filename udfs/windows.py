@@ -11,7 +11,6 @@ from pyflink.datastream import RuntimeContext
 from surecount.engine import combine, flows, measures, result_blocks
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges
 from surecount.engine.spec import Spec
-from surecount.engine.store import RecentSegments
 from surecount.engine.window_log import Merged, WindowLog
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
@@ -23,10 +22,6 @@ _LAST_WATERMARK = (1 << 63) - 1
 
 _NEWEST_BYTES = 8
 """The size of an element that has only an event time. Partials are larger."""
-
-_RECENT_BYTES = 48 << 20
-_UNSENT_BYTES = 1 << 20
-"""With sets, segments go to the JVM at once when one element has written so much."""
 
 
 def flink_settings(spec: Spec, changes: AggregateChanges = NO_CHANGES) -> dict[str, str]:
@@ -60,9 +55,6 @@ class Windows(BucketState):
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
         self._log = WindowLog(self._spec, self, self._changes)
-        self._has_sets = bool(flink_settings(self._spec, self._changes))
-        self._recent = RecentSegments(_RECENT_BYTES if self._has_sets else 0)
-        self._bucket = self._unsent = 0
         self._starting_buckets: set[int] = set()
         self._restored_buckets: set[int] = set()
         self._flows = Flows(context.get_metrics_group())
@@ -72,7 +64,7 @@ class Windows(BucketState):
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         bucket, timers = context.get_current_key(), context.timer_service()
-        self._bucket, self._unsent = bucket, 0
+        self.enter(bucket)
         if bucket not in self._restored_buckets:
             self._restored_buckets.add(bucket)
             if not self._log.has_started():
@@ -95,24 +87,9 @@ class Windows(BucketState):
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
-        self._bucket, self._unsent = _context.get_current_key(), 0
+        self.enter(_context.get_current_key())
         for closed in self._log.close(timestamp):
             yield from _rows(RESULT, closed)
-
-    def read_segment(self, name: str) -> bytes:
-        return self._recent.get(self._bucket, name) or super().read_segment(name)
-
-    def write_segment(self, name: str, data: bytes) -> None:
-        self._recent.put(self._bucket, name, data)
-        super().write_segment(name, data)
-        self._unsent += len(data)
-        if self._has_sets and self._unsent > _UNSENT_BYTES:
-            self._unsent = 0
-            self.send_segments()
-
-    def remove_segment(self, name: str) -> None:
-        self._recent.remove(self._bucket, name)
-        super().remove_segment(name)
 
 
 def _rows(kind: int, merged: Merged) -> Iterator[Row]:
