@@ -24,6 +24,29 @@ _COMMAND_S = 400
 
 
 @dataclass(frozen=True)
+class Release:
+    """A released version, with the lists and samples that its commit wrote."""
+
+    version: str
+    commit: str
+
+    def __str__(self) -> str:
+        return self.version
+
+    @property
+    def folder(self) -> Path:
+        return HERE / self.version
+
+    def kept(self, name: str) -> Any:
+        """The content of a kept JSON file."""
+        return json.loads((self.folder / name).read_text())
+
+
+RELEASES = (Release("0.1.0", "3c7054a"), Release("0.2.0", "f40a30e9"))
+FIRST = RELEASES[0]
+
+
+@dataclass(frozen=True)
 class Checkout:
     """The folder with the packages of a version. It runs with the libraries of this Python."""
 

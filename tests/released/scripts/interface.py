@@ -173,7 +173,10 @@ def parameters(value: Any) -> str | None:
 def _defined(module: ModuleType, path: Path) -> Iterator[str]:
     """The names that a module defines or passes on, without those that it only imports, and type variables."""
     names = [*vars(module).get("__all__", ())]
-    for node in ast.parse(path.read_text()).body:
+    body = ast.parse(path.read_text()).body
+    # What a package imports for type checkers as `name as name`, it gives to programs by its `__getattr__`.
+    typed = [node for block in body if isinstance(block, ast.If) for node in block.body]
+    for node in (*body, *(node for node in typed if isinstance(node, ast.ImportFrom))):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             names.append(node.name)
         elif isinstance(node, ast.Assign | ast.AnnAssign):
@@ -181,6 +184,9 @@ def _defined(module: ModuleType, path: Path) -> Iterator[str]:
             names += [name.id for target in targets for name in ast.walk(target) if isinstance(name, ast.Name)]
         elif isinstance(node, ast.ImportFrom):
             names += [alias.name for alias in node.names if alias.asname == alias.name]
+            if node.names[0].name == "*":
+                source = import_module(node.module)
+                names += [name for name in _defined(source, Path(source.__file__)) if hasattr(module, name)]
     for name in dict.fromkeys(names):
         if not name.startswith("_") and not isinstance(getattr(module, name), TypeVar | ParamSpec):
             yield name
@@ -190,13 +196,13 @@ def python() -> dict[str, dict[str, str | None]]:
     """Each module's names without a leading underscore, and the members of its classes, with their parameters."""
     listed: dict[str, dict[str, str | None]] = {}
     for name, path in files().items():
-        if name.endswith("__main__"):
+        if "._" in name:
             continue
         module, names = import_module(name), listed.setdefault(name, {})
         for defined in _defined(module, path):
             value = getattr(module, defined)
             names[defined] = parameters(value) if _is_ours(value) else None
-            if inspect.isclass(value) and value.__module__ == name:
+            if inspect.isclass(value) and value.__module__ == module.__name__:
                 for member in sorted(members(value)):
                     names[f"{defined}.{member}"] = parameters(getattr(value, member, None))
     return listed
@@ -223,7 +229,7 @@ def documented(names: dict[str, dict[str, str | None]]) -> list[str]:
         found.add((module, name))
         value = getattr(import_module(module), name)
         if _is_ours(value) and hasattr(value, "__name__"):
-            waiting.append((value.__module__, value.__name__))
+            waiting.append((re.sub(r"^surecount\.(?=(jobs|udfs)\.)", "", value.__module__), value.__name__))
             for word in re.findall(r"(?<!\bpa\.)\b[A-Z]\w+", " ".join(_annotations(value))):
                 used = getattr(import_module(value.__module__), word, None)
                 homes = [home for home, defined in names.items() if word in defined]

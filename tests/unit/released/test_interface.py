@@ -1,25 +1,26 @@
-"""Nothing disappears from the interface of 0.1.0. docs/compatibility.md says what that includes."""
+"""Nothing disappears from the interface of a release. docs/compatibility.md says what that includes."""
 
 from __future__ import annotations
 
+import ast
+import hashlib
 import inspect
 import re
 import tomllib
 from collections.abc import Iterator
 from functools import cache
 from importlib import import_module
+from typing import Any
 
 import numpy as np
 import pytest
 
 from surecount.engine.partials import float_units
-from tests.released.checkout import KEPT
-from tests.released.samples import kept
+from tests.released.checkout import FIRST, HERE, RELEASES, Release
 from tests.released.scripts import interface
 
-RELEASED = kept("interface.json")
-INTERNAL = tomllib.loads((KEPT / "internal.toml").read_text())
-"""By module, the names that were removed or changed with the old readers of records and the old recount."""
+INTERNAL = tomllib.loads((FIRST.folder / "internal.toml").read_text())
+"""By module, the names of 0.1.0 that were removed or changed with the old readers of records and the old recount."""
 
 MOVED_FIELDS: dict[str, tuple[str, ...]] = {
     "surecount.engine.window_log": ("surecount.engine.window_manifest",),
@@ -29,29 +30,39 @@ MOVED_FIELDS: dict[str, tuple[str, ...]] = {
 """The modules that now write JSON fields of a released module."""
 
 
+@pytest.fixture(params=RELEASES, ids=str)
+def release(request: pytest.FixtureRequest) -> Release:
+    return request.param
+
+
+@pytest.fixture
+def released(release: Release) -> dict[str, Any]:
+    return release.kept("interface.json")
+
+
 def passed_on(module: str) -> dict[str, str]:
     """The names that a module passes on from ``surecount._released``, each with the module that has it."""
     return getattr(vars(import_module(module)).get("__getattr__"), "home_of", {})
 
 
 @pytest.mark.parametrize("kind", ["commands", "settings", "routes", "metrics", "codes"])
-def test_every_released_name_is_there(kind: str) -> None:
+def test_every_released_name_is_there(kind: str, released: dict[str, Any]) -> None:
     present = getattr(interface, kind)()
-    assert [group for group in RELEASED[kind] if group not in present] == []
+    assert [group for group in released[kind] if group not in present] == []
     assert [
-        (group, name) for group, names in RELEASED[kind].items() for name in names if name not in present[group]
+        (group, name) for group, names in released[kind].items() for name in names if name not in present[group]
     ] == []
 
 
-def test_no_released_command_requires_more() -> None:
+def test_no_released_command_requires_more(released: dict[str, Any]) -> None:
     present = interface.required()
-    assert [(name, more) for name, was in RELEASED["required"].items() if (more := {*present[name]} - {*was})] == []
+    assert [(name, more) for name, was in released["required"].items() if (more := {*present[name]} - {*was})] == []
 
 
-def test_the_source_still_writes_every_json_field() -> None:
+def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> None:
     """A tripwire that needs no cluster. test_samples.py and test_released_upgrade.py check real outputs."""
     files, lacking = interface.files(), []
-    for module, names in RELEASED["json_fields"].items():
+    for module, names in released["json_fields"].items():
         homes = {module, *MOVED_FIELDS.get(module, ())}
         homes |= {superseded for home in homes for superseded in passed_on(home).values()}
         source = "".join(files[home].read_text() for home in homes)
@@ -86,12 +97,12 @@ def test_parameters_may_only_be_added_at_the_end_with_defaults(present: str, fit
     assert takes(present, "a, b=, *, c=") is fits
 
 
-def broken_in(module_name: str) -> Iterator[str]:
+def broken_in(module_name: str, names: dict[str, str | None]) -> Iterator[str]:
     if module_name not in modules():
-        yield from (name for name in RELEASED["python"][module_name] if "." not in name)
+        yield from (name for name in names if "." not in name)
         return
     module = import_module(module_name)
-    for name, parameters in RELEASED["python"][module_name].items():
+    for name, parameters in names.items():
         top, _, member = name.partition(".")
         if not hasattr(module, top):
             yield from [] if member else [name]
@@ -110,15 +121,51 @@ def modules() -> set[str]:
     return set(interface.files())
 
 
-def test_every_released_python_name_is_there_and_takes_its_arguments() -> None:
-    broken = {module: names for module in RELEASED["python"] if (names := sorted(broken_in(module)))}
-    assert broken == {module: sorted(names) for module, names in INTERNAL.items()}
+def test_every_released_python_name_is_there_and_takes_its_arguments(
+    release: Release, released: dict[str, Any]
+) -> None:
+    broken = {module: sorted(broken_in(module, names)) for module, names in released["python"].items()}
+    excepted = {module: sorted(names) for module, names in INTERNAL.items() if release is FIRST}
+    assert {module: names for module, names in broken.items() if names} == excepted
+
+
+def test_the_list_of_exceptions_does_not_grow() -> None:
+    """If this fails, keep the name working: move its code to ``surecount/_released/``."""
+    names = sorted(f"{module}:{name}" for module, listed in INTERNAL.items() for name in listed)
+    assert (len(names), hashlib.sha256(" ".join(names).encode()).hexdigest()[:16]) == (76, "6839b1b71e1fee56")
+    assert [*HERE.glob("*/internal.toml")] == [FIRST.folder / "internal.toml"]
+
+
+def test_the_product_uses_no_name_that_is_passed_on() -> None:
+    """Neither mypy nor the import rules see such a use, since the old module seems to have the name."""
+    files = {module: file for module, file in interface.files().items() if "._" not in module}
+    superseded = {f"{module}.{name}" for module in files for name in passed_on(module)}
+    superseded |= {f"surecount.{name}" for name in superseded}  # jobs and udfs have two names
+    used = {module: superseded & {*imported_names(file.read_text())} for module, file in files.items()}
+    assert {module: names for module, names in used.items() if names} == {}
+
+
+def imported_names(source: str) -> Iterator[str]:
+    """The full names of what a module imports with ``from``, and of the attributes that it takes of these."""
+    nodes = [*ast.walk(ast.parse(source))]
+    imports = (node for node in nodes if isinstance(node, ast.ImportFrom))
+    full = {alias.asname or alias.name: f"{node.module}.{alias.name}" for node in imports for alias in node.names}
+    yield from full.values()
+    for node in nodes:
+        if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id in full:
+            yield f"{full[node.value.id]}.{node.attr}"
+
+
+def test_uses_of_names_are_found() -> None:
+    source = "from a import b as c\ndef f():\n    from a.d import E\n    return c.G, other.H"
+    assert {*imported_names(source)} == {"a.b", "a.d.E", "a.b.G"}
 
 
 def test_no_documented_name_counts_as_internal() -> None:
     internal = {f"{module}:{name.partition('.')[0]}" for module, names in INTERNAL.items() for name in names}
-    assert {"surecount.testing:run", "surecount.audit.books.report:Books"} <= {*RELEASED["documented"]}
-    assert internal & {*RELEASED["documented"]} == set()
+    documented = {*FIRST.kept("interface.json")["documented"]}
+    assert {"surecount.testing:run", "surecount.audit.books.report:Books"} <= documented
+    assert internal & documented == set()
 
 
 def test_a_function_that_only_programs_call_still_works() -> None:
