@@ -35,6 +35,7 @@ from benchmarks import (
 )
 from benchmarks.cases import CASES
 from benchmarks.drills.run import run as run_drills
+from benchmarks.meter import beside_sql, tenfold
 from benchmarks.session import Session
 from surecount.local.flink import parse_settings
 
@@ -60,14 +61,56 @@ def compare_command(
         list[int] | None, typer.Option(min=1, help="Replace the case's numbers of events. Repeatable.")
     ] = None,
     to: Annotated[Path, typer.Option(help="Write table and runs to this folder.")] = Path("bench-reports"),
+    stack: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Use this running stack, also for `meter` and `tenfold`, and leave it up."),
+    ] = None,
+    released: Annotated[
+        Path | None, typer.Option(metavar="CHECKOUT", help="Also run the surecount of this checkout, also for `meter`.")
+    ] = None,
 ) -> None:
     """Without a command: compare surecount with other programs on the same work."""
     if context.obj is None:  # ``pages`` passes one session to all its commands
-        context.obj = context.with_resource(closing(Session()))
+        context.obj = context.with_resource(closing(Session(stack, released)))
     if context.invoked_subcommand is None:
         cases, programs = case or list(CASES)[:3], only or compare.PROGRAMS[:2]
         sizes = size or ([200_000] if quick else [])
         compare.run(context.obj, compare.Plan(cases, programs, 1 if quick else rounds, limit, sizes, profile), to)
+
+
+@app.command("meter")
+def meter_command(
+    context: typer.Context,
+    row: Annotated[
+        list[str] | None, typer.Option(help=f"Run only this row: {', '.join(beside_sql.ROWS)}. Repeatable.")
+    ] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Run only this program: {', '.join(beside_sql.PROGRAMS)}. Repeatable.")
+    ] = None,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
+    scale: Annotated[float, typer.Option(min=0.0001, help="Multiply the numbers of events by this.")] = 1.0,
+    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 300,
+    warm_up: Annotated[bool, typer.Option(help="Begin with a small run of each program.")] = True,
+    profile: Annotated[bool, typer.Option("--profile", help="Also print the CPU time by group of threads.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print all runs as JSON, in place of the table.")] = False,
+    to: Annotated[Path, typer.Option(help="Write table and runs to this folder.")] = Path("bench-reports"),
+) -> None:
+    """Compare surecount with Flink SQL on a meter's work: many customers, windows, aggregates and ids."""
+    plan = beside_sql.Plan(row or list(beside_sql.ROWS), only or (), rounds, scale, limit, warm_up, profile)
+    beside_sql.run(context.obj, plan, to, as_json=as_json)
+
+
+@app.command("tenfold")
+def tenfold_command(
+    context: typer.Context,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Vary only this: {', '.join(tenfold.FACTORS)}. Repeatable.")
+    ] = None,
+    scale: Annotated[float, typer.Option(min=0.0001, help="Multiply the numbers of events by this.")] = 1.0,
+    limit: Annotated[int, typer.Option(help="Cancel a job or command after this many seconds.")] = 300,
+) -> None:
+    """Measure what ten times the windows, aggregates, keys or ids cost the jobs, the audit and a view."""
+    tenfold.run(context.obj, only or list(tenfold.FACTORS), scale, limit)
 
 
 @app.command("audit")

@@ -21,7 +21,7 @@ from benchmarks.peers.catalog import PEERS
 from benchmarks.peers.floor.peer import FLOOR
 from benchmarks.peers.on_flink import FlinkPeer
 from benchmarks.peers.peer import Peer
-from benchmarks.session import Session, check_names
+from benchmarks.session import RELEASED, Session, check_names
 from benchmarks.tables import markdown
 from surecount.cli.console import out
 
@@ -62,7 +62,8 @@ def run(session: Session, plan: Plan, to: Path) -> None:
 def _compare(session: Session, plan: Plan, case: Case) -> Iterator[Run]:
     """Run all rounds of a case, programs alternating. A program that fails is left out from then on."""
     driver = Driver(session.stage(case.slots), case, plan.limit_s, profile=plan.profile)
-    peers = {name: session.peer(name) for name in plan.programs if name != FLOOR}
+    names = [*plan.programs, *([RELEASED] if session.released else [])]
+    peers = {name: session.peer(name) for name in names if name != FLOOR}
     peers = {name: peer for name, peer in peers.items() if case.needs <= peer.about.supports}
     sizes = sorted(plan.sizes) or case.sizes
     warm_up(session, driver, peers, sizes[0])

@@ -16,6 +16,7 @@ from confluent_kafka.cimpl import NewTopic
 from benchmarks.cases import PARTITIONS, Case
 from benchmarks.events import RESULTS_TOPIC, Filled, fill
 from benchmarks.peers.floor.peer import FLOOR, read
+from benchmarks.peers.on_flink import FlinkPeer
 from benchmarks.peers.peer import Peer, Running
 from benchmarks.peers.work import Work
 from benchmarks.sampling import Usage
@@ -132,7 +133,7 @@ class Driver:
 
     def _measure(self, run: Run, peer: Peer, work: Work, results: Results) -> Run:
         pids = list(peer.cluster())
-        profile = Profile(self._on) if self._profile else None
+        profile = Profile(peer.host if isinstance(peer, FlinkPeer) else self._on) if self._profile else None
         output = _Output(self._kafka, peer, work, results)
         # A job does part of its work before its start returns, so sampling begins first. It ends before the job stops.
         with ExitStack() as stopping, Usage(lambda: pids) as usage:

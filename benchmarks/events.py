@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import repeat
 
@@ -156,6 +157,29 @@ def fill(
     own events. Kafka timestamps are the event times if ``stamped``, and otherwise the present time.
     """
     start_ms = events.starts(time.time_ns() // 1_000_000)
+    records = 0
+    with producing(servers, topic, partitions, stamped=stamped) as send:
+        for numbers in events.slices():
+            for partition in range(partitions):
+                columns = events.columns(numbers[numbers % partitions == partition])
+                records += send(partition, (columns.ms + start_ms).tolist(), _render(events, columns, start_ms))
+        last_ms = start_ms + events.windows * events.window_ms + _SENTINEL_MS
+        for partition in range(partitions if sentinels else 0):
+            names = [f"{SENTINEL}-{number}" for number in range(_SENTINELS)]
+            # Use the partition of the key's events. From another one, a sentinel could be read before them.
+            names += [key_name(key) for key in range(partition, events.keys, partitions)] if sentinel_per_key else []
+            records += send(partition, [last_ms] * len(names), _sentinels(events, names, last_ms))
+    return Filled(topic, start_ms, records)
+
+
+@contextmanager
+def producing(
+    servers: str, topic: str, partitions: int, *, stamped: bool = True
+) -> Iterator[Callable[[int, list[int], list[bytes]], int]]:
+    """Create a topic, and yield a function that sends to it. Raises SurecountError if a record was not delivered.
+
+    The function takes a partition, Kafka timestamps, which are used if ``stamped``, and values. It counts the values.
+    """
     admin = AdminClient({"bootstrap.servers": servers})
     admin.create_topics([NewTopic(topic, partitions, config=_TOPIC)])[topic].result(timeout=10)
     failed: list[str] = []
@@ -164,7 +188,6 @@ def fill(
         "batch.size": 512 * 1024, "queue.buffering.max.messages": 0, "delivery.report.only.error": True,
         "on_delivery": lambda error, _: failed.append(error.str()),
     }  # fmt: skip
-    records = 0
     # An open producer would keep looking for the broker after the stack is gone.
     with Producer(settings) as producer:
 
@@ -176,20 +199,16 @@ def fill(
             deque(map(producer.produce, repeat(topic), rendered, none, repeat(partition), none, none, stamps), 0)
             return len(rendered)
 
-        for numbers in events.slices():
-            for partition in range(partitions):
-                columns = events.columns(numbers[numbers % partitions == partition])
-                records += send(partition, (columns.ms + start_ms).tolist(), _render(events, columns, start_ms))
-        last_ms = start_ms + events.windows * events.window_ms + _SENTINEL_MS
-        for partition in range(partitions if sentinels else 0):
-            names = [f"{SENTINEL}-{number}" for number in range(_SENTINELS)]
-            # Use the partition of the key's events. From another one, a sentinel could be read before them.
-            names += [key_name(key) for key in range(partition, events.keys, partitions)] if sentinel_per_key else []
-            records += send(partition, [last_ms] * len(names), _sentinels(events, names, last_ms))
+        yield send
         producer.flush()
     if failed:
         raise SurecountError(f"{len(failed):,} records were not delivered: {failed[0]}", exit_code=1)
-    return Filled(topic, start_ms, records)
+
+
+def rfc3339(ms: Ints) -> pa.Array:
+    """Return times in ms since 1970 as text."""
+    with_blank = pa.array(ms, pa.timestamp("ms")).cast(pa.string())
+    return pc.binary_join_element_wise(pc.binary_replace_slice(with_blank, 10, 11, "T"), "Z", "")
 
 
 def _render(events: Events, columns: Columns, start_ms: int) -> list[bytes]:
@@ -222,8 +241,7 @@ def _text(name: str, columns: Columns, start_ms: int) -> pa.Array:
         case "ts":
             return _digits(columns.ms + start_ms)
         case "time":
-            with_blank = pa.array(columns.ms + start_ms, pa.timestamp("ms")).cast(pa.string())
-            return join(pc.binary_replace_slice(with_blank, 10, 11, "T"), "Z", "")
+            return rfc3339(columns.ms + start_ms)
         case "id":
             return _hexadecimal(columns.chance)
         case "user":  # in no order, and without a common prefix that would compress

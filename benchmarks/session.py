@@ -4,19 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
+from pathlib import Path
 from types import MappingProxyType
 
 from benchmarks.peers.catalog import PEERS
+from benchmarks.peers.ours.released import Released
 from benchmarks.peers.peer import Peer
-from benchmarks.stage import Stage, stage
+from benchmarks.stage import Stage, borrowed, stage
 from surecount.cli.console import err
 from surecount.errors import SurecountError
 
+RELEASED = "released"
+"""The name of the program in the checkout ``Session.released``."""
+
 
 class Session:
-    """Starts a stack when it is first needed, and keeps it until :meth:`close`."""
+    """Starts a stack when it is first needed, and keeps it until :meth:`close`.
 
-    def __init__(self) -> None:
+    - ``running``: the folder of a running stack to use instead, with the slots and settings that it has.
+    - ``released``: another checkout, whose surecount is compared, too.
+    """
+
+    def __init__(self, running: Path | None = None, released: Path | None = None) -> None:
+        self._running, self.released = running, released
         self._open = ExitStack()
         self._stage: Stage | None = None
         self._wanted: tuple[int, dict[str, str]] | None = None
@@ -28,14 +38,18 @@ class Session:
         """Return the stack. It is replaced if it has other slots or Flink settings."""
         if self._stage is None or self._wanted != (slots, dict(settings)):
             self.close()
-            self._stage, self._wanted = self._open.enter_context(stage(slots, settings)), (slots, dict(settings))
+            opening = borrowed(self._running) if self._running else stage(slots, settings)
+            self._stage, self._wanted = self._open.enter_context(opening), (slots, dict(settings))
         return self._stage
 
     def peer(self, name: str) -> Peer:
         """Return a program that is ready to start on the stack that :meth:`stage` returned last."""
         assert self._stage is not None
         if name not in self._peers:
-            peer = self._peers[name] = PEERS[name](self._stage)
+            peer = (
+                Released(self._stage, self.released) if self.released and name == RELEASED else PEERS[name](self._stage)
+            )
+            self._peers[name] = peer
             self._open.callback(peer.close)
             with err.status(f"preparing {name}"):
                 peer.prepare()

@@ -150,6 +150,13 @@ def stage(slots: int = 2, settings: Mapping[str, str] = MappingProxyType({}), **
 
 
 @contextmanager
+def borrowed(directory: Path) -> Iterator[Stage]:
+    """Use the running stack in ``directory``, and leave it running."""
+    with tempfile.TemporaryDirectory(prefix="surecount-bench-") as folder:
+        yield Stage(Stack(directory), Path(folder))
+
+
+@contextmanager
 def kafka_only(on: Stage, brokers: int = 1) -> Iterator[Stack]:
     """Start another Kafka cluster, and remove it at the end."""
     other = Stack(on.folder / "west", is_owned=True)

@@ -25,9 +25,14 @@ class FlinkPeer(Peer):
 
     stage: Stage
 
+    @property
+    def host(self) -> Stage:
+        """The stage whose Flink runs its jobs."""
+        return self.stage
+
     def cluster(self) -> Iterable[int]:
         """Return the pids of JobManagers, TaskManagers, and the servers that fork Python workers."""
-        return self.stage.processes("jobmanager", "taskmanager")
+        return self.host.processes("jobmanager", "taskmanager")
 
 
 @dataclass(frozen=True)

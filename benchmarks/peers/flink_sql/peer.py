@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from importlib import metadata
 from pathlib import Path
+from types import MappingProxyType
 
 import psutil
 
@@ -41,10 +43,10 @@ class FlinkSql(FlinkPeer):
         """Start a run. Raises SurecountError if Flink refuses it."""
         return running(self.stage, self.submit(work, "aggregate"))
 
-    def submit(self, work: Work, task: str) -> str:
-        """Submit the job of a task, ``aggregate`` or ``deduplicate``, and return its id.
+    def submit(self, work: Work, task: str, more: Mapping[str, object] = MappingProxyType({})) -> str:
+        """Submit the job of a task, ``aggregate``, ``deduplicate`` or ``meter``, and return its id.
 
-        Raises SurecountError with the end of the client's log.
+        ``more`` has what the task needs besides the work. Raises SurecountError with the end of the client's log.
         """
         log = self.stage.folder / f"flink-sql-{self.backend}.log"
         if not self._clients:
@@ -58,7 +60,7 @@ class FlinkSql(FlinkPeer):
                 )  # fmt: skip
         (client,), jars = self._clients, [jar.resolve().as_uri() for jar in formats.jars(work.shape)]
         print(
-            json.dumps({**asdict(work), "task": task, "backend": self.backend, "jars": jars}, default=str),
+            json.dumps({**asdict(work), **more, "task": task, "backend": self.backend, "jars": jars}, default=str),
             file=client.stdin,
             flush=True,
         )

@@ -34,7 +34,7 @@ def submit(url: str, work: Work) -> str:
     t = TableEnvironment.create(
         EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(configuration).build()
     )
-    *tables, insert = deduplicate(work) if work["task"] == "deduplicate" else aggregate(work)
+    *tables, insert = {"aggregate": aggregate, "deduplicate": deduplicate, "meter": meter}[work["task"]](work)
     for table in tables:
         t.execute_sql(table)
     return str(t.execute_sql(insert).get_job_client().get_job_id())
@@ -54,6 +54,8 @@ def settings(url: str, work: Work) -> dict[str, str]:
         "table.local-time-zone": "UTC",
         **({"pipeline.jars": ";".join(work["jars"])} if work["jars"] else {}),
         **({"table.exec.state.ttl": "1 h"} if work["task"] == "deduplicate" else {}),
+        **(AS_SURECOUNT if work["task"] == "meter" else {}),
+        **({"table.exec.state.ttl": work["ids_kept"], **FOR_LOOKUPS} if work.get("ids_kept") else {}),
     }
 
 
@@ -85,6 +87,41 @@ def deduplicate(work: Work) -> list[str]:
         """INSERT INTO clean SELECT specversion, id, source, type, subject, `time`, `data` FROM (
             SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM events
         ) WHERE place = 1""",
+    ]
+
+
+def meter(work: Work) -> list[str]:
+    """Return the statements of a meter, up to the present end of the topic. Results have the fields of surecount's.
+
+    ``types`` has the event type of each aggregate, or None for all. With ``ids_kept``, a duration, copies are removed.
+    """
+    fields = ["subject STRING", "`time` TIMESTAMP_LTZ(3)", "`data` ROW<tokens BIGINT>"]
+    fields += ["type STRING"] if any(work["types"].values()) else []
+    events = "SELECT * FROM source"
+    if work["ids_kept"]:
+        fields += ["source STRING", "id STRING", "arrived AS PROCTIME()"]
+        events = """SELECT * FROM (
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM source
+        ) WHERE place = 1"""
+    inserts = [
+        f"""INSERT INTO results
+            SELECT CAST('{name}' AS STRING), ROW(subject), window_start, window_end, events, ROW(tokens) FROM (
+                SELECT subject, window_start, window_end, COUNT(*) AS events, SUM(`data`.tokens) AS tokens
+                FROM TUMBLE(TABLE events, DESCRIPTOR(`time`), {interval(work["window_ms"])})
+                {f"WHERE type = '{kind}'" if kind else ""}
+                GROUP BY subject, window_start, window_end);"""
+        for name, kind in work["types"].items()
+    ]
+    return [
+        f"""CREATE TEMPORARY TABLE source ({", ".join(fields)},
+            WATERMARK FOR `time` AS `time` - {interval(work["out_of_orderness_ms"])})
+            WITH ({source(work)}, 'scan.bounded.mode' = 'latest-offset')""",
+        f"CREATE TEMPORARY VIEW events AS {events}",
+        f"""CREATE TEMPORARY TABLE results (`aggregate` STRING, `key` ROW<subject STRING>, `start` TIMESTAMP(3),
+            `end` TIMESTAMP(3), `count` BIGINT, `sum` ROW<tokens BIGINT>)
+            WITH ({sink(work)}, 'json.timestamp-format.standard' = 'ISO-8601')""",
+        # The planner gives the statements of a set one source and, if their columns have equal types, one sink.
+        f"EXECUTE STATEMENT SET BEGIN {' '.join(inserts)} END",
     ]
 
 
@@ -134,6 +171,10 @@ def select(work: Work, time: str, i: int) -> str:
         GROUP BY `{key(work, i)}`, window_start, window_end"""
 
 
+# surecount's jobs get these from flink-conf/, which this client does not read.
+AS_SURECOUNT = {"pipeline.object-reuse": "true", "execution.checkpointing.incremental": "true"}
+# Nearly every id is new. With a filter, RocksDB finds that out without reading its files.
+FOR_LOOKUPS = {"state.backend.rocksdb.use-bloom-filter": "true"}
 BINARY_COLUMNS = {
     "avro": """specversion STRING NOT NULL, id STRING NOT NULL, source STRING NOT NULL, type STRING NOT NULL,
         subject STRING NOT NULL, `time` TIMESTAMP(3) NOT NULL,

@@ -6,6 +6,7 @@ from dataclasses import asdict
 from datetime import datetime
 from decimal import Decimal
 from functools import cache
+from pathlib import Path
 
 import orjson
 
@@ -13,7 +14,7 @@ from benchmarks.binary_layouts import SCHEMAS
 from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
 from benchmarks.peers.peer import EVERYTHING, About, Result
 from benchmarks.peers.work import Work, key_fields
-from surecount import __version__
+from surecount import __version__, config
 from surecount.ops.submit import submit
 
 _SOURCE = """
@@ -67,9 +68,13 @@ class Ours(FlinkPeer):
 
     def start(self, work: Work) -> FlinkRun:
         """Start a run. Raises SurecountError if surecount or Flink refuses it."""
-        pipeline, file = self.stage.pipeline(work.results, self.toml(work))
-        job = submit(pipeline, file, self.stage.flink, self.stage.stack.flink_env(), parallelism=work.slots)
-        return running(self.stage, job)
+        _, file = self.stage.pipeline(work.results, self.toml(work))
+        return running(self.host, self.submit(file, "aggregate", slots=work.slots))
+
+    def submit(self, file: Path, job: str, *, slots: int = 1, bounded: bool = False) -> str:
+        """Submit a job of a pipeline file, ``ingest`` or ``aggregate``, and return its id. Raises SurecountError."""
+        pipeline, flink, environment = config.load(file), self.stage.flink, self.stage.stack.flink_env()
+        return submit(pipeline, file, flink, environment, job=pipeline.job(job), parallelism=slots, bounded=bounded)
 
     def toml(self, work: Work) -> str:
         """Return the pipeline file of a run, without name and ``[kafka]``."""

@@ -1,0 +1,1 @@
+"""The work of a usage meter: many customers, windows, aggregates and ids."""

@@ -1,0 +1,89 @@
+"""The benchmark ``meter``: compare surecount with Flink SQL on a meter's work, in alternating runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from benchmarks import compare
+from benchmarks.meter.records import Records
+from benchmarks.meter.runs import BoundedRun, jobs_of, measure
+from benchmarks.meter.workload import Workload
+from benchmarks.session import RELEASED, Session, check_names
+from surecount.cli.console import err, print_json
+from surecount.errors import SurecountError
+
+ROWS = {
+    "1": Workload("1: hourly", Records(3_000_000)),
+    "2": Workload("2: 12 aggregates", Records(3_000_000), by_type=True),
+    "3": Workload("3: 12 aggregates", Records(300_000), by_type=True),
+    "4": Workload("4: minutes", Records(100_000), minutes=1),
+    "5": Workload("5: ids", Records(3_000_000), with_ids=True),
+}
+PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap")
+_WARM_UP_EVENTS = 300_000
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What to compare. Without ``programs``: surecount and Flink SQL, and in the row with ids also that on the heap.
+
+    ``scale`` multiplies the numbers of events. ``limit_s`` is the longest time of a job.
+    """
+
+    rows: Sequence[str]
+    programs: Sequence[str] = ()
+    rounds: int = 3
+    scale: float = 1.0
+    limit_s: int = 300
+    warm_up: bool = True
+    profile: bool = False
+
+
+def run(session: Session, plan: Plan, to: Path, *, as_json: bool = False) -> None:
+    """Print each run, then a table of medians, which is also written to the folder ``to``; or all runs as JSON.
+
+    Raises SurecountError for an unknown row or program, and at the end if a run has failed or was wrong.
+    """
+    check_names(plan.rows, ROWS)
+    check_names(plan.programs, PROGRAMS)
+    runs: list[BoundedRun] = []
+    try:
+        for row in plan.rows:
+            for ran in _rounds(session, plan, ROWS[row].scaled(plan.scale)):
+                runs.append(ran)  # noqa: PERF402  # runs before an interrupt are kept
+    finally:
+        if as_json:
+            print_json([asdict(one) for one in runs])
+        else:
+            table = compare.table(runs, {one.peer: "exactly-once" for one in runs})
+            compare.keep(to, "meter", runs, "\n".join([table, *compare.profiles(runs)]))
+    if failed := [one.line() for one in runs if one.wrong]:
+        raise SurecountError("\n".join(failed), exit_code=1)
+
+
+def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun]:
+    """Run all rounds of a row, programs alternating. A program that fails is left out from then on."""
+    session.stage(1)
+    names = [*(plan.programs or PROGRAMS[: 3 if work.with_ids else 2]), *([RELEASED] if session.released else [])]
+    for name in names:
+        # Removing copies runs other code of the JVM than counting does.
+        if plan.warm_up and (kind := f"meter, {name}, ids: {work.with_ids}") not in session.warm:
+            small = Records(min(work.records.events, _WARM_UP_EVENTS))
+            _once(session, plan, "warm-up", name, Workload("hourly", small, with_ids=work.with_ids))
+            session.warm.add(kind)
+    for number in range(plan.rounds):
+        for name in list(names):
+            ran = _once(session, plan, f"round {number + 1}", name, work)
+            if ran.wrong:
+                names.remove(name)
+            yield ran
+
+
+def _once(session: Session, plan: Plan, when: str, name: str, work: Workload) -> BoundedRun:
+    peer = session.peer(name)
+    with jobs_of(peer, work) as jobs:
+        ran = measure(name, peer, work, jobs, plan.limit_s, profile=plan.profile)
+    err.print(f"{when}: {ran.line()}", highlight=False, soft_wrap=True, markup=False)
+    return ran

@@ -1,0 +1,68 @@
+"""What a meter counts, as a pipeline file."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from benchmarks.meter.records import DAYS, TYPE, Records
+
+AGGREGATE = "tokens_"
+"""What comes before the number of an aggregate in its name."""
+
+_SOURCE = """
+[source]
+topics = ["{topic}"]
+out_of_orderness = "5 s"
+{reading}
+
+[checkpoint]
+interval = "5 s"
+"""
+_WITH_IDS = f'format = "cloudevents"\nhorizon = "{DAYS} d"'
+_WITHOUT_IDS = 'event_time = { field = "time", unit = "rfc3339" }'
+_AGGREGATE = """
+[[aggregate]]
+name = "{name}"
+key = ["subject"]
+sum = [{{ field = "data.tokens", name = "tokens" }}]
+window = "{minutes} min"
+{where}
+"""
+
+
+@dataclass(frozen=True)
+class Workload:
+    """Count ``records``, and sum their tokens, for each customer and window of ``minutes``.
+
+    - ``by_type``: there is an aggregate for each event type, with a condition. Otherwise one counts all types.
+    - ``with_ids``: each event counts once. Otherwise each record counts, also a copy.
+    """
+
+    name: str
+    records: Records
+    minutes: int = 60
+    by_type: bool = False
+    with_ids: bool = False
+
+    @property
+    def aggregates(self) -> dict[str, str | None]:
+        """The event type that each aggregate counts, by its name; None for all types."""
+        if not self.by_type:
+            return {f"{AGGREGATE}0": None}
+        return {f"{AGGREGATE}{number}": f"{TYPE}{number}" for number in range(self.records.types)}
+
+    def scaled(self, factor: float) -> Workload:
+        """Return the same work with ``factor`` times the events, in the same three days."""
+        return replace(self, records=replace(self.records, events=max(1, round(self.records.events * factor))))
+
+    def toml(self) -> str:
+        """Return the pipeline file, without name and ``[kafka]``."""
+        source = _SOURCE.format(topic=self.records.topic, reading=_WITH_IDS if self.with_ids else _WITHOUT_IDS)
+        return source + "".join(
+            _AGGREGATE.format(
+                name=name,
+                minutes=self.minutes,
+                where=f'where = [{{ field = "type", equals = "{kind}" }}]' if kind else "",
+            )
+            for name, kind in self.aggregates.items()
+        )
