@@ -68,7 +68,12 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     )
     replayed = decode_batches(batches, DecodeReplayed(job.name, spec, topics.replay), replay_topics, "decode_replayed")
 
-    deduplicate = Deduplicate(job.name, pipeline.source.horizon, list_duplicates=topics.duplicates is not None)
+    deduplicate = Deduplicate(
+        job.name,
+        pipeline.source.horizon,
+        list_duplicates=topics.duplicates is not None,
+        remember_ms=pipeline.source.remember,
+    )
     admitted = (
         key_by_bucket(decoded.accepted, replayed.accepted)
         .process(deduplicate, ADMITTED)

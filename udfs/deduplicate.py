@@ -1,4 +1,4 @@
-"""Remove duplicate events by id, within the deduplication horizon, and all records with a void id."""
+"""Remove duplicate events by id, within ``source.horizon`` and ``source.remember``, and all records with a void id."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pyflink.datastream import RuntimeContext
 
 from surecount.engine import copies, flows, reasons, rejected, void_markers
 from surecount.engine.clean_rows import Records
-from surecount.engine.id_log import Bools, IdLog
+from surecount.engine.id_log import Bools, PagedIdLog
 from surecount.engine.ids import digests_of
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows
@@ -22,15 +22,15 @@ from surecount.udfs.worker import names_limit
 class Deduplicate(BucketState):
     """Keeps the id logs of this subtask's buckets in keyed state. Only the first record of an event passes."""
 
-    def __init__(self, job: str, horizon_ms: int, *, list_duplicates: bool) -> None:
+    def __init__(self, job: str, horizon_ms: int, *, list_duplicates: bool, remember_ms: int | None = None) -> None:
         """``job`` is written to rejects. With ``list_duplicates``, duplicates are written to their own topic."""
         self._job = job
-        self._horizon_ms = horizon_ms
+        self._horizon_ms, self._remember_ms = horizon_ms, remember_ms
         self._list_duplicates = list_duplicates
 
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
-        self._logs: dict[int, IdLog] = {}
+        self._logs: dict[int, PagedIdLog] = {}
         self._metrics = context.get_metrics_group()
         self._flows = Flows(self._metrics)
         self._counters: dict[tuple[str, str], Any] = {}
@@ -38,8 +38,9 @@ class Deduplicate(BucketState):
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         bucket, watermark = context.get_current_key(), context.timer_service().current_watermark()
+        self.enter(bucket)
         if bucket not in self._logs:
-            self._logs[bucket] = IdLog(self, self._horizon_ms)
+            self._logs[bucket] = PagedIdLog(self, self._horizon_ms, self._remember_ms)
         piece = bytes(value)
         if (void := void_markers.ids_in(piece)) is not None:
             self._logs[bucket].void(void)
@@ -55,8 +56,9 @@ class Deduplicate(BucketState):
         yield from (Row(CLEAN, block) for block in copies.blocks(clean, watermark))
         if admitted.too_old.any():
             self._flows.count(flows.REJECTED + reasons.BEYOND_HORIZON, int(admitted.too_old.sum()))
-            # After a restore, or with a longer horizon, the limit is not the watermark's.
-            forgotten = admitted.oldest if admitted.oldest > watermark - self._horizon_ms else None
+            # After a restore, or when ids are now kept for longer, the limit is not the watermark's.
+            kept_ms = self._remember_ms or self._horizon_ms
+            forgotten = admitted.oldest if admitted.oldest > watermark - kept_ms else None
             for part in arrived.filter(admitted.too_old).cut():
                 rejects = rejected.too_old(part, watermark, forgotten)
                 yield Row(TOO_OLD, rejected.block([rejects], self._job, rejected.HEADERS))

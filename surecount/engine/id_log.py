@@ -1,91 +1,52 @@
-"""The id log of one bucket: remembers event ids within the horizon, for exact deduplication.
+"""The id log of one bucket: decides exactly which records are duplicates, and which are too old.
 
-An id is a 128-bit hash (:mod:`surecount.engine.ids`). Ids are grouped in *slices* of event time, each an eighth of the
-horizon long. A slice is dropped when the watermark has passed its end by the horizon. The ids of a slice are in sorted
-*runs*. Runs of similar size are merged, so that there are few.
+An id is a 128-bit hash (:mod:`surecount.engine.ids`). Event time is cut into *slices*, each an eighth of the horizon
+long. An id is *within the horizon* until the watermark has passed the end of its slice by the horizon.
 
-State of a bucket, in a :class:`~surecount.engine.store.Store`:
+| ids | are found by | are in |
+|---|---|---|
+| within the horizon | their hash | :mod:`surecount.engine.id_sheets`, with the prefix ``i`` |
+| beyond it, within ``remember`` | event time and hash | :mod:`surecount.engine.id_archive`, once their sheet is due |
+| void, forever | their hash | sheets with the prefix ``v`` |
 
-- The *id manifest*: JSON ``{"v":2,"forgotten":ms,"slices":[[start,end,[[number,ids],…]],…]}``. Ids with event times
-  before ``forgotten`` are not known any more. It is stored because Flink's watermark starts again after a restore.
-- *Segments*: one per run, named ``start|end|number``. First come the ids, each as two little-endian words of 8 bytes,
-  sorted by the first word. Then come the *digests* of their records' values, 4 bytes each; 0 is unknown.
-- *Void ids* never expire. They are in the segment ``void``, without digests, and ``"void"`` in the manifest is their
-  number. Only such a manifest has ``"v":3``, so that a release that would forget them refuses it.
-
-Version 1 had no digests. Its segments are recognised by their length, and stay until they are merged or dropped.
-
-The first word of every id is in memory, 8 bytes each, so most new ids are recognised without reading the store. The
-second words confirm a match. They and the digests are in memory for the slices used last, and read again for others.
+The manifest is JSON: ``"v":4``, the fields of :class:`_Limits`, and the states of these three. The limits are stored
+because Flink's watermark starts again after a restore, and because the settings may change.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from bisect import bisect_right
 from dataclasses import dataclass, field
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 import orjson
 
+from surecount import _released
+from surecount.engine import id_migration
 from surecount.engine.arrow_columns import distinct
+from surecount.engine.id_archive import IdArchive
+from surecount.engine.id_rows import IdRows
+from surecount.engine.id_sheets import SHEET_IDS, IdSheets
 from surecount.engine.store import Store, UnknownVersionError
+
+__getattr__ = _released.names(id_log="IdLog VERSION VOID_VERSION Words")
 
 Ids = npt.NDArray[np.uint64]
 """``(n, 2)`` words."""
-Words = npt.NDArray[np.uint64]
 Digests = npt.NDArray[np.uint32]
 Int64s = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
 
-VERSION = 2
-VOID_VERSION = 3
+PAGED_VERSION = 4
 UNKNOWN = np.uint32(0)
 """In place of a digest."""
 NO_WATERMARK = -(1 << 63)
 
-_VOID = "void"
+_NEVER = 1 << 62
 _SLICES = 8
-_LOADED_SLICES = 3
-_MERGED_RUNS = 4
-
-
-@dataclass
-class _Rest:
-    """The second words and the digests of a run."""
-
-    second: Words
-    digests: Digests
-
-
-@dataclass
-class _Run:
-    """Sorted ids. ``rest`` is None while only the first words are in memory."""
-
-    number: int
-    first: Words
-    rest: _Rest | None
-
-    def __len__(self) -> int:
-        return len(self.first)
-
-
-@dataclass
-class _Slice:
-    start: int
-    end: int
-    runs: list[_Run] = field(default_factory=list)
-
-    @property
-    def key(self) -> tuple[int, int]:
-        return self.start, self.end
-
-    @property
-    def is_loaded(self) -> bool:
-        return all(run.rest is not None for run in self.runs)
-
-    def segment(self, number: int) -> str:
-        return f"{self.start}|{self.end}|{number}"
+_LISTED_ENDS = 256
 
 
 @dataclass(frozen=True)
@@ -102,228 +63,169 @@ class Admitted:
     oldest: int = 0
 
 
-class IdLog:
-    """The id log of one bucket. It must be the only writer of its store."""
+@dataclass
+class _Limits:
+    """What a log still knows, in ms of event time.
 
-    def __init__(self, store: Store, horizon_ms: int) -> None:
+    - ``forgotten``: slices that end by then are beyond the horizon.
+    - ``lost``: ids from before then may be deleted. Without ``remember``, it follows ``forgotten``.
+    - ``earliest``: no id from before then is held.
+    - ``ends``: the next ends of slices that have ids, in order. Further ones may lie anywhere up to ``unlisted``.
+    """
+
+    forgotten: int = 0
+    lost: int = 0
+    earliest: int = _NEVER
+    ends: list[int] = field(default_factory=list)
+    unlisted: int = 0
+
+    def note(self, ends: list[int]) -> None:
+        """Note that the slices with these ends have ids."""
+        self.ends = sorted({*self.ends, *ends})
+        if len(self.ends) > _LISTED_ENDS:
+            self.unlisted = max(self.unlisted, self.ends[-1])
+            del self.ends[_LISTED_ENDS:]
+
+    def forget(self, oldest: int) -> None:
+        """Forget the slices that end by ``oldest``. Time without ids is not forgotten, since nothing is missing."""
+        passed = bisect_right(self.ends, oldest)
+        self.forgotten = max(self.forgotten, min(oldest, self.unlisted), *self.ends[:passed])
+        del self.ends[:passed]
+
+
+class PagedIdLog:
+    """The id log of one bucket. It must be the only writer of its store. A log of an older version is migrated."""
+
+    def __init__(self, store: Store, horizon_ms: int, remember_ms: int | None = None) -> None:
         self._store = store
-        self._horizon_ms = horizon_ms
+        self._horizon_ms, self._remember_ms = horizon_ms, remember_ms
         self._width = max(1, horizon_ms // _SLICES)
-        self._forgotten = 0
-        self._void: _Run | None = None
-        self._slices = {slice_.key: slice_ for slice_ in self._read_manifest()}
-        # Slices whose second words are in memory, least recently used first.
-        self._loaded = [key for key, slice_ in self._slices.items() if slice_.is_loaded]
+        self._manifest = store.read_manifest()
+        content = {"v": PAGED_VERSION} if self._manifest is None else orjson.loads(self._manifest)
+        if (version := content["v"]) not in (*id_migration.OLD_VERSIONS, PAGED_VERSION):
+            raise UnknownVersionError(
+                f"the id log has version {version}; this code reads versions 1 to {PAGED_VERSION}"
+            )
+        state = content if version == PAGED_VERSION else {}
+        self._limits = _Limits(**state.get("limits", {}))
+        self._ids = IdSheets(store, "i", state.get("ids"))
+        self._void = IdSheets(store, "v", state.get("void"))
+        self._archive = IdArchive(store, state.get("archive"))
+        if version != PAGED_VERSION:
+            self._migrate(content)
 
     def void(self, ids: Ids) -> None:
         """Make every later record with one of these ids a duplicate, forever."""
-        if self._void is not None:
-            ids = np.concatenate([_words(self._store.read_segment(_VOID), len(self._void)), ids])
-            self._store.remove_segment(_VOID)
-        rows, is_first = _sorted(ids, np.arange(len(ids)))
-        if len(rows):
-            words = ids[rows[is_first]]
-            self._void = _void_run(words)
-            self._store.write_segment(_VOID, words.tobytes())
-            self._store.write_manifest(self._encode_manifest())
+        rows = IdRows.of(ids, 0, _NEVER, UNKNOWN)
+        is_known, _ = _compare(self._void.find(rows.first), rows, by_time=False)
+        self._void.add(rows[~is_known])
+        self._write_manifest()
 
     def admit(
         self, ids: Ids, time_ms: Int64s, watermark: int, replayed: Bools, digests: Digests | None = None
     ) -> Admitted:
         """Check records in order of arrival, and remember the ids of new ones, with the ``digests`` of their values.
 
-        Of several records with one id in a batch, the first is new. ``replayed`` records are never too old, nor are
-        those with a void id.
+        Of several records with one id in a batch, the first is new. Beyond the horizon and within ``remember``, only
+        records with the same event time are copies. ``replayed`` records are never too old, nor are those with a void
+        id.
         """
-        before = self._encode_manifest()
-        digests = np.full(len(ids), UNKNOWN) if digests is None else digests
-        oldest = max(watermark - self._horizon_ms if watermark > NO_WATERMARK else 0, self._forgotten)
-        self._forget(oldest)
-        too_old = (time_ms < oldest) & ~replayed
-        is_candidate = ~too_old
-        if self._void is not None:
-            void, _ = _confirmed(self._void, ids[:, 1], *_find(self._void, ids[:, 0]))
-            too_old[void] = is_candidate[void] = False
-        rows, is_first = _sorted(ids, np.flatnonzero(is_candidate))
-        firsts = rows[is_first]
-        first, second = ids[:, 0][firsts], ids[:, 1][firsts]
-        is_known, stored = self._known(first, second)
-        new = firsts[~is_known]
-        duplicate, differs = ~too_old, np.zeros(len(ids), bool)
-        duplicate[new] = False
-        if duplicate.any():
-            expected = np.where(is_known, stored, digests[firsts])[np.cumsum(is_first) - 1]
-            differs[rows] = (digests[rows] != expected) & (expected != UNKNOWN) & (digests[rows] != UNKNOWN)
-        self._remember(first[~is_known], second[~is_known], digests[new], time_ms[new], oldest)
-        if (manifest := self._encode_manifest()) != before:
-            self._store.write_manifest(manifest)
+        horizon, oldest = self._advance(watermark, len(ids))
+        ends = (time_ms // self._width + 1) * self._width
+        rows = IdRows.of(ids, time_ms, ends, UNKNOWN if digests is None else digests)
+        duplicate, differs = np.zeros((2, len(rows)), bool)
+        if self._void:
+            duplicate = _is_among(self._void.find(rows.first), rows)
+        too_old = (time_ms < oldest) & ~replayed & ~duplicate
+        is_open, is_old = ~(too_old | duplicate), (oldest <= time_ms) & (time_ms < horizon)
+        for chosen, check in ((is_open & ~is_old, self._check_recent), (is_open & is_old, self._check_old)):
+            if chosen.any():
+                arrived = rows if chosen.all() else rows[chosen]
+                is_copy, expected = check(arrived)
+                duplicate[chosen] = is_copy
+                differs[chosen] = (arrived.digests != expected) & (expected != UNKNOWN) & (arrived.digests != UNKNOWN)
+                self._add(arrived[~is_copy], horizon)
+        self._write_manifest()
         return Admitted(duplicate, too_old, differs, oldest)
 
-    def _known(self, first: Words, second: Words) -> tuple[Bools, Digests]:
-        """Return which of the sorted ids are remembered, and their digests."""
-        is_known, digests = np.zeros(len(first), bool), np.full(len(first), UNKNOWN)
-        for slice_ in list(self._slices.values()):
-            matches = [_find(run, first) for run in slice_.runs]
-            if any(len(rows) for rows, _ in matches):
-                self._load(slice_)
-                for run, match in zip(slice_.runs, matches, strict=True):
-                    assert run.rest is not None
-                    rows, at = _confirmed(run, second, *match)
-                    is_known[rows], digests[rows] = True, run.rest.digests[at]
-        return is_known, digests
+    def _advance(self, watermark: int, records: int) -> tuple[int, int]:
+        """Follow the watermark. Returns the earliest event times that are within the horizon, and not too old.
 
-    def _remember(self, first: Words, second: Words, digests: Digests, time_ms: Int64s, oldest: int) -> None:
-        numbers = time_ms // self._width
-        for number in distinct(numbers):
-            start, end = number * self._width, (number + 1) * self._width
-            if end <= oldest:
-                # Replayed records from before the horizon. Their ids are not kept, so copies must stay too old.
-                self._forgotten = max(self._forgotten, end)
-                continue
-            slice_ = self._slices.setdefault((start, end), _Slice(start, end))
-            self._load(slice_)
-            chosen = numbers == number
-            self._add(slice_, first[chosen], _Rest(second[chosen], digests[chosen]))
-
-    def _add(self, slice_: _Slice, first: Words, rest: _Rest) -> None:
-        """Add sorted ids as a new run. The last runs are merged into it if several are of similar size."""
-        number = 1 + max((run.number for run in slice_.runs), default=-1)
-        size, merged = len(first), 0
-        while True:
-            similar = 0
-            for run in reversed(slice_.runs[: len(slice_.runs) - merged]):
-                if len(run) > _MERGED_RUNS * size:
-                    break
-                similar += 1
-            if similar < _MERGED_RUNS - 1:
-                break
-            size += sum(
-                len(run) for run in slice_.runs[len(slice_.runs) - merged - similar : len(slice_.runs) - merged]
-            )
-            merged += similar
-        self._replace(slice_, len(slice_.runs) - merged, _Run(number, first, rest))
-
-    def _replace(self, slice_: _Slice, keep: int, new: _Run) -> None:
-        """Merge ``new`` with the runs from index ``keep`` on, in memory and in the store."""
-        old = slice_.runs[keep:]
-        if old:
-            runs = [*old, new]
-            first = np.concatenate([run.first for run in runs])
-            rests = [run.rest for run in runs if run.rest is not None]
-            second, digests = np.concatenate([r.second for r in rests]), np.concatenate([r.digests for r in rests])
-            order = np.argsort(first, kind="stable")
-            new = _Run(new.number, first[order], _Rest(second[order], digests[order]))
-        self._store.write_segment(slice_.segment(new.number), _encode(new))
-        for run in old:
-            self._store.remove_segment(slice_.segment(run.number))
-        slice_.runs[keep:] = [new]
-
-    def _load(self, slice_: _Slice) -> None:
-        """Load the second words of a slice. If too many are loaded, unload the least recently used slice."""
-        if slice_.key in self._loaded:
-            self._loaded.remove(slice_.key)
+        The work is in proportion to the ``records`` of the batch. After a leap of the watermark, later batches finish.
+        """
+        limits, sheets = self._limits, 2 + 2 * records // SHEET_IDS
+        horizon = oldest = max(watermark - self._horizon_ms, limits.forgotten, limits.lost)
+        limits.forget(horizon)
+        if self._remember_ms is None:
+            limits.lost = max(limits.lost, limits.forgotten)
         else:
-            for run in slice_.runs:
-                run.rest = _read_rest(self._store.read_segment(slice_.segment(run.number)), len(run))
-        self._loaded.append(slice_.key)
-        if len(self._loaded) > _LOADED_SLICES:
-            self._unload(self._slices[self._loaded.pop(0)])
+            passed = (watermark - self._remember_ms) // self._width * self._width
+            if limits.earliest < passed:
+                limits.lost = limits.earliest = max(limits.lost, passed)
+            oldest = max(watermark - self._remember_ms, limits.lost)
+        for rows in self._ids.retire(limits.forgotten, sheets, is_wanted=limits.lost < limits.forgotten):
+            self._archive.add(rows, limits.lost)
+        self._archive.delete_before(limits.lost)
+        return horizon, oldest
 
-    def _unload(self, slice_: _Slice) -> None:
-        """Merge the runs of a slice into one, and drop its second words from memory."""
-        if len(slice_.runs) > 1:
-            last = slice_.runs.pop()
-            self._store.remove_segment(slice_.segment(last.number))
-            self._replace(slice_, 0, _Run(last.number + 1, last.first, last.rest))
-        for run in slice_.runs:
-            run.rest = None
+    def _check_recent(self, rows: IdRows) -> tuple[Bools, Ids]:
+        known = self._ids.find(rows.first)
+        return _compare(known[known.end > self._limits.forgotten], rows, by_time=False)
 
-    def _forget(self, oldest: int) -> None:
-        for key, slice_ in list(self._slices.items()):
-            if slice_.end <= oldest:
-                self._forgotten = max(self._forgotten, slice_.end)
-                for run in slice_.runs:
-                    self._store.remove_segment(slice_.segment(run.number))
-                del self._slices[key]
-                if key in self._loaded:
-                    self._loaded.remove(key)
+    def _check_old(self, rows: IdRows) -> tuple[Bools, Ids]:
+        known = IdRows.joined([self._ids.find(rows.first), self._archive.find(rows)])
+        is_copy, expected = _compare(known, rows, by_time=True)
+        for start, end in known.untimed_slices():
+            of_slice = known[(known.time == ~start) & (known.end == end)]
+            inside = np.flatnonzero((start <= rows.time) & (rows.time < end))
+            earliest = _earliest(of_slice, rows[inside], by_time=False)
+            is_known = earliest < len(of_slice)
+            is_copy[inside[is_known]], expected[inside[is_known]] = True, of_slice.digests[earliest[is_known]]
+        return is_copy, expected
 
-    def _read_manifest(self) -> Iterator[_Slice]:
-        data = self._store.read_manifest()
-        if data is None:
+    def _add(self, rows: IdRows, horizon: int) -> None:
+        if not len(rows):
             return
-        content = orjson.loads(data)
-        if (version := content["v"]) not in (1, VERSION, VOID_VERSION):
-            raise UnknownVersionError(f"the id log has version {version}; this code reads versions 1 to {VOID_VERSION}")
-        self._forgotten = content["forgotten"]
-        if version == VOID_VERSION:
-            self._void = _void_run(_words(self._store.read_segment(_VOID), content[_VOID]))
-        for start, end, runs in content["slices"]:
-            slice_ = _Slice(start, end)
-            for number, count in runs:
-                words = _words(self._store.read_segment(slice_.segment(number)), count)
-                slice_.runs.append(_Run(number, words[:, 0].copy(), None))
-            yield slice_
+        limits = self._limits
+        limits.earliest = min(limits.earliest, int(rows.time.min()))
+        if (is_beyond := rows.end <= horizon).any():
+            # Their copies must not pass for recent ones, even when a restore has lost the watermark.
+            beyond, rows = rows[is_beyond], rows[~is_beyond]
+            limits.forgotten = max(limits.forgotten, int(beyond.end.max()))
+            if self._remember_ms is None:
+                limits.lost = max(limits.lost, limits.forgotten)
+            self._archive.add(beyond, limits.lost)
+        limits.note(distinct(rows.end))
+        self._ids.add(rows)
 
-    def _encode_manifest(self) -> bytes:
-        slices = [
-            [slice_.start, slice_.end, [[run.number, len(run)] for run in slice_.runs]]
-            for slice_ in self._slices.values()
-        ]
-        void = {} if self._void is None else {"v": VOID_VERSION, _VOID: len(self._void)}
-        return orjson.dumps({"v": VERSION, "forgotten": self._forgotten, "slices": slices} | void)
+    def _migrate(self, old: dict[str, Any]) -> None:
+        self._limits.forgotten = self._limits.lost = old["forgotten"]
+        self._limits.earliest = min((start for start, _, _ in old["slices"]), default=_NEVER)
+        self._limits.note([end for _, end, _ in old["slices"]])
+        for rows in id_migration.take_ids(self._store, old):
+            self._ids.add(rows)
+        for rows in id_migration.take_void_ids(self._store, old, _NEVER):
+            self._void.add(rows)
+        self._write_manifest()
 
-
-def _void_run(words: Ids) -> _Run:
-    return _Run(0, words[:, 0].copy(), _Rest(words[:, 1].copy(), np.zeros(0, np.uint32)))
-
-
-def _encode(run: _Run) -> bytes:
-    assert run.rest is not None
-    return b"".join([np.stack([run.first, run.rest.second], axis=1).data, run.rest.digests.data])
-
-
-def _words(segment: bytes, count: int) -> Ids:
-    return np.frombuffer(segment, "<u8", 2 * count).reshape(-1, 2)
+    def _write_manifest(self) -> None:
+        states = {"ids": self._ids.state(), "void": self._void.state(), "archive": self._archive.state()}
+        manifest = orjson.dumps({"v": PAGED_VERSION, "limits": self._limits} | states)
+        if manifest != self._manifest:
+            self._store.write_manifest(manifest)
+            self._manifest = manifest
 
 
-def _read_rest(segment: bytes, count: int) -> _Rest:
-    words = _words(segment, count)
-    has_digests = len(segment) > words.nbytes
-    digests = np.frombuffer(segment, "<u4", count, words.nbytes).copy() if has_digests else np.full(count, UNKNOWN)
-    return _Rest(words[:, 1].copy(), digests)
+def _earliest(known: IdRows, rows: IdRows, *, by_time: bool) -> Int64s:
+    """Return for each of ``rows`` the first equal row, counting the ``known`` ones first."""
+    return IdRows.joined([known, rows]).earliest_equal(by_time=by_time)[len(known) :]
 
 
-def _sorted(ids: Ids, rows: Int64s) -> tuple[Int64s, Bools]:
-    """Sort rows by id, and those of one id by arrival. Also return which are the first of their id."""
-    rows = rows[np.argsort(ids[:, 0][rows])]
-    first, is_first = ids[:, 0][rows], np.ones(len(rows), bool)
-    # Sorting by several columns is slow, so only rows that share their first word take part.
-    shared = np.flatnonzero(first[1:] == first[:-1]) + 1
-    if len(shared):
-        is_tied = np.zeros(len(rows), bool)
-        is_tied[shared] = is_tied[shared - 1] = True
-        tied = rows[is_tied]
-        rows[is_tied] = tied[np.lexsort((tied, ids[:, 1][tied], first[is_tied]))]
-        is_first[shared] = ids[:, 1][rows[shared]] != ids[:, 1][rows[shared - 1]]
-    return rows, is_first
+def _is_among(known: IdRows, rows: IdRows) -> Bools:
+    return _earliest(known, rows, by_time=False) < len(known) if len(known) else np.zeros(len(rows), bool)
 
 
-def _find(run: _Run, first: Words) -> tuple[Int64s, Int64s]:
-    """Return the rows whose first words are in the run, and the first position of each."""
-    at = np.searchsorted(run.first, first)
-    rows = np.flatnonzero(run.first.take(at, mode="clip") == first)
-    return rows, at[rows]
-
-
-def _confirmed(run: _Run, second: Words, rows: Int64s, at: Int64s) -> tuple[Int64s, Int64s]:
-    """Narrow the result of :func:`_find` to the ids whose second words are equal, too."""
-    assert run.rest is not None
-    is_equal = run.rest.second[at] == second[rows]
-    # Different ids may share the first word. They are adjacent, in any order.
-    for match in np.flatnonzero(~is_equal):
-        end = np.searchsorted(run.first, run.first[at[match]], "right")
-        if len(equal := np.flatnonzero(run.rest.second[at[match] : end] == second[rows[match]])):
-            at[match] += equal[0]
-            is_equal[match] = True
-    return rows[is_equal], at[is_equal]
+def _compare(known: IdRows, rows: IdRows, *, by_time: bool) -> tuple[Bools, Ids]:
+    """Return which rows are copies of a known or an earlier one, and for each row the digest of its first."""
+    earliest = _earliest(known, rows, by_time=by_time)
+    return earliest != np.arange(len(rows)) + len(known), np.concatenate([known.digests, rows.digests])[earliest]

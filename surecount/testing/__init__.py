@@ -32,7 +32,7 @@ from surecount.engine.combine import combine
 from surecount.engine.decode import Batch, Columns, Decoder
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.headers import PREFIX
-from surecount.engine.id_log import IdLog
+from surecount.engine.id_log import PagedIdLog
 from surecount.engine.ids import of_fields, of_origins
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.engine.spec import Spec
@@ -212,7 +212,8 @@ class _Simulation:
             pipeline.spec(), max_result_bytes=limit, max_copy_bytes=limit if pipeline.has_ingest else None
         )
         self._decode = Decoder(self._spec)
-        self._ids = IdLog(_MemoryStore(), pipeline.source.horizon) if pipeline.has_ingest else None
+        source = pipeline.source
+        self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember) if pipeline.has_ingest else None
         self._windows = WindowLog(self._spec, _MemoryStore())
         self._watermark = NO_WATERMARK
         self._processed = 0

@@ -1,4 +1,7 @@
-"""The log of event ids in keyed state, against a plain dictionary of ids and event times."""
+"""The log of event ids in keyed state, against a plain dictionary of ids and event times.
+
+``IdLog`` is the log of the releases. Its tests stay, because it is the oracle of ``test_id_pages.py``.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from surecount.engine.id_log import NO_WATERMARK, IdLog
+from surecount.engine.id_log import NO_WATERMARK, IdLog, PagedIdLog
 from surecount.engine.ids import digests_of, of_fields
 from surecount.engine.store import UnknownVersionError
 from tests.support.examples import examples, full_suite_only
@@ -67,7 +70,7 @@ class Model:
         return verdicts
 
 
-def admit(log: IdLog, batch: list[tuple[tuple[int, int], int, bool]], watermark: int) -> list[str]:
+def admit(log: PagedIdLog, batch: list[tuple[tuple[int, int], int, bool]], watermark: int) -> list[str]:
     ids = np.array([event for event, _, _ in batch], np.uint64).reshape(-1, 2)
     times = np.array([time for _, time, _ in batch], np.int64)
     replayed = np.array([flag for _, _, flag in batch], bool)
@@ -93,12 +96,12 @@ STEP = st.tuples(
 @example([(0, [((0, n), n * 13 % 300, False)], False) for n in range(25)])
 def test_duplicates_within_the_horizon_are_found_also_after_restarts(steps: list[tuple[int, list, bool]]) -> None:  # type: ignore[type-arg]
     store, model = MemoryStore(), Model()
-    log = IdLog(store, HORIZON)
+    log = PagedIdLog(store, HORIZON)
     watermark = 0
     for advance, entries, restart in steps:
         watermark += advance
         if restart:
-            log = IdLog(store, HORIZON)
+            log = PagedIdLog(store, HORIZON)
         # A copy has its event's time.
         batch = [(event, model.known.get(event, max(0, watermark + ahead)), flag) for event, ahead, flag in entries]
         times: dict[tuple[int, int], int] = {}
@@ -149,7 +152,7 @@ def test_memory_and_writes_stay_small() -> None:
 
 
 def test_the_first_copy_in_a_batch_is_new_and_replayed_records_are_never_too_old() -> None:
-    log = IdLog(MemoryStore(), HORIZON)
+    log = PagedIdLog(MemoryStore(), HORIZON)
     one, two = (1, 2), (1, 3)
     batch = [(one, 5, False), (two, 5, False), (one, 5, False)]
     assert admit(log, batch, NO_WATERMARK) == ["new", "new", "duplicate"]
@@ -161,25 +164,25 @@ def test_the_first_copy_in_a_batch_is_new_and_replayed_records_are_never_too_old
 
 def test_known_ids_are_kept_when_the_horizon_changes() -> None:
     store = MemoryStore()
-    admit(IdLog(store, HORIZON), [((1, 1), 1000, False)], 900)
-    longer = IdLog(store, 10 * HORIZON)
+    admit(PagedIdLog(store, HORIZON), [((1, 1), 1000, False)], 900)
+    longer = PagedIdLog(store, 10 * HORIZON)
     assert admit(longer, [((1, 1), 1000, False), ((2, 2), 1000, False)], 5000) == ["duplicate", "new"]
-    shorter = IdLog(store, HORIZON // 2)
+    shorter = PagedIdLog(store, HORIZON // 2)
     assert admit(shorter, [((2, 2), 5000, False)], 5000) == ["new"]
 
 
 def test_a_log_of_another_version_is_refused() -> None:
     store = MemoryStore()
-    store.manifest = b'{"v":4,"forgotten":0,"slices":[]}'
-    with pytest.raises(UnknownVersionError, match="version 4; this code reads versions 1 to 3"):
-        IdLog(store, HORIZON)
+    store.manifest = b'{"v":5}'
+    with pytest.raises(UnknownVersionError, match="version 5; this code reads versions 1 to 4"):
+        PagedIdLog(store, HORIZON)
 
 
 ADA_AND_BOB = bytes.fromhex("93ff3b2c3682a669691d4463952c802f015e9a65c58149761403c0c40f49b8e5")
 """The segment that version 1 wrote for these two ids."""
 
 
-def verdicts(log: IdLog, **values: str) -> list[str]:
+def verdicts(log: PagedIdLog, **values: str) -> list[str]:
     """Admit records of the event time 1,000, by id and value."""
     ids, digests = of_fields([_strings(*values)]), digests_of(_strings(*values.values()).cast(pa.binary()))
     admitted = log.admit(ids, np.full(len(ids), 1000), 500, np.zeros(len(ids), bool), digests)
@@ -208,10 +211,10 @@ def test_ids_of_version_1_are_known_and_their_values_are_not() -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_a_duplicate_differs_if_its_digest_is_not_that_of_the_first_record(seed: int) -> None:
     random_, store = np.random.default_rng(seed), MemoryStore()
-    log, firsts = IdLog(store, HORIZON), {}
+    log, firsts = PagedIdLog(store, HORIZON), {}
     for step in range(60):
         if step % 7 == 0:
-            log = IdLog(store, HORIZON)
+            log = PagedIdLog(store, HORIZON)
         ids, digests = random_.integers(0, 25, (30, 2), np.uint64), random_.integers(1, 3, 30, np.uint32)
         admitted = log.admit(ids, random_.integers(0, HORIZON, 30), 0, np.zeros(30, bool), digests)
         pairs = zip(map(tuple, ids.tolist()), digests.tolist(), strict=True)
@@ -220,9 +223,9 @@ def test_a_duplicate_differs_if_its_digest_is_not_that_of_the_first_record(seed:
 
 def test_a_copy_of_a_replayed_old_record_stays_too_old_after_a_restore_and_with_a_longer_horizon() -> None:
     store = MemoryStore()
-    assert admit(IdLog(store, HORIZON), [((1, 1), 1000, True)], 5000) == ["new"]
-    assert admit(IdLog(store, HORIZON), [((1, 1), 1000, False)], NO_WATERMARK) == ["too old"]
-    assert admit(IdLog(store, 100 * HORIZON), [((1, 1), 1000, False)], 5000) == ["too old"]
+    assert admit(PagedIdLog(store, HORIZON), [((1, 1), 1000, True)], 5000) == ["new"]
+    assert admit(PagedIdLog(store, HORIZON), [((1, 1), 1000, False)], NO_WATERMARK) == ["too old"]
+    assert admit(PagedIdLog(store, 100 * HORIZON), [((1, 1), 1000, False)], 5000) == ["too old"]
 
 
 def _strings(*values: str) -> pa.Array:
@@ -231,9 +234,9 @@ def _strings(*values: str) -> pa.Array:
 
 def test_a_restore_without_a_watermark_does_not_make_old_copies_new() -> None:
     store = MemoryStore()
-    log = IdLog(store, HORIZON)
+    log = PagedIdLog(store, HORIZON)
     assert admit(log, [((1, 1), 1000, False)], 900) == ["new"]
     assert admit(log, [((2, 2), 5000, False)], 5000) == ["new"]
-    restored = IdLog(store, HORIZON)
+    restored = PagedIdLog(store, HORIZON)
     batch = [((1, 1), 1000, False), ((2, 2), 5000, False), ((3, 3), 1200, False)]
     assert admit(restored, batch, NO_WATERMARK) == ["too old", "duplicate", "new"]

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from surecount.engine.headers import REPLAYED_HEADER, VOID_HEADER
-from surecount.engine.id_log import IdLog
+from surecount.engine.id_log import PagedIdLog
 from surecount.engine.spec import Aggregate, EventTime, Field, Spec
 from tests.support.blocks import read_copies, read_rejects
 from tests.support.record_batches import Sent, batch, opened
@@ -81,7 +81,7 @@ def test_a_record_that_is_no_valid_marker_is_rejected(headers: Any) -> None:
 @pytest.mark.parametrize("seed", range(5))
 def test_void_ids_outlive_the_horizon_and_restores_and_change_nothing_else(seed: int) -> None:
     rng, store, void = random.Random(seed), MemoryStore(), set[tuple[int, int]]()
-    log, without_voids = IdLog(store, HORIZON), IdLog(MemoryStore(), HORIZON)
+    log, without_voids = PagedIdLog(store, HORIZON), PagedIdLog(MemoryStore(), HORIZON)
     # Many ids share their first word.
     ids = [(first, second) for first in range(8) for second in range(5)]
     for watermark in range(1_000, 9_000, 200):
@@ -89,16 +89,19 @@ def test_void_ids_outlive_the_horizon_and_restores_and_change_nothing_else(seed:
             void.update(more := rng.choices(ids, k=2))
             log.void(np.array(more, np.uint64))
         if rng.random() < 0.3:
-            log = IdLog(store, HORIZON)
+            log = PagedIdLog(store, HORIZON)
         records = [(rng.choice(ids), watermark + rng.randint(-1_000, 100), rng.random() < 0.2) for _ in range(12)]
         others = iter(admit(without_voids, [record for record in records if record[0] not in void], watermark))
         expected = ["duplicate" if record[0] in void else next(others) for record in records]
         assert admit(log, records, watermark) == expected
-        assert json.loads(store.manifest or b'{"v":2}')["v"] == (3 if void else 2)
+        assert json.loads(store.manifest)["v"] == 4, "releases that would forget void ids must refuse the log"
 
 
 def test_the_stored_form_of_void_ids() -> None:
     store = MemoryStore()
     store.manifest = b'{"v":3,"forgotten":0,"slices":[],"void":1}'
     store.segments["void"] = bytes([7, *[0] * 7, 9, *[0] * 7])
-    assert admit(IdLog(store, HORIZON), [((7, 9), 0, False), ((7, 8), 0, False)], 5_000) == ["duplicate", "too old"]
+    assert admit(PagedIdLog(store, HORIZON), [((7, 9), 0, False), ((7, 8), 0, False)], 5_000) == [
+        "duplicate",
+        "too old",
+    ]
