@@ -13,6 +13,9 @@ An event with a void id needs no clean record: all its records that came after t
 A record came beyond the horizon if its watermark is later than the previous clean record's event time plus the horizon.
 Clean records of an event are ordered by watermark (none comes first), then by event time.
 
+With ``source.remember``, a record that is itself older than the horizon is compared by id and event time. So it may
+follow a clean record with another time, but none with the same. Ingest may not reject a record whose id it must hold.
+
 Outputs keep the key, the value, the Kafka timestamp and the producer's headers of the raw record.
 """
 
@@ -107,7 +110,9 @@ class RawRecords:
 class IngestJudge:
     """Compares what ingest wrote with all raw records.
 
-    Takes over the columns of ``raw``, and needs 10 more bytes for each record.
+    Takes over the columns of ``raw``, and needs 10 more bytes for each record. With ``source.remember``, ``held_from``
+    is the event time from which ingest must know all ids. :mod:`surecount.audit.held_ids` gives it, and the
+    ``earlier_horizons``.
     """
 
     def __init__(
@@ -118,7 +123,10 @@ class IngestJudge:
         horizon_ms: int,
         has_duplicates_topic: bool,
         deleted: Deleted = NOTHING_DELETED,
+        held_from: int | None = None,
+        earlier_horizons: Sequence[tuple[int, int]] = (),
     ) -> None:
+        self.held_from = held_from
         self.beyond_horizon = 0
         """Records that ingest rejected as ``beyond_horizon``."""
         self.given_up: list[tuple[str, str, str | None]] = []
@@ -132,7 +140,7 @@ class IngestJudge:
         self._raw = raw
         self._differences = differences
         self._pathway_partitions = raw.pathway_partitions
-        self._horizon_ms = horizon_ms
+        self._horizon_ms, self._earlier_horizons = horizon_ms, earlier_horizons
         self._has_duplicates_topic = has_duplicates_topic
         self._written: dict[int, Counter[str]] = {topic: Counter() for topic in _TOPICS}
         columns = raw.columns.sorted()
@@ -171,8 +179,13 @@ class IngestJudge:
 
     def find_rejects(self, origins: Sequence[int], contents: Sequence[int], reasons: Sequence[str]) -> None:
         """Add rejects of ingest."""
-        self._match(_REJECTS, origins, contents, reasons)
+        positions = self._match(_REJECTS, origins, contents, reasons)
         self.beyond_horizon += reasons.count(BEYOND_HORIZON)
+        if self.held_from is not None:
+            too_old = positions[(positions >= 0) & np.array([reason == BEYOND_HORIZON for reason in reasons], bool)]
+            held = too_old[self._times[too_old] >= self.held_from]
+            detail = f"is in rejects as {BEYOND_HORIZON}, but ingest must still know the ids of its event time"
+            self._differences.add_all(held.tolist(), lambda at: self._difference("reject_unexpected", at, detail))
 
     def find_duplicates(self, origins: Sequence[int], contents: Sequence[int]) -> None:
         """Add records of the duplicates topic."""
@@ -259,16 +272,41 @@ class IngestJudge:
 
     def _judge_repeated(self, before: Positions, after: Positions) -> None:
         """Judge clean records ``after`` earlier ones of the same events (``before``)."""
-        is_beyond = self._watermarks[after] > self._times[before] + self._horizon_ms
-        is_beyond |= self._replayed[after]
-        self.counted_again += int(is_beyond.sum())
-        earlier = dict(zip(after[~is_beyond].tolist(), before[~is_beyond].tolist(), strict=True))
+        is_beyond = self._is_beyond(before, after) | self._replayed[after]
+        earlier: dict[int, int] = {}
+        if self.held_from is not None:
+            is_beyond |= (self._times[after] != self._times[before]) & self._is_beyond(after, after)
+            earlier = self._repeated_times(np.union1d(before, after), self.held_from)
+        earlier |= dict(zip(after[~is_beyond].tolist(), before[~is_beyond].tolist(), strict=True))
+        self.counted_again += len(after) - len(earlier)
 
         def doubled(position: int) -> Difference:
             detail = f"is in clean, but clean already has a record of its event: {self._name(earlier[position])}"
             return self._difference("clean_doubled", position, detail)
 
         self._differences.add_all(list(earlier), doubled)
+
+    def _is_beyond(self, records: Positions, clean: Positions) -> npt.NDArray[np.bool_]:
+        """Whether the event times of ``records`` may have been beyond the horizon when ingest wrote ``clean``."""
+        times, watermarks = self._times[records], self._watermarks[clean]
+        is_beyond = watermarks > times + self._horizon_ms
+        for horizon_ms, until in self._earlier_horizons:
+            is_beyond |= (times < until) & (watermarks > times + horizon_ms)
+        return is_beyond
+
+    def _repeated_times(self, clean: Positions, held_from: int) -> dict[int, int]:
+        """The clean records that repeat the id and the event time of another, each with that one.
+
+        Only a replay gets past ingest with an event time whose ids are forgotten.
+        """
+        clean = clean[
+            np.lexsort((self._replayed[clean], self._watermarks[clean], self._times[clean], self._ids[clean]))
+        ]
+        before, after = clean[:-1], clean[1:]
+        is_same = (self._ids[before] == self._ids[after]) & (self._times[before] == self._times[after])
+        is_unchecked = (self._replayed[before] | self._replayed[after]) & (self._times[after] < held_from)
+        is_doubled = is_same & ~is_unchecked
+        return dict(zip(after[is_doubled].tolist(), before[is_doubled].tolist(), strict=True))
 
     def _match(
         self, topic: int, origins: Sequence[int], contents: Sequence[int], reasons: Sequence[str] | None = None

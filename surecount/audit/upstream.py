@@ -14,6 +14,7 @@ from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
+from surecount.audit.held_ids import earlier_horizons, held_from
 from surecount.audit.ingest import BEYOND_HORIZON, IngestJudge, RawRecords
 from surecount.audit.markers import Markers, id_digest
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
@@ -85,7 +86,7 @@ class Upstream:
         self._has_kafka = open_reader is None
         self._pipeline = pipeline
         self._evidence = evidence
-        self._versions = versions or [ConfigVersion(pipeline)]
+        self._versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
         self._timeout_s = timeout_s
         self._on_progress = on_progress
         self._open_reader = open_reader or self._open_topics
@@ -102,7 +103,7 @@ class Upstream:
         raw_intake = _RawIntake(pipeline, self._versions, raw, beginnings, differences, markers)
         self._read(pipeline.kafka, cut.sources, raw_intake.take, progress)
         self._check_markers(markers, cut, differences)
-        horizon_ms: int = pipeline.source.horizon
+        horizon_ms: int = self._versions[-1].pipeline.source.horizon
         has_duplicates_topic = pipeline.topics.duplicates is not None
         judge = IngestJudge(
             raw,
@@ -110,6 +111,8 @@ class Upstream:
             horizon_ms=horizon_ms,
             has_duplicates_topic=has_duplicates_topic,
             deleted=self._deleted(cut, clean_read, beginnings),
+            held_from=held_from(self._versions, cut.at_ms),
+            earlier_horizons=earlier_horizons(self._versions, cut.at_ms),
         )
         take = OutputIntake(pipeline, judge, raw_intake, pathway_partitions, differences).take
         # Clean is read first. A record that is also in a second topic is then reported for that topic.
@@ -126,8 +129,9 @@ class Upstream:
         unread, notes = judge_unread(cut.unread, cut.sources, raw_intake.records, own)
         notes = [*cut.notes, *notes]
         if judge.counted_again:
+            how = "" if judge.held_from is None else " with another event time"
             notes.append(
-                f"{judge.counted_again:,} events count again: they were sent again beyond the horizon of"
+                f"{judge.counted_again:,} events count again: they were sent again{how} beyond the horizon of"
                 f" {format_duration(horizon_ms)}, or replayed"
             )
         by_reason = raw.by_reason + Counter({BEYOND_HORIZON: judge.beyond_horizon})
@@ -180,7 +184,8 @@ class Upstream:
     def _deleted(self, cut: Cut, clean_read: Mapping[TopicPartition, ReadTime], raw: Beginnings) -> Deleted:
         """Find out which raw records and outputs may be deleted.
 
-        Copies of an event may be later than its clean record by up to the horizon, in event time.
+        Copies of an event may be later than its clean record by up to the horizon, in event time. Those that
+        ``source.remember`` finds beyond it have the same time.
         """
         topics, kafka = self._pipeline.topics, self._pipeline.kafka
         since = first_appended(cut, lambda ranges: self._open_reader(kafka, ranges))
@@ -188,7 +193,7 @@ class Upstream:
             cleans = [topic_partition for topic_partition in trimmed(cut.outputs) if topic_partition[0] == topics.clean]
             since[topics.clean] = max(clean_read.get(p, UNKNOWN_READ_TIME).before(cut.outputs[p][0]) for p in cleans)
         latest = {topic: self._evidence.latest(at_ms) for topic, at_ms in since.items()}
-        horizon_ms: int = self._pipeline.source.horizon
+        horizon_ms: int = max(version.pipeline.source.horizon for version in self._versions)
         return Deleted(
             raw=raw,
             clean=latest[topics.clean] + horizon_ms if topics.clean in latest else NEVER,

@@ -85,7 +85,8 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
     for run in runs:
         pipeline = run.pipeline()
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
-        rules = spec, run.limits, pipeline.sink.max_record, run.zones
+        remember = pipeline.source.remember if job.kind == "ingest" else None
+        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.

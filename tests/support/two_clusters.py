@@ -12,6 +12,7 @@ from confluent_kafka import Message
 from hypothesis import strategies as st
 
 from surecount.audit.books.report import Report
+from surecount.audit.offsets.config_versions import ConfigVersion
 from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.upstream import Upstream
 from surecount.config import Pipeline, parse
@@ -80,6 +81,7 @@ class Clusters:
     pipeline: Pipeline = BY_ID
     main: Topics = field(default_factory=Topics)
     far: Topics = field(default_factory=Topics)
+    versions: list[ConfigVersion] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.main.messages |= {topic_partition: [] for topic_partition in [*INPUTS, *OUTPUTS]}
@@ -100,17 +102,18 @@ class Clusters:
         by_address = {"localhost:9092": self.main, "eu:9092": self.far}
         return Upstream(
             self.pipeline,
+            self.versions,
             timeout_s=1,
             open_reader=lambda kafka, ranges: MemoryReader(by_address[kafka.bootstrap_servers], ranges, seed),
         )
 
-    def ingest(self, seed: int = 0) -> Report:
+    def ingest(self, seed: int = 0, at_ms: int = 0) -> Report:
         outputs = [
             topic_partition
             for topic_partition in OUTPUTS
             if topic_partition[0] != "twice" or self.pipeline.topics.duplicates
         ]
-        cut = Cut(self.ranges(self.main, INPUTS), self.ranges(self.main, outputs), quiet=True, notes=())
+        cut = Cut(self.ranges(self.main, INPUTS), self.ranges(self.main, outputs), quiet=True, notes=(), at_ms=at_ms)
         return self.upstream(seed).ingest(cut)
 
     def relay(self, seed: int = 0) -> Report:

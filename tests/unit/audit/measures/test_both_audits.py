@@ -306,3 +306,13 @@ def test_a_lower_bound_is_held_to_the_horizon_of_the_run_that_wrote_it() -> None
     job.edit("corrections", 1, lambda output: bounded(output) | {"late_by_ms": 3 * MINUTE})
     for [difference] in found_by_both(job, [cut]):
         assert "is within source.horizon" in difference.detail
+
+
+@pytest.mark.parametrize("count", [1, 3], ids=["dropped", "doubled"])
+def test_a_wrong_correction_of_a_day_that_was_sent_again_is_found(count):
+    job = MeteredJob(ONE_EACH)
+    cuts = [job.checkpoint([event(0, n=3, user="a"), event(1, n=1)], 1), job.checkpoint([event(50, n=1)], 50)]
+    cuts.append(job.checkpoint([event(0, n=4, user="b"), event(0, n=5, user="a")], 50))
+    assert found_by_both(job, cuts) == ([], [])
+    job.edit("corrections", 0, lambda value: value.update(count=count))
+    assert all("uneven" in {difference.kind for difference in found} for found in found_by_both(job, cuts))

@@ -1,0 +1,180 @@
+"""The audit of ingest with `source.remember`: it accepts a plain model of the job, and finds planted faults."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from surecount.audit.held_ids import held_from
+from surecount.audit.offsets.config_versions import ConfigVersion
+from surecount.audit.records.times import FOREVER
+from surecount.config import parse
+from surecount.config.stored import config_of
+from surecount.flink.run_ledger import Run
+from surecount.ops.history import versions
+from tests.support.topics_in_memory import T0, dump
+from tests.support.two_clusters import REPLAY, Clusters, origin
+
+HOUR = 3_600_000
+CLEAN, REJECTS, DUPLICATE = "shop.clean", "shop.rejects", "twice"
+
+
+def shop(horizon=2, remember=100, *, lists_duplicates=False):
+    """Durations are in hours."""
+    source = {"pathway": [{"name": "web", "topics": ["a", "b"]}], "event_time": {"field": "ts"}, "event_id": "id"}
+    source |= {"horizon": f"{horizon} h", **({"remember": f"{remember} h"} if remember else {})}
+    aggregate = [{"name": "all", "key": [], "window": "1 h"}]
+    topics = {"duplicates": DUPLICATE} if lists_duplicates else {}
+    return parse({"name": "shop", "source": source, "aggregate": aggregate, "topics": topics}, "test")
+
+
+class Ingest:
+    """A plain model of the job. Times are hours since T0, and the watermark is never ahead of the clock."""
+
+    def __init__(self, pipeline):
+        self.clusters = Clusters(pipeline, versions=[ConfigVersion(pipeline, started_ms=T0)])
+        self.clock, self.watermark = 0, None
+        self._admitted, self._recent_from, self._held_from = set(), -999, -999
+
+    def advance(self, hour):
+        source = self.clusters.pipeline.source
+        self.clock = self.watermark = hour
+        self._recent_from = max(self._recent_from, hour - source.horizon // HOUR)
+        self._held_from = max(self._held_from, hour - (source.remember or source.horizon) // HOUR)
+        self.send(f"clock {hour}", hour)
+
+    def upgrade(self, pipeline):
+        begin = {at: self.clusters.next_offset(at) for at in (("a", 0), (REPLAY, 0))}
+        self.clusters.pipeline, self.watermark = pipeline, None
+        self.clusters.versions.append(ConfigVersion(pipeline, begin, started_ms=T0 + self.clock * HOUR))
+
+    def _topic_for(self, event_id, hour, *, is_replayed):
+        if hour < self._held_from:
+            return CLEAN if is_replayed else REJECTS
+        times = {time for known, time in self._admitted if known == event_id}
+        is_known = any(time >= self._recent_from for time in times) if hour >= self._recent_from else hour in times
+        return DUPLICATE if is_known else CLEAN
+
+    def send(self, event_id, hour, *, to=None, is_replayed=False):
+        """Return the topic of the record. A job with a fault writes it `to` another one."""
+        topics, ms = self.clusters.main, T0 + hour * HOUR
+        value, stamp = dump({"id": event_id, "ts": ms}), {"surecount.timestamp": b"%d" % ms}
+        if is_replayed:
+            headers = origin("web", "b", 0, self.clusters.next_offset((REPLAY, 0))) | {"surecount.replayed": b"0@0"}
+            topics.put(REPLAY, value, headers=[*(headers | stamp).items()], timestamp=(1, ms))
+        else:
+            headers = origin("web", "a", 0, topics.put("a", value, timestamp=(1, ms)))
+        topic = to or self._topic_for(event_id, hour, is_replayed=is_replayed)
+        if topic == REJECTS:
+            headers |= {**stamp, "surecount.reason": b"beyond_horizon", "surecount.job": b"shop.ingest"}
+        elif self.watermark is not None:
+            headers["surecount.watermark"] = b"%d" % (T0 + self.watermark * HOUR)
+        if topic == CLEAN:
+            self._admitted.add((event_id, hour))
+        if topic != DUPLICATE or self.clusters.pipeline.topics.duplicates:
+            topics.put(topic, value, headers=[*headers.items()], timestamp=(1, ms))
+        return topic
+
+    def audit(self):
+        return self.clusters.ingest(at_ms=T0 + self.clock * HOUR)
+
+    def kinds(self):
+        return [difference.kind for difference in self.audit().differences]
+
+
+def aged(pipeline=None):
+    """The event `sent` of hour 0 counts, and it is hour 50."""
+    ingest = Ingest(pipeline or shop())
+    ingest.advance(0)
+    ingest.send("sent", 0)
+    ingest.advance(50)
+    return ingest
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_any_copies_replays_restores_and_upgrades_balance(seed):
+    chance, lists = random.Random(seed), seed % 2 == 0
+    ingest = Ingest(shop(2, chance.choice([None, 6, 20]), lists_duplicates=lists))
+    written = []
+    for hour in range(24):
+        ingest.advance(hour)
+        if hour == 8 or chance.random() < 0.15:
+            remember = 20 if hour == 8 else chance.choice([None, 6, 20])
+            ingest.upgrade(shop(chance.choice([1, 2, 5]), remember, lists_duplicates=lists))
+        for _ in range(6):
+            event = f"e{chance.randrange(8)}", hour - chance.choice([0, 0, 1, 3, 4, 9])
+            written.append(ingest.send(*event, is_replayed=chance.random() < 0.1))
+    report = ingest.audit()
+    assert report.balanced, report.differences
+    assert report.ingest.total.duplicates == written.count(DUPLICATE) > 0
+
+
+@pytest.mark.parametrize("lists_duplicates", [False, True])
+@pytest.mark.parametrize(
+    ("event_id", "right", "wrong", "is_replayed", "kind"),
+    [
+        ("sent", DUPLICATE, CLEAN, False, "clean_doubled"),
+        ("sent", DUPLICATE, CLEAN, True, "clean_doubled"),
+        ("sent", DUPLICATE, REJECTS, False, "reject_unexpected"),
+        ("missed", CLEAN, DUPLICATE, False, "clean_missing"),
+        ("missed", CLEAN, DUPLICATE, True, "clean_missing"),
+        ("missed", CLEAN, REJECTS, False, "reject_unexpected"),
+    ],
+)
+def test_a_fault_beyond_the_horizon_is_found(event_id, right, wrong, is_replayed, kind, lists_duplicates):
+    good, faulty = (aged(shop(lists_duplicates=lists_duplicates)) for _ in range(2))
+    assert good.send(event_id, 0, is_replayed=is_replayed) == right
+    faulty.send(event_id, 0, to=wrong, is_replayed=is_replayed)
+    assert (good.kinds(), good.audit().notes, faulty.kinds()) == ([], (), [kind])
+
+
+def test_a_double_is_found_behind_a_copy_with_another_time():
+    ingest = aged()
+    assert ingest.send("sent", 1) == CLEAN
+    assert "1 events count again: they were sent again with another event time" in ingest.audit().notes[0]
+    ingest.advance(60)
+    ingest.send("sent", 0, to=CLEAN)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+def test_within_the_horizon_a_copy_with_another_time_is_still_a_double():
+    ingest = aged()
+    ingest.send("new", 49)
+    ingest.send("new", 50, to=CLEAN)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+def test_only_ids_that_were_forgotten_before_an_upgrade_excuse_a_reject():
+    ingest = aged(shop(remember=None))
+    ingest.upgrade(shop())
+    ingest.advance(70)
+    assert (ingest.send("missed", 47), ingest.kinds()) == (REJECTS, [])
+    ingest.send("missed", 49, to=REJECTS)
+    assert ingest.kinds() == ["reject_unexpected"]
+
+
+def test_a_raised_horizon_excuses_only_the_ids_that_the_shorter_one_had_passed():
+    ingest = aged(shop(remember=None))
+    ingest.send("new", 50)
+    ingest.upgrade(shop(horizon=99, remember=None))
+    ingest.advance(60)
+    assert (ingest.send("sent", 60), ingest.kinds()) == (CLEAN, [])
+    ingest.send("new", 60, to=CLEAN)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+def test_without_the_whole_ledger_no_id_must_be_held():
+    version = ConfigVersion(shop())
+    assert held_from([version], T0) < T0 - 99 * HOUR
+    assert held_from([replace(version, is_recorded=False)], T0) == FOREVER
+    assert held_from([replace(version, begin={("a", 0): 7})], T0) == FOREVER
+    assert held_from([ConfigVersion(shop(remember=None))], T0) is None
+
+
+def test_an_upgrade_of_only_remember_begins_a_version_of_ingest():
+    pipelines = [shop(remember=None), shop(), shop(), shop(remember=200)]
+    runs = [Run(n, "a" * 32, n, None, 1, False, config_of(one), "", "", {}, "p") for n, one in enumerate(pipelines, 1)]
+    assert [version.started_ms for version in versions(shop().ingest_job, runs)] == [1, 2, 4]
+    assert len(versions(shop().aggregate_job, runs)) == 1
