@@ -25,6 +25,7 @@ from surecount.explain.search import Interval, Intervals, Search, Steps, merged,
 from surecount.explain.written import Outputs, closed_end
 from surecount.journal.entries import EventId, offsets
 from surecount.kafka.alignment import Run
+from surecount.kafka.partition import TopicPartition
 
 _GROWTH = 4
 _EDGE_STEPS = 12
@@ -96,6 +97,8 @@ class Inquiry:
                 self._read_likely(everything=everything)
             margin *= _GROWTH
             self._widen(FOREVER if is_last else margin)
+            accounts, found = self._compare()
+        if self._topics.pipeline.source.remember is not None and self._read_sent_again():
             accounts, found = self._compare()
         if found.differences and self._recounts:  # the copy that a recount has chosen may have another key or time
             self._read_copies(record.event_id for record in accounts.records if record.counted)
@@ -220,6 +223,28 @@ class Inquiry:
                 end = ends.get(partition, inputs[partition][1])
                 wanted.setdefault(partition, []).append((max(begin, end - self._steps.whole), end))
         self._read_records(wanted)
+
+    def _read_sent_again(self) -> bool:
+        """Read the raw records around those that count, but came far from their time. Whether there are any.
+
+        With ``source.remember``, the other records of a day that was sent again are duplicates, and no rejects.
+        """
+        topics, leaf, raw = self._topics, self._steps.leaf, self._now.of(self._topics.raw)
+        far: dict[tuple[TopicPartition, int], tuple[int, int]] = {}  # one offset and Kafka timestamp for each leaf
+        for origin, story in self._collector.stories.items():
+            if story.inputs and story.raw is None and topics.position_of(origin) and origin[1:3] in raw:
+                far.setdefault((origin[1:3], origin.offset // leaf), (origin.offset, story.first.timestamp))
+        wanted: Intervals = {}
+        for (partition, _), (offset, sent_ms) in [*far.items()][:: len(far) // _MAX_HINTS + 1]:
+            places = {**self._reading.log.at_time(raw, sent_ms), partition: offset}
+            places = {one: at for one, at in places.items() if raw[one][0] <= at < raw[one][1]}
+            self._sources.sample(places)
+            for one, at in places.items():
+                wanted.setdefault(one, []).append((at - leaf, at + leaf))
+        if wanted:
+            self._read_records(wanted)
+            self._read_records(self._sources.find(raw, [(self._question.begin, self._end)]))
+        return bool(wanted)
 
     def _needed(self) -> list[str]:
         """The topics whose records count."""

@@ -95,6 +95,11 @@ class Search:
         self._probe, self._steps = probe, steps
         self._times: dict[TopicPartition, dict[int, int | None]] = {}
 
+    def sample(self, places: Mapping[TopicPartition, int]) -> None:
+        """Take a sample in each of some partitions. Later searches use it, also where it breaks the order of times."""
+        for partition, time in self._probe(places).items():
+            self._times.setdefault(partition, {})[places[partition]] = time
+
     def find(self, bounds: Mapping[TopicPartition, Interval], times: Sequence[Interval]) -> Intervals:
         """The offsets within ``bounds`` whose records seem to have some times, and a leaf on either side."""
         leaf, times = self._steps.leaf, merged(times)
@@ -112,8 +117,7 @@ class Search:
             undecided = {*places}
             if not places or turn == _MAX_SAMPLES:
                 break
-            for partition, time in self._probe(places).items():
-                self._times[partition][places[partition]] = time
+            self.sample(places)
         return found
 
     def _choose(

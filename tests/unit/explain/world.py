@@ -125,13 +125,14 @@ class World:
 
     ids: bool
     is_bulk: bool = False
+    remembers: bool = False
     log: MemoryLog = field(default_factory=MemoryLog)
     sent: list[Sent] = field(default_factory=list)
     entries: list[Entry] = field(default_factory=list)
     closed_until: int = 0
 
     def __post_init__(self) -> None:
-        self.pipeline = pipeline(ids=self.ids)
+        self.pipeline = pipeline(ids=self.ids, source={"remember": "400 d"} if self.remembers else {})
         self._clean: set[str] = set()
         self._void: set[str] = set()
         self._open: dict[tuple[str, int], list[Sent]] = defaultdict(list)
@@ -143,7 +144,7 @@ class World:
             record := Sent(Origin("main", "raw", partition, offset), event, "", ("raw", partition, offset))
         )
         stated = {"pathway": "main", "topic": "raw", "partition": partition, "offset": offset}
-        is_old = self.ids and event["ts"] < self.closed_until - 5 * HOUR
+        is_old = self.ids and not self.remembers and event["ts"] < self.closed_until - 5 * HOUR
         if event.get("env") == "test":
             record.account = "filtered"
         elif event["id"] in self._void and event["amount"] is not None:
