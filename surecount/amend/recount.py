@@ -265,11 +265,14 @@ class _Attempt:
     def _warn_of_copies(self, plan: Plan, comparison: Comparison) -> None:
         """Ingest does not know the ids of events that it has filtered or rejected under earlier rules."""
         pipeline, ends = self._pipeline, [one.changed_until for one in comparison.aggregates.values()]
-        is_young = any(end and end + pipeline.source.horizon > plan.cut.closed_until for end in ends)
+        setting = "horizon" if pipeline.source.remember is None else "remember"
+        accepted_ms = pipeline.source.remember or pipeline.source.horizon
+        is_young = any(end and end + accepted_ms > plan.cut.closed_until for end in ends)
         if is_young and pipeline.has_ingest and self._runs.had_other_rules(pipeline, plan.spans):
             self._note(
-                "ingest may not know the events that this takes in, so a copy that comes within source.horizon would "
-                "count again; to take such copies out, repeat this recount after that time"
+                f"ingest may not know the events that this takes in, so a copy that comes within source.{setting} "
+                "would count again; to take such copies out, repeat this recount after "
+                + ("that time" if setting == "horizon" else "you have sent these events again")
             )
 
     def _has_rejects(self) -> bool:

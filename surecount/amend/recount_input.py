@@ -109,8 +109,10 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
             why = f"Kafka has deleted the records of {named(at)} before offset {lows[at]:,}"
             gaps.append(Gap(likely, why))
             doubts.append(Gap(certain, why))
-    # An event is at most max_ahead after its Kafka timestamp, and ingest knows its copies for one horizon.
-    earliest = min(span.begin for span in spans) - max_ahead - (pipeline.source.horizon if pipeline.has_ingest else 0)
+    # An event is at most max_ahead after its Kafka timestamp, and ingest knows its copies for one horizon: that of
+    # the run which read them. Beyond it, a copy has the event time of its event.
+    horizon = max(source.horizon for source in sources) if pipeline.has_ingest else 0
+    earliest = min(span.begin for span in spans) - max_ahead - horizon
     lows = indexed = begins = {at: min(lows[at], end) for at, end in ends.items()}
     if earliest > MIN_KAFKA_MS:
         found = admin.offsets([ClientPartition(*at) for at in ends], OffsetSpec.for_timestamp(earliest))
