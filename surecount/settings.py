@@ -338,8 +338,8 @@ class Source(TypedDict, total=False):
     event_id: str | KeyField | Array[str | KeyField] | None
     """The field or fields that identify an event. If set, an ingest job removes duplicates."""
     horizon: str
-    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more state. (1 s
-    to 400 d)"""
+    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory; for
+    ids, prefer `remember`. (1 s to 400 d)"""
     remember: str | None
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
     its id came with the same event time, and else it counts. Without it, such a record is rejected."""

@@ -13,8 +13,10 @@ from surecount.cli.console import Trimmed
 from surecount.config import Pipeline, format_duration
 from surecount.config.describe import condition_text, field_text, place_text, time_text, window_text
 from surecount.config.source import Source
-from surecount.engine.spec import MEASURE_KINDS, Aggregate, Transform
+from surecount.engine.spec import DAY_MS, MEASURE_KINDS, Aggregate, Transform
 from surecount.kafka.settings import KAFKA_RETENTION_MS
+
+_LONG_HORIZON_MS = 7 * DAY_MS
 
 
 def plan(pipeline: Pipeline) -> dict[str, Any]:
@@ -68,6 +70,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
             "memory": f"up to {pipeline.performance.batch_records:,} records at a time are held in Python and the JVM",
             "fixed": f"{pipeline.state.buckets} buckets and max parallelism {pipeline.state.max_parallelism} "
             "cannot change while state is kept",
+            **_long_horizon(pipeline),
             **_retention(pipeline),
         },
     }
@@ -110,23 +113,51 @@ def _retention(pipeline: Pipeline) -> dict[str, str]:
 
 
 def _deduplicates(pipeline: Pipeline) -> dict[str, str]:
-    ids = [place_text(field.place) for field in pipeline.source.id_fields]
+    ids, remember = [place_text(field.place) for field in pipeline.source.id_fields], pipeline.source.remember
     return {
         "by": " and ".join(ids) or "origin: pathway, topic, partition and offset",
         "horizon": format_duration(pipeline.source.horizon),
-        "state": "20 bytes on disk and 8 to 13 in memory for each event within the horizon, plus one eighth",
+        **({} if remember is None else {"remember": format_duration(remember)}),
+        "state": "each id takes disk, and memory while it is within the horizon; `surecount size` says how much",
+    }
+
+
+def _can_remember(pipeline: Pipeline) -> bool:
+    """Whether a copy has the event time of its event, so that ``source.remember`` finds it."""
+    return pipeline.source.event_id is not None and pipeline.source.event_time != "kafka"
+
+
+def _long_horizon(pipeline: Pipeline) -> dict[str, str]:
+    """Not a warning: copies with other event times, or late distinct values, may need such a horizon."""
+    source = pipeline.source
+    if source.horizon <= _LONG_HORIZON_MS or not _can_remember(pipeline):
+        return {}
+    has_sets = any(aggregate.distinct for aggregate in pipeline.aggregate)
+    sets = ", and later records make distinct a lower bound" if has_sets else ""
+    return {
+        "horizon": f"the ids of {format_duration(source.horizon)} need memory. With horizon = "
+        f'"{format_duration(DAY_MS)}" and remember = "{format_duration(source.remember or source.horizon)}", older ids '
+        f"are only on disk; then a later copy is found only if it has the same event time{sets}"
     }
 
 
 def warnings(pipeline: Pipeline) -> list[str]:
-    """Warn if ingest rejects records whose window is still open."""
+    """Warn if ingest rejects records whose window is still open, or if ``source.remember`` may miss copies."""
+    source, found = pipeline.source, []
     longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
-    if not pipeline.has_ingest or pipeline.source.horizon >= longest:
-        return []
-    return [
-        f"source.horizon ({format_duration(pipeline.source.horizon)}) is shorter than the longest window: a late "
-        f'record is rejected although its window is open; set horizon = "{format_duration(longest)}"'
-    ]
+    if pipeline.has_ingest and (accepted_ms := source.remember or source.horizon) < longest:
+        setting = "horizon" if source.remember is None else "remember"
+        to_set = "remember" if longest > DAY_MS and _can_remember(pipeline) else setting
+        found.append(
+            f"source.{setting} ({format_duration(accepted_ms)}) is shorter than the longest window: a late "
+            f'record is rejected although its window is open; set {to_set} = "{format_duration(longest)}"'
+        )
+    if source.remember is not None and not _can_remember(pipeline):
+        found.append(
+            "source.remember finds copies by id and event time, which is Kafka's timestamp here: a copy that is sent "
+            "beyond the horizon with a new timestamp counts again; set source.event_time to a field"
+        )
+    return found
 
 
 def _writes(pipeline: Pipeline) -> dict[str, str]:
@@ -165,7 +196,8 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
     of_jobs += [("where", condition) for condition in content["where"]]
     of_jobs += [("check", check) for check in content["checks"]]
     if unique := content["deduplicates"]:
-        of_jobs.append(("duplicates", f"by {unique['by']} within {unique['horizon']}: {unique['state']}"))
+        beyond = f", and with the same event time within {unique['remember']}" if "remember" in unique else ""
+        of_jobs.append(("duplicates", f"by {unique['by']} within {unique['horizon']}{beyond}: {unique['state']}"))
     yield content["pipeline"], of_jobs
     yield "counts", [(aggregate["name"], _counts(aggregate)) for aggregate in content["aggregates"]]
     yield "writes", list(content["writes"].items())

@@ -90,7 +90,8 @@ class Source(Model):
     event_id: FieldPath | KeyField | Annotated[list[FieldPath | KeyField], Field(min_length=1)] | None = None
     """The field or fields that identify an event. If set, an ingest job removes duplicates."""
     horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
-    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more state."""
+    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory;
+    for ids, prefer `remember`."""
     remember: duration("1 s", "3660 d") | None = None  # type: ignore[valid-type]
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
     its id came with the same event time, and else it counts. Without it, such a record is rejected."""

@@ -47,7 +47,8 @@ NOT_CHECKED = "watermark and rejects were not checked"
 _FUTURE_MEND = (
     "a TaskManager's clock was ahead, since no watermark passes it: set the clocks right (NTP), then stop and start "
     "the job, as snapshots hold no watermark. Ingest has forgotten older event ids, and rejects records as "
-    "beyond_horizon until that time; `surecount recount` or `rejects replay --reason beyond_horizon` counts them"
+    "beyond_horizon until that time; `surecount recount` or `rejects replay --reason beyond_horizon` counts them. "
+    "Records within source.remember are no rejects: they count as corrections"
 )
 _DIFFERING_MEND = (
     "check whether a producer gives one id to different events, or sends a correction under the id of its event; with "

@@ -229,7 +229,7 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
     )
     _check_values(run)
     if pipeline.has_ingest:
-        _check_horizon(run, options, pipeline.source.horizon)
+        _check_age(run, options, pipeline)
     return run
 
 
@@ -304,13 +304,15 @@ def _check_range(domain: Domain, low: Value, high: Value, fails_between: bool) -
         )
 
 
-def _check_horizon(run: Plan, options: Options, horizon_ms: int) -> None:
+def _check_age(run: Plan, options: Options, pipeline: Pipeline) -> None:
+    setting = "horizon" if pipeline.source.remember is None else "remember"
+    accepted_ms = pipeline.source.remember or pipeline.source.horizon
     behind = (run.hold_ms if options.late else run.disorder_ms) - run.out_of_orderness_ms
-    if behind > horizon_ms:
+    if behind > accepted_ms:
         raise SurecountError(
             f"--{'late' if options.late else 'disorder'}: events up to {format_duration(behind)} behind the "
-            f"watermark would be rejected as older than source.horizon = {format_duration(horizon_ms)}",
-            "give a longer horizon, or shorter windows",
+            f"watermark would be rejected as older than source.{setting} = {format_duration(accepted_ms)}",
+            f"give a longer {setting}, or shorter windows",
         )
 
 

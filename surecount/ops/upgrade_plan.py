@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from surecount.config import Job, Pipeline
+from surecount.config import Job, Pipeline, format_duration
 from surecount.config.describe import condition_text, field_text, window_text
 from surecount.engine.aggregate_changes import added_measures
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
@@ -80,6 +80,7 @@ def plan(
         *_aggregates(was, pipeline),
         *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
         *_settings(config_of(was), config_of(pipeline)),
+        *(_remembered(was, pipeline) if job.kind == "ingest" else ()),
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
     )
@@ -151,6 +152,25 @@ def _settings(was: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:
     for name in sorted({*before, *after}):
         if before.get(name) != after.get(name):
             yield f"{name}: {_text(before.get(name))} → {_text(after.get(name))}"
+
+
+def _remembered(was: Pipeline, now: Pipeline) -> Iterator[str]:
+    """What a change of ``source.remember`` means for old records."""
+    if was.source.remember == now.source.remember:
+        return
+    before, after = (one.source.remember or one.source.horizon for one in (was, now))
+    if after > before:
+        yield (
+            f"event ids are kept for {format_duration(after)} from now on; forgotten ones do not come back, so records "
+            f"that are over {format_duration(before)} old today are still rejected"
+        )
+    elif after < before:
+        yield (
+            f"event ids that are over {format_duration(after)} old are forgotten for good, and records of that age are "
+            "rejected"
+        )
+    if now.source.remember is not None and now.source.horizon < was.source.horizon:
+        yield f"after {format_duration(now.source.horizon)}, only copies with the same event time are duplicates"
 
 
 def _flat(config: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -1,7 +1,8 @@
 """Find the rejects whose replay would count an event twice.
 
-Ingest takes a replayed record of any age, although it has forgotten the ids beyond the horizon. So the replay itself
-looks for each event in the clean topic, among the records of earlier replays, and among the other rejects.
+Ingest takes a replayed record of any age, also if it has forgotten the ids of that time. So the replay itself looks for
+each event in the clean topic, among the records of earlier replays, and among the other rejects. It does so with
+``source.remember``, too: a reject's ids may have been forgotten before that was set, or its event time may differ.
 
 The ids of the rejects are in a temporary SQLite database on disk. The topics are read once, and only compared with it.
 """
@@ -122,7 +123,8 @@ class Duplicates:
             since_ms = max(first_ms.get(partition, 0) for partition in cut)
             is_known = cut <= first_ms.keys() and times.is_time(since_ms)
             which = f"its records before about {times.to_rfc3339(since_ms)}" if is_known else "its older records"
-            self.gaps.append(f"{topic} no longer has {which}")
+            remembered = "; ingest still drops a copy with the same event time, if source.remember has kept its id"
+            self.gaps.append(f"{topic} no longer has {which}{remembered if self._pipeline.source.remember else ''}")
         if unread:
             self.gaps.append(f"this pipeline file finds no event id in {unread:,} of the records of {topic}")
 

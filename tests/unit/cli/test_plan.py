@@ -39,3 +39,29 @@ def test_the_plan_names_the_registry_the_transform_and_all_measures() -> None:
     SafeConsole(file=(found := StringIO()), width=300).print(plan.view(content))
     for part in ("http://127.0.0.1:1", "articles:items makes events of sku", "max of price", "distinct of sku"):
         assert part in found.getvalue()
+
+
+def monthly(measures=(), **source):
+    source = {"topics": ["raw"], "event_id": "id", "event_time": {"field": "ts"}, **source}
+    aggregate = {"name": "a", "key": ["k"], "window": "1 month", **dict(measures)}
+    return config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "test")
+
+
+def test_a_long_window_needs_remember_unless_copies_get_new_times():
+    [advice] = plan.warnings(monthly())
+    assert advice.endswith('set remember = "31 d"')
+    assert plan.warnings(monthly(remember="31 d")) == []
+    assert plan.warnings(monthly(remember="7 d"))[0].startswith("source.remember (7 d) is shorter")
+    assert plan.warnings(monthly(event_time="kafka"))[0].endswith('set horizon = "31 d"')
+    assert "with a new timestamp counts again" in plan.warnings(monthly(event_time="kafka", remember="31 d"))[0]
+
+
+def test_the_plan_offers_remember_for_a_long_horizon_and_names_the_price():
+    advice = plan.plan(monthly(horizon="35 d"))["costs"]["horizon"]
+    assert 'horizon = "1 d" and remember = "35 d"' in advice
+    assert "distinct" not in advice
+    assert "lower bound" in plan.plan(monthly({"distinct": ["user"]}, horizon="35 d"))["costs"]["horizon"]
+    content = plan.plan(monthly(horizon="1 d", remember="400 d"))
+    SafeConsole(file=(printed := StringIO()), width=300).print(plan.view(content))
+    assert "by id within 1 d, and with the same event time within 400 d" in printed.getvalue()
+    assert "horizon" not in content["costs"]

@@ -158,3 +158,9 @@ def test_checks_that_all_generated_values_pass_are_accepted() -> None:
     ]
     run = plan(pipeline(check=checks), Options(1_000, start_ms=60_000), NOW)
     assert run.keys == 3
+
+
+def test_late_events_may_be_beyond_the_horizon_if_ingest_remembers_them():
+    plan(pipeline(event_id="id", horizon="1 min", remember="1 d"), Options(100, late=0.1), NOW)
+    with pytest.raises(SurecountError, match=r"older than source\.remember = 1 min"):
+        plan(pipeline(event_id="id", horizon="1 s", remember="1 min"), Options(100, late=0.1), NOW)

@@ -171,3 +171,24 @@ def test_the_plan_names_the_recount_that_fills_the_past() -> None:
     assert command(source={**CONTENT["source"], "where": where}) == f"surecount recount shop.toml {rest}"
     assert command(aggregate=[{**a, "window": "5 min"}]) is None
     assert command(source={**CONTENT["source"], "horizon": "2 h"}) is None
+
+
+@pytest.mark.parametrize(
+    ("was", "now", "texts"),
+    [
+        ({}, {"remember": "400 d"}, ["not set → 400 d", "records that are over 1 h old today are still rejected"]),
+        ({"remember": "7 d"}, {"remember": "35 d"}, ["7 d → 35 d", "over 7 d old today are still rejected"]),
+        ({"remember": "35 d"}, {"remember": "7 d"}, ["35 d → 7 d", "over 7 d old are forgotten for good"]),
+        ({"remember": "35 d"}, {}, ["35 d → not set", "over 1 h old are forgotten for good"]),
+        (
+            {"horizon": "35 d"},
+            {"horizon": "1 d", "remember": "35 d"},
+            ["35 d → 1 d", "not set → 35 d", "after 1 d, only copies with the same event time are duplicates"],
+        ),
+    ],
+)
+def test_a_change_of_remember_says_what_happens_to_old_records(was, now, texts):
+    before, after = (pipeline(source={**CONTENT["source"], "event_id": "id", **one}) for one in (was, now))
+    planned = plan(after, after.ingest_job, replace(RUN, config=config_of(before)), "code", VERSIONS)
+    assert all(text in change for text, change in zip(texts, planned.changes, strict=True))
+    assert (planned.refusals, planned.recount) == ((), ())
