@@ -7,7 +7,7 @@ others, and says what is wrong with them.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -20,6 +20,8 @@ import pyarrow.json
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import SHORT_INT, Columns, ints
+from surecount.audit.measures.base import mask
+from surecount.audit.measures.extremes import TIME, times_of
 from surecount.audit.outputs.layouts import Layout, layouts_of
 from surecount.audit.outputs.results import (
     KEY_FORMATS,
@@ -27,10 +29,8 @@ from surecount.audit.outputs.results import (
     OutputReader,
     UnknownAggregateError,
     WindowOutput,
-    window_start,
 )
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
@@ -39,7 +39,7 @@ MAX_COUNT = 1 << 50
 """Larger counts are wrong, and cut off, so that their sum does not wrap."""
 _FEW = 50
 """Fewer outputs are read one by one: that is faster than compiling a regular expression."""
-_TIME = '"[0-9TZ:.-]+"'
+_NAME = r'\A\{"aggregate":"(?P<name>[^"]*)"'
 
 
 @dataclass
@@ -88,6 +88,11 @@ class WindowReader:
     def __init__(self, plans: Sequence[AggregatePlan], *, are_late: bool = False) -> None:
         self._plans, self._are_late = plans, are_late
         self._layouts = list(map(layouts_of, plans))
+        self._by_name: dict[str, list[tuple[int, Layout, tuple[str, str]]]] = {}
+        """The index, the layout and the patterns of each form that the usual outputs of an aggregate have."""
+        for index, layouts in enumerate(self._layouts):
+            forms = [(index, layout, self._patterns(index, layout)) for layout in layouts]
+            self._by_name.setdefault(plans[index].name, []).extend(forms)
         strict = OutputReader(plans)
         self._read = strict.correction if are_late else strict.result
 
@@ -151,32 +156,31 @@ class WindowReader:
         # A record's key is the beginning of its value, and a brace.
         pairs = zip(keys, values, strict=True)
         repeats_key = np.array([bool(key and value and value.startswith(key[:-1])) for key, value in pairs])
-        for index, layouts in enumerate(self._layouts):
-            for layout in layouts:
-                is_usual = repeats_key & (outputs.aggregates < 0)
-                for column, pattern in zip(texts, self._patterns(index, layout), strict=True):
-                    is_usual &= np.asarray(pc.match_substring_regex(column, pattern).fill_null(False))
-                if len(numbers := np.flatnonzero(is_usual)):
+        for name, rows in _by_aggregate(texts[0]):
+            own = texts if len(rows) == len(values) else [column.take(rows) for column in texts]
+            for index, layout, patterns in self._by_name.get(name, ()):
+                is_usual = repeats_key[rows] & (outputs.aggregates[rows] < 0)
+                for column, pattern in zip(own, patterns, strict=True):
+                    is_usual &= mask(pc.match_substring_regex(column, pattern))
+                if len(numbers := rows[is_usual]):
                     lines = b"\n".join([values[number] or b"" for number in numbers.tolist()])
                     with suppress(ValueError):  # the strict reader will say which is wrong
                         self._put(outputs, self._usual(index, layout, numbers, self._parse(index, layout, lines)))
 
     def _usual(self, index: int, layout: Layout, numbers: Ints, table: Mapping[str, pa.Array]) -> OutputGroup:
         plan = self._plans[index]
-        spans = pc.binary_join_element_wise(table["start"], table["end"], " ").dictionary_encode()
-        windows = windows_of(plan)
-        starts = [window_start(windows, *span.split()) for span in spans.dictionary.to_pylist()]
+        windows, starts = windows_of(plan), times_of(table["start"])
         measures = {
             at: measure.of_written(*(table[member.name].field(measure.field.name) for member in measure.members))
             for at, measure in layout.measures.items()
         }
         rows = Rows(
-            np.array([NEVER if start is None else start for start in starts], np.int64)[spans.indices.to_numpy()],
+            starts,
             [table["key"].field(at).cast(type_of(key).arrow) for at, key in enumerate(plan.keys)],
             np.minimum(table["count"].to_numpy(), MAX_COUNT),
             self._of_all(index, measures),
         )
-        is_window = rows.starts != NEVER
+        is_window = (windows.start_of(starts) == starts) & (windows.end_of(starts) == times_of(table["end"]))
         numbers, late_by = numbers[is_window], ints(table["late_by_ms"])[is_window]
         return OutputGroup(index, layout.measures, numbers, rows.only(is_window), late_by, np.zeros(len(numbers), bool))
 
@@ -184,8 +188,8 @@ class WindowReader:
         """Regular expressions for the key and the value of an aggregate's usual outputs. These have no marks."""
         plan = self._plans[index]
         key = _object((key.path, f"(?:null|{KEY_FORMATS[key.type].pattern})") for key in plan.keys)
-        identity = [("aggregate", _literal(plan.name)), ("key", key), ("start", _TIME)]
-        rest = [("end", _TIME), ("count", "[1-9][0-9]{0,17}")]
+        identity = [("aggregate", _literal(plan.name)), ("key", key), ("start", TIME)]
+        rest = [("end", TIME), ("count", "[1-9][0-9]{0,17}")]
         for name, members in layout.members.items():
             rest.append((name, _object((path, member.pattern) for path, member in members.items())))
         late = [("late_by_ms", SHORT_INT)] if self._are_late else []
@@ -203,6 +207,14 @@ class WindowReader:
             pyarrow.json.ParseOptions(schema, unexpected_field_behavior="ignore"),
         )
         return {name: table[name].combine_chunks() for name in schema.names}
+
+
+def _by_aggregate(keys: pa.Array) -> Iterator[tuple[str, Ints]]:
+    """The names of aggregates in the keys of outputs, each with the ascending numbers of its records."""
+    names = pc.extract_regex(keys, _NAME).flatten()[0].fill_null("").dictionary_encode()
+    codes = names.indices.to_numpy()
+    groups = np.split(np.argsort(codes, kind="stable"), np.cumsum(np.bincount(codes))[:-1])
+    return zip(names.dictionary.to_pylist(), groups, strict=True)
 
 
 def _masks(marked: Sequence[tuple[int, ...]]) -> dict[int, Mask]:

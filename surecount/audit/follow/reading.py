@@ -17,6 +17,9 @@ OpenReader = Callable[[Ranges], Reader]
 
 _BATCH = 5_000
 """Records are judged in batches of this size at least. Their columns fit into a processor's cache."""
+_AGGREGATES_PER_BATCH = 8
+_LARGE_BYTES = 16 << 20
+"""Each aggregate costs a fixed time in each batch. So batches grow with the aggregates, until they are so large."""
 
 
 def read(
@@ -32,12 +35,13 @@ def read(
     if not (sources or outputs):
         return
     total = sum(end - begin for begin, end in (*sources.values(), *outputs.values()))
+    records = _BATCH * (1 + recount.aggregates // _AGGREGATES_PER_BATCH)
     with rare_garbage_collection(), open_reader(sources) as inputs, open_reader(outputs) as written:
         while not (inputs.done and written.done):
             if input_is_next(inputs, written, recount.spread_ms):
-                reader, clocks = inputs, recount.take_input(_batch(inputs))
+                reader, clocks = inputs, recount.take_input(_batch(inputs, records))
             else:
-                reader, clocks = written, recount.take_outputs(_batch(written), now_ms)
+                reader, clocks = written, recount.take_outputs(_batch(written, records), now_ms)
             for topic_partition, clock_ms in clocks.items():
                 reader.advance(topic_partition, clock_ms)
             if reader is inputs and not inputs.done:
@@ -59,16 +63,17 @@ def read_given_up(given_up: Mapping[RecordId, Reject], open_reader: OpenReader, 
         return
     with open_reader(ranges) as reader:
         while not reader.done:
-            runs = _batch(reader)
+            runs = _batch(reader, _BATCH)
             for recount in recounts:
                 recount.take_given_up(runs, given_up)
 
 
-def _batch(reader: Reader) -> list[Run]:
+def _batch(reader: Reader, records: int) -> list[Run]:
     """Read a batch of records. It is empty if none are there yet."""
     runs: list[Run] = []
-    size = 0
-    while size < _BATCH and not reader.done and (more := reader.poll()):
+    count = size = 0
+    while count < (records if size < _LARGE_BYTES else _BATCH) and not reader.done and (more := reader.poll()):
         runs += more
-        size += sum(len(run.messages) for run in more)
+        count += sum(len(run.messages) for run in more)
+        size += sum(run.size for run in more) if records > _BATCH else 0
     return runs

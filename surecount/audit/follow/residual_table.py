@@ -40,6 +40,8 @@ NAMED = 20
 _START, _SEEN, _OUTPUTS = "start", "seen", "outputs"
 _SIDES = _EXPECTED, _FOUND = "expected", "found"
 _PARTS = 64
+_LEAST_ROWS = 100
+"""A collected table counts as so many rows at least. Else those of a rare aggregate would pile up."""
 
 Forget = Literal["never", "safely", "eagerly"]
 """When a window that is even so far is dropped before its verdict.
@@ -182,11 +184,13 @@ class ResidualTable:
         self._add(rows, _FOUND, {_OUTPUTS: np.full(len(rows.starts), 2)})
 
     def _add(self, rows: Rows, side: str, more: Columns) -> None:
+        if not len(rows.starts):
+            return
         columns = {**dict(zip(self._keys, [rows.starts, *rows.keys], strict=True)), side: rows.counts, **more}
         for index, of_measure in enumerate(rows.measures):
             columns |= _prefixed(side, index, of_measure)
         self._collected.append(pa.table(columns))
-        self._collected_rows += len(rows.starts)
+        self._collected_rows += max(len(rows.starts), _LEAST_ROWS)
         if self._collected_rows >= DIVIDED_ROWS:
             self._distribute()
             new_rows = sum(len(table) for new in self._new for table in new)

@@ -135,6 +135,11 @@ class RunningRecount:
         return replace(self._state, tables=tables)
 
     @property
+    def aggregates(self) -> int:
+        """The number of aggregates that are recounted."""
+        return len(self._tables)
+
+    @property
     def topic_ids(self) -> dict[str, str]:
         """The ids of the topics that were read, by name."""
         return self._state.topic_ids
@@ -225,7 +230,7 @@ class RunningRecount:
         if self._forget == "eagerly" and clock_ms is not None:
             for table in self._tables:
                 if len(table.sets.values) > KEPT_VALUES:
-                    through = clock_ms - self._source.horizon - self.spread_ms
+                    through = clock_ms - self._source.horizon - table.windows.longest_ms - self._source.out_of_orderness
                     through -= through % (self._source.horizon // 4 + 1)  # each step copies the sets
                     table.sets.forget(table.windows.start_of(max(0, min(through, MAX_EVENT_TIME_MS))))
 

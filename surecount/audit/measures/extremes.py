@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.audit.books.differences import Mismatch
-from surecount.audit.measures.base import Columns, Measure, Member, mask
+from surecount.audit.measures.base import Columns, Measure, Member, ints, mask
 from surecount.audit.measures.codes import CODE, codes_of, joined, of_times
 from surecount.audit.records.times import format_rfc3339, parse_rfc3339
 from surecount.audit.records.wide_ints import Ints, Mask
@@ -21,7 +21,13 @@ if TYPE_CHECKING:
 
 _BEST, _FAILED = "best", "failed"
 _MILLISECONDS = r"(?:\.(?:[1-9][0-9]{2}|0[1-9][0-9]|00[1-9]))?"
-_TIME = rf'"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]{_MILLISECONDS}Z"'
+TIME = rf'"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]{_MILLISECONDS}Z"'
+"""A regular expression for a time as outputs spell it."""
+
+
+def times_of(texts: pa.Array) -> Ints:
+    """Read texts that match :data:`TIME` as ms since 1970; a null as 0. Raises ValueError if a day does not exist."""
+    return ints(texts.cast(pa.timestamp("ms", "UTC")).cast(pa.int64()))
 
 
 class Max(Measure):
@@ -101,7 +107,7 @@ class Latest(Max):
 
     def __init__(self, field: Field) -> None:
         super().__init__(field)
-        self.members = [*self.members, Member("latest_time", f"(?:null|{_TIME})", pa.string())]
+        self.members = [*self.members, Member("latest_time", f"(?:null|{TIME})", pa.string())]
         self.described = f"{self._codes.described} and its time, or null and null"
 
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:
@@ -116,7 +122,7 @@ class Latest(Max):
 
     def of_written(self, *columns: pa.Array) -> Columns:
         values, texts = columns
-        times = texts.cast(pa.timestamp("ms", "UTC")).cast(pa.int64()).fill_null(0).to_numpy()
+        times = times_of(texts)
         if times.min(initial=0) < 0 or not values.is_null().equals(texts.is_null()):
             raise ValueError("a time is before 1970, or does not belong to a value")
         return {_BEST: joined(of_times(times), self._codes.of_written(values))}

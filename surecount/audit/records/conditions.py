@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from surecount import _released
 from surecount.audit.records import reasons
-from surecount.audit.records.wide_ints import Mask
+from surecount.audit.records.wide_ints import Ints, Mask
 
 if TYPE_CHECKING:
     from surecount.engine.spec import Condition
+
+__getattr__ = _released.names(audit_conditions="met")
 
 
 def failure(condition: Condition, value: Any) -> str | None:
@@ -31,10 +35,19 @@ def failure(condition: Condition, value: Any) -> str | None:
     return None if is_allowed else reasons.NOT_ALLOWED
 
 
-def met(condition: Condition, values: Sequence[Any]) -> Mask:
-    """Whether each value of a column meets a condition."""
-    distinct = set(values)
-    meeting = {value for value in distinct if failure(condition, value) is None}
-    if len(meeting) == len(distinct):
-        return np.ones(len(values), bool)
-    return np.fromiter(map(meeting.__contains__, values), bool, len(values))
+class ConditionColumn:
+    """A column for any number of conditions. Each of them looks only at the distinct values."""
+
+    def __init__(self, values: Sequence[Any]) -> None:
+        self._values, self._distinct = values, [*set(values)]
+
+    @cached_property
+    def _numbers(self) -> Ints:
+        """The place of each value among the distinct ones."""
+        places = {value: place for place, value in enumerate(self._distinct)}
+        return np.fromiter(map(places.__getitem__, self._values), np.int64, len(self._values))
+
+    def met(self, condition: Condition) -> Mask:
+        """Whether each value meets a condition."""
+        meets = [failure(condition, value) is None for value in self._distinct]
+        return np.ones(len(self._values), bool) if all(meets) else np.array(meets)[self._numbers]

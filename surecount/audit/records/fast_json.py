@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
-from surecount.audit.records.conditions import met
+from surecount.audit.records.conditions import ConditionColumn
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.rules import MISSING, Envelope, Parts, Reader, Slot
@@ -39,12 +39,15 @@ def judge(
     """Judge records. Returns the verdicts, and the numbers of the records that have none yet."""
     spec, batch = reader.spec, _Batch(reader, parser, values, envelopes)
     doubtful = batch.doubtful
+    tested: dict[Field, ConditionColumn] = {}
 
     def meet(conditions: Sequence[Condition], tried: Mask) -> Mask:
         for condition in conditions:
             column = batch.column(reader.slots[condition.field])
             doubtful[tried & column.failed] = True
-            tried = tried & met(condition, column.values)
+            if condition.field not in tested:
+                tested[condition.field] = ConditionColumn(column.values)
+            tried = tried & tested[condition.field].met(condition)
         return tried
 
     judged = Judged(len(values), len(spec.aggregates), reader.kept)
@@ -52,8 +55,8 @@ def judge(
     judged.wanted[:] = [meet(aggregate.where, passed) for aggregate in spec.aggregates]
     counts = judged.wanted.any(axis=0)
     needed: dict[Field, Mask] = {}
-    for number, wanted in enumerate(judged.wanted):
-        for field, slot, is_required in reader.needs(tuple(other == number for other in range(len(judged.wanted)))):
+    for wanted, needs in zip(judged.wanted, reader.needs_of_each, strict=True):
+        for field, slot, is_required in needs:
             column = batch.column(slot)
             doubtful |= wanted & (column.empty if is_required else column.failed)
             needed[field] = wanted | needed.get(field, wanted)

@@ -102,9 +102,14 @@ class Judged:
             for column, value in zip(self.columns.values(), verdict.values, strict=True):
                 column[number] = value
 
+    def column(self, aggregate: int, field: Field) -> list[Any]:
+        """The values of a field, for the records that count in an aggregate."""
+        rows, values = np.flatnonzero(self.wanted[aggregate]), self.columns[field]
+        return values if len(rows) == len(values) else [*map(values.__getitem__, rows.tolist())]
+
     def filtered(self, aggregate: int) -> int:
         """The number of records that are filtered for an aggregate."""
-        return len(self.times) - len(self.rejected) - int(self.wanted[aggregate].sum())
+        return len(self.times) - len(self.rejected) - int(np.count_nonzero(self.wanted[aggregate]))
 
     def verdicts(self) -> list[Verdict]:
         """The verdict on each record."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from itertools import compress
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
@@ -81,8 +80,7 @@ class AggregatePlan:
 
     def column(self, judged: Judged, field: Field) -> list[Any]:
         """The values of a field, for the records that count in the aggregate."""
-        wanted, values = judged.wanted[self.number], judged.columns[field]
-        return values if wanted.all() else list(compress(values, wanted.tolist()))
+        return judged.column(self.number, field)
 
     def key_columns(self, judged: Judged) -> list[pa.Array]:
         """The key fields of the records that count in the aggregate."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -111,6 +111,12 @@ class Reader:
             for place in self.envelope_places
         )
         self.needs = lru_cache(maxsize=1024)(self._needs)
+
+    @cached_property
+    def needs_of_each(self) -> list[list[tuple[Field, Slot, bool]]]:
+        """For each aggregate, what a record needs that counts only there."""
+        numbers = range(len(self.spec.aggregates))
+        return [self._needs(tuple(other == number for other in numbers)) for number in numbers]
 
     def _needs(self, wanted: tuple[bool, ...]) -> list[tuple[Field, Slot, bool]]:
         """The fields besides the event time that a record needs, in order, and whether each is required."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from itertools import compress
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -33,10 +32,9 @@ def with_large_keys(judged: Judged, number: int, aggregate: Aggregate, limit: in
     """The records that count in the aggregate with this number, and whose result would be too large."""
     left = usable(limit) - 1_000 - sum(400 + 2 * _as_json(field.name) for field in (*aggregate.key, *aggregate.sums))
     left -= sum(400 + 3 * _as_json(measure.field.name) for measure in aggregate.others)
-    counts = judged.wanted[number].tolist()
     latest = [measure.field for measure in aggregate.others if measure.kind == "latest"]
     keys, values = (
-        [[*compress(judged.columns[field], counts)] for field in fields if field.type == "string"]
+        [judged.column(number, field) for field in fields if field.type == "string"]
         for fields in (aggregate.key, latest)
     )
 
@@ -48,7 +46,7 @@ def with_large_keys(judged: Judged, number: int, aggregate: Aggregate, limit: in
     columns = [*keys, *values]
     if not columns or size([4 + 6 * max(map(len, filter(None, column)), default=0) for column in columns]) <= left:
         return []
-    rows = compress(range(len(counts)), counts)
+    rows = judged.wanted[number].nonzero()[0].tolist()
     return [row for row, *texts in zip(rows, *columns, strict=True) if size([*map(_as_json, texts)]) > left]
 
 
