@@ -21,6 +21,7 @@ from surecount.waiting import wait_until
 
 # The time to fill a database grows with the results. The limit only ends a wait that would be endless.
 _FILLED_S = 3_600.0
+_ALL_ROWS = 1 << 62
 
 
 @contextmanager
@@ -62,17 +63,15 @@ def results(pipeline: Pipeline) -> dict[str, list[dict[str, Any]]]:
             return bool(session.positions) and session.is_complete
 
         wait_until(is_filled, _FILLED_S, "all results to be read", poll_s=0)
-    answers = Answers(pipeline)
-    return {one.name: list(_rows(answers, one.name)) for one in pipeline.aggregate}
+    answers = Answers(pipeline, _FILLED_S)
+    return {one.name: _rows(answers, one.name) for one in pipeline.aggregate}
 
 
-def _rows(answers: Answers, aggregate: str) -> Iterator[dict[str, Any]]:
-    query = queries.parse(answers.pipeline, aggregate, limit=queries.MAX_ROWS)
-    while True:
-        answer = answers.ask(query)
-        if answer.as_of.missing:
-            raise SurecountError(f"{answer.as_of.missing:,} results cannot be added up", exit_code=1)
-        yield from (row | {"key": row.get("key", {})} for row in answer.rows)
-        if answer.next is None:
-            return
-        query = replace(query, after=answer.next)
+def _rows(answers: Answers, aggregate: str) -> list[dict[str, Any]]:
+    """All rows in one page: for each page, the database would sort all keys of a window again."""
+    answer = answers.ask(replace(queries.parse(answers.pipeline, aggregate), limit=_ALL_ROWS))
+    if answer.as_of.missing:
+        raise SurecountError(f"{answer.as_of.missing:,} results cannot be added up", exit_code=1)
+    for row in answer.rows:
+        row.setdefault("key", {})
+    return answer.rows

@@ -51,7 +51,8 @@ class Staged:
         exact = [at for at, name in enumerate(self.names) if isinstance(self.table.c[name].type, Exact)]
 
         def converted() -> Iterator[list[Any]]:
-            for row in self.rows:
+            # Neighbours in the index follow each other, so a page is read once for a batch. A key may be null.
+            for row in sorted(self.rows, key=lambda row: str(row[0])) if self.summed else self.rows:
                 if row[end] > kept_since:
                     values = list(row)
                     for at in exact:

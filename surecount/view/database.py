@@ -27,6 +27,7 @@ _DATA_ERRORS = ("22", "23", "54")
 """Classes of SQLSTATE that blame the data: data exception, integrity constraint, program limit."""
 _CANCELED = "57014"
 _NO_TABLE = ("42P01", "3F000")
+_CACHE_KIB = 64 * 1024
 _CONNECT_S = 5
 _LIMIT = "limit"
 _POOLED = "pooled"
@@ -185,6 +186,8 @@ class Database:
                 connection.execute("PRAGMA query_only = ON")
             else:
                 _switch_to_wal(connection)
+                # With many keys, a batch changes pages all over the index. Each is written once only if it stays here.
+                connection.execute(f"PRAGMA cache_size = -{_CACHE_KIB}")
             connection.execute("PRAGMA synchronous = NORMAL")
             return connection
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache
@@ -238,6 +239,20 @@ class Batch:
         self.ends[topic_partition] = offset + 1
         booked = self._book(topic_partition, key_text(reason, 1))
         booked.records, booked.sample = booked.records + 1, sample
+
+    def divided(self, groups: Sequence[Sequence[Shape]]) -> list[Batch]:
+        """A batch with the totals and the outputs of each group of shapes. Every shape is in one group."""
+        if len(groups) == 1:
+            return [self]
+        parts = [Batch(totals={shape: self.totals[shape] for shape in shapes}) for shapes in groups]
+        by_shape = {shape: part for part in parts for shape in part.totals}
+        for output in self.results:
+            by_shape[output[2].shape].results.append(output)
+        for output in self.corrections:
+            part = by_shape[output[2].shape]
+            part.corrections.append(output)
+            part.adjustments += output[2].adjustment is not None
+        return parts
 
     def over_all_keys(self, shape: Shape, *others: Shape) -> dict[tuple[str, str], Total]:
         """What is added to each start and end, over all keys."""

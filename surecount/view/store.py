@@ -179,14 +179,14 @@ class Store:
         with self._database.begin(self._connection):
             self._check_entries(batch)
             homes = self._homes(batch)
-            staged = list(self._stage(batch, homes))
+            staged = list(self._stage(homes))
             self._advance(was, now)
             kept_since = self._check_id(is_alone=is_alone)
             self._check_entries(batch)  # now they cannot change until the commit
             adjusted = [
                 (entry, changes)
-                for entry, shapes in homes
-                if (changes := adjusted_in(self._connection, self.tables, entry, shapes, batch, kept_since))
+                for entry, own in homes
+                if (changes := adjusted_in(self._connection, self.tables, entry, own.totals, own, kept_since))
             ]
             if adjusted and not is_alone:
                 raise _SharedLockError
@@ -278,28 +278,34 @@ class Store:
         """Add to the numbers of records. Only the owner of a partition changes its rows."""
         table = self.tables.books
         plus = operator.add if self._database.is_postgres else func.count_add
-        for (topic, partition, name), booked in batch.books.items():
-            row = self._insert(table).values(topic=topic, partition=partition, name=name, **vars(booked))
-            added = {
-                "records": plus(table.c.records, row.excluded.records),
-                "sample": func.coalesce(row.excluded.sample, table.c.sample),
-                **{name: plus(func.coalesce(table.c[name], 0), row.excluded[name]) for name in ("adjusted", "voided")},
-            }
-            self._connection.execute(row.on_conflict_do_update(index_elements=table.primary_key, set_=added))
+        row = self._insert(table)
+        added = {
+            "records": plus(table.c.records, row.excluded.records),
+            "sample": func.coalesce(row.excluded.sample, table.c.sample),
+            **{name: plus(func.coalesce(table.c[name], 0), row.excluded[name]) for name in ("adjusted", "voided")},
+        }
+        rows = [
+            {"topic": topic, "partition": partition, "name": name, **vars(booked)}
+            for (topic, partition, name), booked in batch.books.items()
+        ]
+        if rows:
+            self._connection.execute(row.on_conflict_do_update(index_elements=table.primary_key, set_=added), rows)
 
-    def _homes(self, batch: Batch) -> list[tuple[Entry, list[Shape]]]:
-        """The tables that a batch changes, in a fixed order, each with the shapes of its records."""
+    def _homes(self, batch: Batch) -> list[tuple[Entry, Batch]]:
+        """The tables that a batch changes, in a fixed order, each with its part of the batch."""
         homes: dict[str, tuple[Entry, list[Shape]]] = {}
         for shape in batch.totals:
             entry = home_of(shape, self.entries, self._present)
             assert entry is not None
             homes.setdefault(entry.name, (entry, []))[1].append(shape)
-        return [homes[name] for name in sorted(homes)]
+        ordered = [homes[name] for name in sorted(homes)]
+        parts = batch.divided([shapes for _, shapes in ordered])
+        return [(entry, part) for (entry, _), part in zip(ordered, parts, strict=True)]
 
-    def _stage(self, batch: Batch, ordered: Sequence[tuple[Entry, list[Shape]]]) -> Iterator[Staged]:
+    def _stage(self, ordered: Sequence[tuple[Entry, Batch]]) -> Iterator[Staged]:
         """Send the windows and the corrections of each aggregate."""
-        for entry, shapes in ordered:
-            totals = (one for shape in shapes for one in batch.totals[shape].items())
+        for entry, batch in ordered:
+            totals = (one for of_shape in batch.totals.values() for one in of_shape.items())
             windows = [((*key, start, end), total) for (key, start, end), total in totals]
             yield self._stage_windows(entry, self.tables.windows(entry), entry.key, windows)
             names = ["partition", "kafka_offset", *entry.key, START, END, COUNT, LATE_BY]
@@ -311,13 +317,13 @@ class Store:
                     *((one.adjustment.id, one.adjustment.reason) if one.adjustment else (None, None)),
                 )
                 for *at, one in batch.corrections
-                if one.shape in shapes
             ]  # fmt: skip
             if corrections:
                 yield stage(self._connection, self.tables.corrections(entry), names, corrections, summed=False)
         # All views write to the same rows here. These are last, so that they are locked for a short time only.
-        for entry, shapes in ordered:
-            yield self._stage_windows(entry, self.tables.all_keys(entry), (), batch.over_all_keys(*shapes).items())
+        for entry, batch in ordered:
+            totals_of_all = batch.over_all_keys(*batch.totals).items()
+            yield self._stage_windows(entry, self.tables.all_keys(entry), (), totals_of_all)
 
     def _stage_windows(
         self, entry: Entry, table: Table, key: Sequence[str], totals: Iterable[tuple[tuple[Any, ...], Total]]

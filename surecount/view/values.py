@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Context, Decimal, Inexact
 from functools import lru_cache
@@ -16,6 +17,7 @@ EXACT = Context(prec=6_000, Emax=999_999, Emin=-999_999, traps=[Inexact])
 
 Amount = int | Decimal
 
+_USUAL_TIME = re.compile(r"\d{4}-\d\d-\d\dT(?:[01]\d|2[0-3]):\d\d:\d\d(\.\d{3})?Z", re.ASCII)
 _ESCAPED = re.compile("\x01([\x01\x02])")
 
 
@@ -72,6 +74,10 @@ def shown_text(stored: str) -> str:
 @lru_cache(maxsize=4096)
 def moment(text: str) -> str:
     """Write an RFC 3339 time with milliseconds in UTC, so that texts are ordered like times."""
+    if (usual := _USUAL_TIME.fullmatch(text)) is not None:  # as jobs write it, and a row may have a window of its own
+        with suppress(ValueError):
+            datetime.fromisoformat(text)
+            return text if usual[1] else f"{text[:-1]}.000Z"
     return format_ms(from_rfc3339(text))
 
 
