@@ -274,6 +274,8 @@ def opened(file: Path | None) -> Iterator[Input]:
         raise SurecountError(f"{file}: {error.strerror}") from error
     try:
         found = os.fstat(fd)
+        if stat.S_ISDIR(found.st_mode):
+            raise SurecountError(f"{file} is not a regular file, but a folder", "name a file in it")
         if not stat.S_ISREG(found.st_mode):
             raise SurecountError(f"{file} is not a regular file", "pipe it into standard input, with - for FILE")
         yield Input(str(file), fd, found.st_size)

@@ -61,7 +61,7 @@ def test_invalid_options_are_refused(options: Options, message: str) -> None:
 def test_only_regular_files_are_accepted(tmp_path: Path) -> None:
     with pytest.raises(SurecountError, match="No such file"), opened(tmp_path / "missing"):
         pass
-    with pytest.raises(SurecountError, match="is not a regular file"), opened(tmp_path):
+    with pytest.raises(SurecountError, match="is not a regular file, but a folder"), opened(tmp_path):
         pass
 
 
