@@ -27,6 +27,7 @@ from benchmarks import (
     questions,
     recount,
     shapes,
+    short_windows,
     sizing,
     spool,
     start,
@@ -153,6 +154,16 @@ def shapes_command(
 ) -> None:
     """Measure the CPU time for a record of each shape, without Kafka and Flink."""
     shapes.run(records, rounds)
+
+
+@app.command("short-windows")
+def short_windows_command(
+    file: Annotated[Path, typer.Argument(exists=True, dir_okay=False, help="Count the records of this file.")],
+    key: Annotated[str, typer.Option(help="Group by this field.")] = "origin",
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, in turns.")] = 3,
+) -> None:
+    """Compare `surecount run` with windows of a minute, an hour and a month against the month alone."""
+    short_windows.run(file, key, rounds)
 
 
 @app.command("filling")

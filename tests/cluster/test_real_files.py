@@ -8,7 +8,7 @@ import os
 import subprocess
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
@@ -79,8 +79,8 @@ def check_fast_path(pipeline, files, records):
     assert len(columns.rows) == records
 
 
-def aggregate(name, key, window):
-    return f'[[aggregate]]\nname = "{name}"\nkey = [{key}]\nwindow = "{window}"\n'
+def aggregate(name, key, window, sums=""):
+    return f'[[aggregate]]\nname = "{name}"\nkey = [{key}]\nsum = [{sums}]\nwindow = "{window}"\n'
 
 
 def total(rows, field):
@@ -110,6 +110,23 @@ def test_the_token_traces(counted):
     (drafted,) = counted(8_819 + 19_366, *traces)
     assert total(drafted, "ContextTokens") == 18_059_974 + 22_361_870
     assert total(drafted, "GeneratedTokens") == 245_896 + 4_088_665
+
+
+def test_the_flights_by_minute_hour_day_and_month(counted):
+    windows = {"minutes": "1 min", "hours": "1 h", "months": "1 month"}
+    more = "".join(aggregate(name, '"origin"', window, '"delay", "distance"') for name, window in windows.items())
+    days, minutes, hours, months = counted(20_000, "bts/flights-20k.json", more=more)
+    assert (len(minutes), len(hours)) == (19_924, 17_473)
+    flights = json.loads((DATA / "bts/flights-20k.json").read_bytes())
+    # A window is the first characters of a time: "2001-01-01 00:47" for a minute.
+    for rows, length in ((minutes, 16), (hours, 13), (days, 10), (months, 7)):
+        assert (total(rows, "distance"), total(rows, "delay")) == (14_476_934, 154_078)
+        expected = defaultdict(Counter)
+        for flight in flights:
+            window = flight["date"].replace("/", "-").replace(" ", "T")[:length]
+            expected[window, flight["origin"]].update(count=1, delay=flight["delay"], distance=flight["distance"])
+        found = {(row["start"][:length], row["key"]["origin"]): {"count": row["count"], **row["sum"]} for row in rows}
+        assert len(found) == len(rows) and found == expected
 
 
 def test_the_cars_give_arroyos_answers(counted):
