@@ -129,7 +129,9 @@ class Shapes:
     """Finds the aggregate of an output among those of all configurations. Of several, the last one is taken."""
 
     def __init__(self, plans: Iterable[AggregatePlan]) -> None:
-        self._shapes = [*map(Shape, plans)][::-1]
+        self._named: dict[tuple[str, tuple[str, ...]], list[Shape]] = {}
+        for shape in map(Shape, plans):
+            self._named.setdefault((shape.plan.name, shape.key_names), []).insert(0, shape)
         self._find = lru_cache(maxsize=4096)(self._search)
 
     def window(self, members: Mapping[str, Any]) -> tuple[Shape, Window]:
@@ -149,15 +151,14 @@ class Shapes:
     def of(self, window: Window) -> Shape:
         """The aggregate of a window."""
         name, key_names, start, end, _ = window
-        named = [one for one in self._shapes if one.plan.name == name and one.key_names == key_names]
+        named = self._named[name, key_names]
         return next((one for one in named[:-1] if windows_of(one.plan).end_of(start) == end), named[-1])
 
     def _search(self, name: str, key_names: tuple[str, ...], start: str, end: str) -> tuple[Shape, int, int] | None:
-        for shape in self._shapes:
-            if (shape.plan.name, shape.key_names) == (name, key_names):
-                windows = windows_of(shape.plan)
-                if (start_ms := window_start(windows, start, end)) is not None:
-                    return shape, start_ms, windows.end_of(start_ms)
+        for shape in self._named.get((name, key_names), ()):
+            windows = windows_of(shape.plan)
+            if (start_ms := window_start(windows, start, end)) is not None:
+                return shape, start_ms, windows.end_of(start_ms)
         return None
 
 
