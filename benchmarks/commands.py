@@ -16,6 +16,7 @@ from benchmarks import (
     explain,
     filling,
     growth,
+    ids,
     kills,
     latency,
     life,
@@ -239,6 +240,17 @@ def deduplication_command(
         events, duplicates, rounds, limit, parse_settings(settings or []), batch_records=batch_records, alone=alone,
         heap=heap, profile=profile, session=context.obj,
     )  # fmt: skip
+
+
+@app.command("ids")
+def ids_command(
+    count: Annotated[int, typer.Option("--ids", min=500_000, help="Kill after this many ids.")] = 30_000_000,
+    horizon: Annotated[str, typer.Option(help="Set source.horizon.")] = "35 d",
+    remember: Annotated[str | None, typer.Option(help="Set source.remember.")] = None,
+    limit: Annotated[int, typer.Option(help="Give up after this many seconds.")] = 1_200,
+) -> None:
+    """Measure ingest with a month of ids in one bucket, old copies and a kill."""
+    ids.run(count, horizon, remember, limit)
 
 
 @app.command("distinct")

@@ -24,6 +24,7 @@ from surecount.engine.event_times import OfRecords
 from surecount.jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
 from surecount.jobs.sinks import largest_record, sink
 from surecount.jobs.submission import Bundle, run
+from surecount.udfs.bucket_state import SETTINGS
 from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed
 from surecount.udfs.deduplicate import Deduplicate
 from surecount.udfs.rows import ADMITTED
@@ -34,15 +35,10 @@ _BATCH_TIMES = 4
 """Batches may wait this many times ``performance.batch_time``. Clean records become readable only at checkpoints, and
 larger batches write state less often."""
 
-_SETTINGS = {
-    # The id logs cache what they need. By default, PyFlink also keeps the last 1,000 segments of each bucket in Python.
-    "python.map-state.read-cache-size": "1",
-}
-
 
 def main() -> None:
     """Build the job of a pipeline file and submit it to Flink."""
-    run("ingest", __doc__, build, bundles, _SETTINGS)
+    run("ingest", __doc__, build, bundles, SETTINGS)
 
 
 def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments: Namespace) -> None:

@@ -48,10 +48,23 @@ BATCH_FACTOR = 6
 """Memory to decode a batch, for each of its bytes."""
 WORKER_SPARE = 2
 """Memory of a worker, for each byte of its parts. `make bench ARGS=sizing` measured up to 1.9."""
-ID_MEMORY_BYTES = 15
-"""Memory for an event id: 13.5 B with its digest, and an eighth for the slice that the horizon is about to pass."""
-ID_STATE_BYTES = 34
-"""State for an event id and its digest: 20 B, and 70 % for runs that RocksDB has not compacted away yet."""
+ID_MEMORY_BYTES = 4
+"""Memory for an event id within the horizon: 3.25 to 3.5 B, and those that the horizon has just passed."""
+ID_STATE_BYTES = 40
+"""State for an event id within the horizon: 31 B with its filter, and what RocksDB has not compacted away yet."""
+REMEMBERED_ID_BYTES = 30
+"""State for an event id beyond the horizon: 24 B, and what RocksDB has not compacted away yet."""
+ID_WORKER_BYTES = 88 * MIB
+"""Memory for any number of event ids: 48 MiB of recent segments, and 40 MiB to merge filters or to split pages."""
+_ID_TAIL_BYTES = 640 << 10
+"""The most memory for the ids of a bucket that are not in pages yet."""
+_PAGE_IDS = 1_000
+_INDEX_ENTRY_BYTES = 50
+"""For each page, in RocksDB's index: its key, and where its block is. Measured: 46 B."""
+_CACHED_INDEX_S = 35 * 86_400
+"""For so much event time, the indexes of remembered ids get room in RocksDB's cache. Most copies are younger."""
+_FILE_BYTES, _OPEN_FILE_BYTES = 64 * MIB, 8 << 10
+"""A file of RocksDB, and memory for it without its index: 1.6 kB measured, and room for Flink's handles."""
 DISTINCT_WORKER_BYTES = 88 * MIB
 """Memory for sets of distinct values, whatever their size: 48 MiB of recent segments, and 40 MiB to merge or count."""
 # Limits in the jobs' code: docs/limits.md, decisions 0018 and 0031.
@@ -191,8 +204,28 @@ def _windows(aggregate: Aggregate, behind_ms: int) -> int:
 
 
 def ids(pipeline: Pipeline, load: Load) -> int:
-    """Return how many event ids ingest remembers."""
+    """Return how many event ids are within the horizon."""
     return round(load.rate * pipeline.source.horizon / 1000) if pipeline.has_ingest else 0
+
+
+def remembered_ids(pipeline: Pipeline, load: Load) -> int:
+    """Return how many event ids ``source.remember`` keeps beyond the horizon."""
+    return round(load.rate * ((pipeline.source.remember or pipeline.source.horizon) - pipeline.source.horizon) / 1000)
+
+
+def id_state_bytes(within: int, beyond: int) -> int:
+    """Return the state for so many event ids within the horizon, and beyond it."""
+    return ID_STATE_BYTES * within + REMEMBERED_ID_BYTES * beyond
+
+
+def worker_bytes(pipeline: Pipeline, load: Load, held_ids: float) -> int:
+    """Return the memory of a Python worker that holds so many event ids within the horizon."""
+    batch = min(_MAX_BATCH, pipeline.performance.batch_records * load.value_bytes)
+    of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else 0
+    of_pages = ID_WORKER_BYTES + _ID_TAIL_BYTES * pipeline.state.buckets if pipeline.has_ingest else 0
+    # Sets and ids are in different jobs, so in different workers. Filters are allocated exactly, and need no spare.
+    parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + max(of_sets, of_pages)
+    return max(_LEAST_WORKER, round(WORKER_SPARE * parts + ID_MEMORY_BYTES * held_ids))
 
 
 def _parallelism(pipeline: Pipeline, job: Job, load: Load) -> int:
@@ -227,7 +260,7 @@ class _Memory:
         group: Group = "memory of a TaskManager"
         yield Need(group, "heap", self.heap, "B", "limits of batches, and half as much for G1")
         yield Need(group, "direct", self.direct, "B", "100 MiB a slot, and 128 MiB")
-        yield Need(group, "managed, RocksDB", self.rocksdb, "B", "225 MiB a slot, as in measurements")
+        yield Need(group, "managed, RocksDB", self.rocksdb, "B", "225 MiB a slot, and indexes of event ids")
         yield Need(group, "managed, Python", self.workers, "B", "libraries, batches and event ids")
         yield Need(group, "whole process", self.process, "B", "the sum, and Flink's own defaults")
 
@@ -254,16 +287,14 @@ def _mb(size: int) -> str:
 
 def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Memory:
     """Estimate the memory of a TaskManager whose slots all run the job that needs most."""
-    batch = min(_MAX_BATCH, pipeline.performance.batch_records * load.value_bytes)
     keeps_values = pipeline.source.decode is None
     heap = _READ_AHEAD + 2 * _MAX_BATCH + _SINK_BUFFER + (_WHOLE_VALUES if keeps_values else 0)
-    of_ids = ID_MEMORY_BYTES * ids(pipeline, load) / parallelism.get(pipeline.ingest_job, 1)
-    of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else 0
-    parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + of_ids + of_sets
-    worker = max(_LEAST_WORKER, round(WORKER_SPARE * parts))
+    subtasks = parallelism.get(pipeline.ingest_job, 1)
+    worker = worker_bytes(pipeline, load, ids(pipeline, load) / subtasks)
+    indexes = round(_id_index_bytes(pipeline, load) / subtasks)
     total_heap = _FRAMEWORK + round(load.slots * heap * _G1_SPARE)
     direct = _FRAMEWORK + load.slots * _DIRECT
-    rocksdb, workers = load.slots * _ROCKSDB, load.slots * worker
+    rocksdb, workers = load.slots * (_ROCKSDB + indexes), load.slots * worker
     flink = total_heap + direct + rocksdb + workers
     flink += max(_LEAST_NETWORK, round(flink * _NETWORK_SHARE / (1 - _NETWORK_SHARE)))
     jvm = (flink + _METASPACE) * _OVERHEAD_SHARE / (1 - _OVERHEAD_SHARE)
@@ -271,13 +302,25 @@ def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Mem
     return _Memory(total_heap, direct, rocksdb, worker, workers, flink + _METASPACE + overhead)
 
 
+def _id_index_bytes(pipeline: Pipeline, load: Load) -> float:
+    """Return the memory for RocksDB's indexes of the pages of event ids.
+
+    Indexes are in its block cache, which reads them again when it needs them. Those of remembered ids need not all fit.
+    """
+    within, beyond = ids(pipeline, load), remembered_ids(pipeline, load)
+    cached = within + min(beyond, load.rate * _CACHED_INDEX_S)
+    return _INDEX_ENTRY_BYTES * cached / _PAGE_IDS + _OPEN_FILE_BYTES * id_state_bytes(within, beyond) / _FILE_BYTES
+
+
 def _disk(pipeline: Pipeline, load: Load) -> Iterator[Need]:
-    sets = distinct_bytes(pipeline, load)
-    state = state_bytes(pipeline, load) + sets + ID_STATE_BYTES * ids(pipeline, load)
+    sets, remembered = distinct_bytes(pipeline, load), remembered_ids(pipeline, load)
+    state = state_bytes(pipeline, load) + sets + id_state_bytes(ids(pipeline, load), remembered)
     why = "keys, windows and buckets" + (", and event ids" if pipeline.has_ingest else "")
     yield Need("disk", "state, on all TaskManagers", state, "B", why)
     if sets:
         yield Need("disk", "of which distinct values", sets, "B", "of open windows, and within the horizon")
+    if remembered:
+        yield Need("disk", "of which remembered ids", id_state_bytes(0, remembered), "B", "beyond the horizon")
     yield Need("disk", "checkpoints", _KEPT_CHECKPOINTS * state, "B", "three kept, one being written")
     kept = load.retention_ms / 1000 * load.replicas
     for topic, rate in _written(pipeline, load).items():
