@@ -61,13 +61,29 @@ def test_the_state_of_open_windows_is_as_large_as_the_measured_checkpoint() -> N
     assert sizing.state_bytes(one_window, replace(LOAD, keys=10_000)) == pytest.approx(4.8e6, rel=0.1)
 
 
-def test_the_memory_of_event_ids_is_as_measured() -> None:
-    """With 36,000,000 ids, TaskManager and worker took 1,991 MB. The TaskManager was limited to 1,200 MiB."""
-    ingest = pipeline(event_id=["id"], horizon="1 h")
-    load = replace(LOAD, rate=10_000)
-    assert sizing.ids(ingest, load) == 36_000_000
-    ids = sizing.ID_MEMORY_BYTES * 36_000_000
-    assert sizing.WORKER_BYTES + ids == pytest.approx(1_991e6 - 1_200 * MIB, rel=0.2)
+def meter(**source: str) -> Pipeline:
+    """Twelve aggregates of CloudEvents: hourly, and monthly with a maximum and distinct values."""
+    kinds = [{"window": "1 h"}, {"window": "1 month", "max": ["data.tokens"], "distinct": ["data.user"]}] * 6
+    aggregates = [{"name": f"a{n}", "key": ["subject"], "sum": ["data.tokens"], **kind} for n, kind in enumerate(kinds)]
+    source = {"topics": ["in"], "format": "cloudevents", **source}
+    return config.parse({"name": "p", "source": source, "aggregate": aggregates}, "p.toml")
+
+
+METER_LOAD = Load(rate=1_000, keys=10_000, value_bytes=200, values=1_000_000)
+
+
+def test_a_meter_that_remembers_400_days_fits_a_taskmanager_of_8_gb() -> None:
+    found = needs(meter(horizon="1 d", remember="400 d"), METER_LOAD)
+    assert (found["TaskManagers"], found["whole process"] < 8e9) == (1, True)
+    assert found["of which remembered ids"] == pytest.approx(1e12, rel=0.1)
+
+
+def test_an_id_takes_4_bytes_of_a_worker_within_the_horizon_and_only_disk_and_indexes_beyond() -> None:
+    day, two_days = (needs(meter(horizon=horizon), METER_LOAD) for horizon in ("1 d", "2 d"))
+    remembering = needs(meter(horizon="1 d", remember="2 d"), METER_LOAD)
+    assert two_days["managed, Python"] - day["managed, Python"] == day["slots"] * 4 * 86_400_000
+    assert remembering["managed, Python"] == day["managed, Python"]
+    assert all(remembering[what] > day[what] for what in ("managed, RocksDB", "state, on all TaskManagers"))
 
 
 def needs(configured: Pipeline, load: Load) -> dict[str, int]:
