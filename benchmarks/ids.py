@@ -131,7 +131,8 @@ def _watch(on: Stage, pipeline: Pipeline, job: str, kill_at: int, limit: int) ->
     partitions = [TopicPartition(*partition) for partition in offsets(pipeline.kafka, [pipeline.topics.clean])]
 
     def written(*, committed: bool = False) -> int:
-        return sum(admin.offsets(partitions, OffsetSpec.latest(), committed=committed).values())  # type: ignore[no-untyped-call]
+        ends = admin.offsets(partitions, OffsetSpec.latest(), committed=committed)  # type: ignore[no-untyped-call]
+        return sum(ends.values())
 
     killed, before_restart = 0.0, 0
     while True:

@@ -15,6 +15,7 @@ import struct
 from collections.abc import Iterable, Iterator, Sequence
 
 import numpy as np
+import numpy.typing as npt
 
 from surecount.engine.id_rows import Bools, Int64s, Words
 
@@ -49,7 +50,7 @@ class IdFilter:
         at = _HEADER.size + self._directory.nbytes
         self._high = np.frombuffer(data, "<u2", self._count + _COMPARED, at)
         self._low = np.frombuffer(data, np.uint8, self._count, at + self._high.nbytes)
-        self._from_each = np.ndarray(self._count + 1, f"V{2 * _COMPARED}", data, at, (2,))
+        self._from_each: npt.NDArray[np.void] = np.ndarray(self._count + 1, f"V{2 * _COMPARED}", data, at, (2,))
 
     @classmethod
     def of_sheet(cls, first: Words) -> IdFilter:

@@ -101,7 +101,7 @@ class PagedIdLog:
         self._horizon_ms, self._remember_ms = horizon_ms, remember_ms
         self._width = max(1, horizon_ms // _SLICES)
         self._manifest = store.read_manifest()
-        content = {"v": PAGED_VERSION} if self._manifest is None else orjson.loads(self._manifest)
+        content: dict[str, Any] = {"v": PAGED_VERSION} if self._manifest is None else orjson.loads(self._manifest)
         if (version := content["v"]) not in (*id_migration.OLD_VERSIONS, PAGED_VERSION):
             raise UnknownVersionError(
                 f"the id log has version {version}; this code reads versions 1 to {PAGED_VERSION}"

@@ -210,7 +210,8 @@ def ids(pipeline: Pipeline, load: Load) -> int:
 
 def remembered_ids(pipeline: Pipeline, load: Load) -> int:
     """Return how many event ids ``source.remember`` keeps beyond the horizon."""
-    return round(load.rate * ((pipeline.source.remember or pipeline.source.horizon) - pipeline.source.horizon) / 1000)
+    beyond_ms: int = (pipeline.source.remember or pipeline.source.horizon) - pipeline.source.horizon
+    return round(load.rate * beyond_ms / 1000)
 
 
 def id_state_bytes(within: int, beyond: int) -> int:
