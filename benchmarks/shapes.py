@@ -109,11 +109,12 @@ def _spec(shape: Shape) -> Spec:
 
 def python_s(spec: Spec, data: bytes) -> tuple[float, int]:
     """Return the CPU seconds that a worker needs for a batch, and the number of its rejects."""
+    combined = combine.Combiner(spec)
     decoder = BatchDecoder(
         spec,
         clean_rows.read_topics(_TOPICS),
         lambda records, source, partition: clean_rows.arrive(records, source, partition, _TOPICS),
-        lambda columns, _: combine.by_bucket(combine.combine(columns, spec)).items(),
+        lambda columns, _: combined(columns).items(),
         OfRecords(),
     )
     began = time.process_time()

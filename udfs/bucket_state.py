@@ -1,4 +1,4 @@
-"""Flink's keyed state as the store of window logs and id logs."""
+"""Flink's keyed state as the store of windows and ids."""
 
 from __future__ import annotations
 

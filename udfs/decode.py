@@ -124,8 +124,12 @@ class DecodeAndCombine(Decode):
     touches_all_buckets = True
     applies_where = True
 
+    def open(self, context: RuntimeContext) -> None:
+        self._combine = combine.Combiner(self._spec)
+        super().open(context)
+
     def _to_pieces(self, columns: Columns, _arrived: Arrived) -> Iterable[tuple[int, bytes]]:
-        return combine.by_bucket(combine.combine(columns, self._spec)).items()
+        return self._combine(columns).items()
 
 
 class DecodeAndIdentify(Decode):

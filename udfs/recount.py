@@ -17,7 +17,7 @@ from surecount.engine.recount import origins
 from surecount.engine.recount.candidates import RAW, WITNESS
 from surecount.engine.recount.selection import Selection
 from surecount.engine.recount.task import FILTERED, RECORDS, REJECTED, Task, encode_tally, tally_bucket
-from surecount.engine.recount.totals import Totals
+from surecount.engine.recount.totals import RecountedWindows
 from surecount.engine.recount.unique import Unique
 from surecount.engine.spec import SourceTopic, Spec
 from surecount.udfs.decode import Decode
@@ -142,16 +142,14 @@ class KeepOneCopy(_AtTheEnd):
 class AddUp(_AtTheEnd):
     """Merges partials into results, which it sends as :data:`udfs.rows.MERGED`."""
 
-    _step: Totals
+    _step: RecountedWindows
 
     def __init__(self, spec: Spec, mark: str) -> None:
         self._arguments = spec, mark
 
     def open(self, context: RuntimeContext) -> None:
-        self._step = Totals(*self._arguments)
+        self._step = RecountedWindows(*self._arguments)
         super().open(context)
 
     def _finish(self) -> Iterator[Row]:
-        for block in self._step.finish():
-            parts = (block.head, block.key_tail, block.middle, block.tail, block.lines)
-            yield Row(RESULT, *(part.encode() for part in parts))
+        return (Row(RESULT, block) for block in self._step.finish())

@@ -14,10 +14,11 @@ DECODED = Types.ROW([Types.INT(), BYTES])
 REJECTS, END = -1, -2
 """REJECTS: a block of rejected records. END: the end of a batch, with its event times."""
 
-MERGED = Types.ROW([Types.INT(), *[BYTES] * 5])
-"""From :mod:`udfs.windows`. RESULT or CORRECTION, and the parts of a result block
-(:class:`surecount.engine.result_blocks.ResultBlock`)."""
+MERGED = Types.ROW([Types.INT(), BYTES])
+"""From :mod:`udfs.windows`. RESULT or CORRECTION, and a block of :mod:`surecount.engine.result_blocks`."""
 RESULT, CORRECTION = 0, 1
+LIMIT = 2
+"""In place of these: the bytes are the subtask's limit for the watermark (``ClosingReporter.java``)."""
 
 ADMITTED = Types.ROW([Types.INT(), BYTES])
 """From :mod:`udfs.deduplicate`. CLEAN, DUPLICATE or TOO_OLD, and a block of records."""

@@ -8,14 +8,17 @@ from typing import Any
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
-from surecount.engine import combine, flows, measures, result_blocks
+from surecount import _released
+from surecount.engine import flows, result_blocks
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges
+from surecount.engine.bucket_windows import BucketWindows, Step
 from surecount.engine.spec import Spec
-from surecount.engine.window_log import Merged, WindowLog
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
-from surecount.udfs.rows import CORRECTION, RESULT
+from surecount.udfs.rows import CORRECTION, LIMIT, RESULT
 from surecount.udfs.worker import names_limit
+
+__getattr__ = _released.names(window_settings="flink_settings")
 
 _LAST_WATERMARK = (1 << 63) - 1
 """The watermark that Flink sends at the end of a bounded input."""
@@ -23,25 +26,20 @@ _LAST_WATERMARK = (1 << 63) - 1
 _NEWEST_BYTES = 8
 """The size of an element that has only an event time. Partials are larger."""
 
-
-def flink_settings(spec: Spec, changes: AggregateChanges = NO_CHANGES) -> dict[str, str]:
-    """Return the Flink settings that :class:`Windows` needs.
-
-    PyFlink keeps the last 1,000 segments that each bucket has read or written. That would be whole sets of distinct
-    values. So with these, the function has a cache of its own, which is limited in bytes.
-    """
-    if not any(map(measures.distinct_of, (*spec.aggregates, *changes.removed))):
-        return {}
-    return {"python.map-state.read-cache-size": "1"}
+CLOSING_BYTES = 48 << 20
+"""One watermark should close no more rows than these, in all buckets together: about a million."""
 
 
 class Windows(BucketState):
-    """Keeps the window logs of this subtask's buckets in keyed state. Event-time timers close the windows.
+    """Keeps the windows of this subtask's buckets in keyed state. Each bucket has one event-time timer to close them.
 
-    A checkpoint may contain a window without its timer, because PyFlink registers the timers of the last bundle only
-    after the checkpoint. So the first element of each bucket after a start registers the timers of all its open windows
-    again. :class:`udfs.decode.DecodeAndCombine` sends every bucket such an element. If no more records arrive, a timer
-    at the end of the input closes the windows.
+    Within a bundle, the JVM buffers output without limit. So a timer closes only a part of what is due, and sets itself
+    again. Flink fires it in the next bundle, before any element or checkpoint. So that checkpoints do not wait for
+    long, the function tells the source how far the next watermark may go.
+
+    A checkpoint may lack the timer, because PyFlink registers those of the last bundle only after the checkpoint. So
+    the first element of each bucket after a start sets it again. :class:`udfs.decode.DecodeAndCombine` sends every
+    bucket such an element. If no more records arrive, a timer at the end of the input closes the windows.
 
     If an aggregate or a measure is new, each subtask of the source first sends every bucket the newest event time of
     its snapshot. These elements precede the first checkpoint. Those after a later restart are ignored.
@@ -54,45 +52,69 @@ class Windows(BucketState):
 
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
-        self._log = WindowLog(self._spec, self, self._changes)
+        self._windows = BucketWindows(self._spec, self, self._changes)
         self._starting_buckets: set[int] = set()
-        self._restored_buckets: set[int] = set()
+        self._timers: dict[int, int] = {}
+        self._closing_bytes = CLOSING_BYTES // self._spec.buckets
+        self._grown: dict[int, int] = {}
+        self._limits: dict[int, int] = {}
+        self._limit: int | None = None
         self._flows = Flows(context.get_metrics_group())
         self._waiting = flows.Waiting(self._patience_ms)
         register_waiting(context.get_metrics_group(), self._waiting)
 
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
-        bucket, timers = context.get_current_key(), context.timer_service()
-        self.enter(bucket)
-        if bucket not in self._restored_buckets:
-            self._restored_buckets.add(bucket)
-            if not self._log.has_started():
-                self._starting_buckets.add(bucket)
-            for time in (*self._log.open_timers(), _LAST_WATERMARK):
-                timers.register_event_time_timer(time)
+        bucket, watermark = self._visit(context), context.timer_service().current_watermark()
         if len(value) == _NEWEST_BYTES and bucket in self._starting_buckets:
-            self._log.start(int.from_bytes(value, "little", signed=True))
-        if len(value) <= _NEWEST_BYTES:
-            return
-        pieces = combine.unpack(bucket, bytes(value))
-        watermark = timers.current_watermark()
-        appended = self._log.append(pieces, watermark)
-        self._waiting.note(appended.newest, watermark, now_ms())
-        for time in appended.timers:
-            timers.register_event_time_timer(time)
-        for late in appended.late:
-            self._flows.count(flows.LATE + late.aggregate.name, late.records)
-            yield from _rows(CORRECTION, late)
+            self._windows.start(int.from_bytes(value, "little", signed=True))
+        has_partials = len(value) > _NEWEST_BYTES
+        step = self._windows.append(bytes(value) if has_partials else b"", watermark)
+        if has_partials:
+            self._waiting.note(step.newest, watermark, now_ms())
+        yield from self._emit(step, bucket, context)
+        self._grown[bucket] = self._grown.get(bucket, self._closing_bytes) + len(value)
+        if self._grown[bucket] > self._closing_bytes // 4:
+            yield from self._report_limit(bucket)
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
-        self.enter(_context.get_current_key())
-        for closed in self._log.close(timestamp):
-            yield from _rows(RESULT, closed)
+        bucket = self._visit(_context)
+        if timestamp >= self._timers[bucket]:
+            self._timers[bucket] = _LAST_WATERMARK
+        yield from self._emit(self._windows.close(_context.timer_service().current_watermark()), bucket, _context)
+        if bucket in self._limits or bucket not in self._grown:
+            yield from self._report_limit(bucket)
 
+    def _visit(self, context: Any) -> int:
+        """Return the current bucket, which is prepared at its first visit."""
+        bucket: int = context.get_current_key()
+        self.enter(bucket)
+        if bucket not in self._timers:
+            self._windows.migrate()
+            if not self._windows.has_started():
+                self._starting_buckets.add(bucket)
+            self._timers[bucket] = _LAST_WATERMARK
+            context.timer_service().register_event_time_timer(_LAST_WATERMARK)
+        return bucket
 
-def _rows(kind: int, merged: Merged) -> Iterator[Row]:
-    for block in result_blocks.encode(merged):
-        parts = (block.head, block.key_tail, block.middle, block.tail, block.lines)
-        yield Row(kind, *(part.encode() for part in parts))
+    def _report_limit(self, bucket: int) -> Iterator[Row]:
+        self._grown[bucket] = 0
+        if (limit := self._windows.limit(self._closing_bytes)) is None:
+            self._limits.pop(bucket, None)
+        else:
+            self._limits[bucket] = limit
+        if (lowest := min(self._limits.values(), default=_LAST_WATERMARK)) != self._limit:
+            self._limit = lowest
+            yield Row(LIMIT, lowest.to_bytes(8, "little", signed=True))
+
+    def _emit(self, step: Step, bucket: int, context: Any) -> Iterator[Row]:
+        if step.timer is not None and step.timer < self._timers[bucket]:
+            self._timers[bucket] = step.timer
+            context.timer_service().register_event_time_timer(step.timer)
+        for emitted in step.emitted:
+            is_late = emitted.late_by_ms is not None
+            if is_late:
+                for aggregate, records in emitted.records().items():
+                    self._flows.count(flows.LATE + aggregate, records)
+            yield from (Row(CORRECTION if is_late else RESULT, block) for block in result_blocks.blocks(emitted))

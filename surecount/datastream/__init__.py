@@ -27,10 +27,11 @@ from surecount.engine.spec import SourceTopic
 from surecount.errors import SurecountError
 from surecount.jobs.connectors import key_by_bucket, read_batches, split_blocks
 from surecount.jobs.sinks import largest_record, sink
+from surecount.udfs import bucket_state
 from surecount.udfs.decode import DecodeAndCombine
 from surecount.udfs.pyflink_patches import bundled, configured
 from surecount.udfs.rows import DECODED, MERGED
-from surecount.udfs.windows import Windows, flink_settings
+from surecount.udfs.windows import Windows
 
 __all__ = ["Counted", "Records", "add_jars", "aggregate", "read", "write"]
 
@@ -165,10 +166,11 @@ def aggregate(
     marks = watermarks_of(part)
     if changes.need_newest:  # a window that began before the newest event time of the savepoint is marked as partial
         marks = marks.tellingNewestTo(spec.buckets)
+    closing = part.uid("closing")
     if isinstance(records, Records):
-        router = java.Decoded([*job.inputs], marks).reporting(note_name)
+        router = java.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
     else:
-        router = java.StreamDecoded(None if stream_watermarks else marks)
+        router = java.StreamDecoded(None if stream_watermarks else marks, closing)
     routed = rows._j_data_stream.transform("watermarks", DECODED.get_java_type_info(), router)
     accepted = part.chained(rows, DataStream(routed), "decode_watermarks").name(part.uid("watermarks"))
     rejects = routed.getSideOutput(java.Outgoing.REJECTS)
@@ -176,12 +178,15 @@ def aggregate(
     # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
     # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
     windows = Windows(spec, settings.watermark_patience, changes)
-    of_windows = {**bundle["windows"].settings, **flink_settings(spec, changes)}
+    of_windows = {**bundle["windows"].settings, **bucket_state.SETTINGS}
     merged = configured(key_by_bucket(accepted), windows, MERGED, of_windows)
     part.named(merged, "windows").set_max_parallelism(settings.state.max_parallelism)
 
+    # Tell the watermarks how far they may jump, so that checkpoints complete while many windows close.
+    reported = merged._j_data_stream.transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))
+
     # Python sends results and corrections in blocks. Split them into records in the JVM.
-    results = split_blocks(merged, java.Results(), part.uid("unpack"))
+    results = split_blocks(part.chained(merged, DataStream(reported), "closing"), java.Results(), part.uid("unpack"))
     corrections = results.getSideOutput(java.Outgoing.CORRECTIONS)
     return Counted(part, results, corrections, rejects, isinstance(records, Records))
 

@@ -27,7 +27,7 @@ class AggregateChanges:
 
     @property
     def need_newest(self) -> bool:
-        """Whether the window logs have to be told the newest event time of the savepoint."""
+        """Whether the buckets have to be told the newest event time of the savepoint."""
         return bool(self.started or self.added)
 
     @classmethod
@@ -51,6 +51,11 @@ def added_measures(was: Aggregate, now: Aggregate) -> list[Measure]:
     """Return the measures of ``now`` that ``was`` lacks, by kind and name."""
     had = {(measure.kind, measure.field.name) for measure in was.measures}
     return [measure for measure in now.measures if (measure.kind, measure.field.name) not in had]
+
+
+def measure_name(measure: Measure) -> str:
+    """Return the name by which state knows a measure."""
+    return f"{measure.kind} {measure.field.name}"
 
 
 NO_CHANGES = AggregateChanges()

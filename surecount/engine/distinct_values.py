@@ -6,6 +6,7 @@ import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import ClassVar, Self
 
 import numpy as np
 import numpy.typing as npt
@@ -32,6 +33,7 @@ class Values:
     hashes: Hashes
     owners: Rows
     keys: Hashes
+    _KEY_WORDS: ClassVar[int] = 2
 
     def __len__(self) -> int:
         return len(self.hashes)
@@ -45,7 +47,7 @@ class Values:
         return cls(value_hashes.of_pairs(keys.take(owners, axis=0), column, rows), owners, keys)
 
     @classmethod
-    def joined(cls, parts: Sequence[Values]) -> Values:
+    def joined(cls, parts: Sequence[Self]) -> Self:
         """Concatenate at least one list of values. Each key is then there once."""
         keys = np.concatenate([part.keys for part in parts])
         order, is_first = _sorted(keys)
@@ -56,12 +58,12 @@ class Values:
         return cls(np.concatenate([part.hashes for part in parts]), owners, keys.take(order[is_first], axis=0))
 
     @classmethod
-    def decode(cls, data: bytes) -> Values:
+    def decode(cls, data: bytes) -> Self:
         """Decode the output of :meth:`encode`."""
         values, keys = _HEADER.unpack_from(data)
-        words = np.frombuffer(data, np.uint64, 2 * (values + keys), _HEADER.size).reshape(-1, 2)
+        words = np.frombuffer(data, np.uint64, 2 * values + cls._KEY_WORDS * keys, _HEADER.size)
         owners = np.frombuffer(data, np.min_scalar_type(keys), values, _HEADER.size + words.nbytes)
-        return cls(words[:values], owners, words[values:])
+        return cls(words[: 2 * values].reshape(-1, 2), owners, words[2 * values :].reshape(-1, cls._KEY_WORDS))
 
     @staticmethod
     def count_in(data: bytes) -> int:
@@ -73,9 +75,9 @@ class Values:
         owners = self.owners.astype(np.min_scalar_type(len(self.keys)))
         return b"".join([_HEADER.pack(len(self), len(self.keys)), self.hashes.data, self.keys.data, owners.data])
 
-    def take(self, rows: Rows) -> Values:
+    def take(self, rows: Rows) -> Self:
         """Return some of the values."""
-        return Values(self.hashes.take(rows, axis=0), self.owners.take(rows), self.keys)
+        return type(self)(self.hashes.take(rows, axis=0), self.owners.take(rows), self.keys)
 
     def are_first(self) -> Bools:
         """Return which pairs have not occurred before."""
@@ -84,7 +86,7 @@ class Values:
         are_first[order[~is_first]] = False
         return are_first
 
-    def unique(self) -> Values:
+    def unique(self) -> Self:
         """Return each pair once."""
         order, is_first = _sorted(self.hashes)
         return self if is_first.all() else self.take(order.compress(is_first))
@@ -98,12 +100,12 @@ class Values:
         order, is_first = _sorted(self.hashes)
         return np.bincount(self.owners.take(order.compress(is_first)), minlength=len(self.keys))
 
-    def trimmed(self) -> Values:
+    def trimmed(self) -> Self:
         """Leave out the keys that have no value."""
         is_used = self.counts() > 0
         if is_used.all():
             return self
-        return Values(self.hashes, (np.cumsum(is_used) - 1).take(self.owners), self.keys[is_used])
+        return type(self)(self.hashes, (np.cumsum(is_used) - 1).take(self.owners), self.keys[is_used])
 
     def parts(self, position: int) -> Iterator[tuple[int, Rows]]:
         """Return each digit that occurs at a position of the hashes, 0 to 31, with the rows that have it."""

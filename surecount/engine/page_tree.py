@@ -38,7 +38,7 @@ FULL_BYTES = 4 << 20
 SMALL_BYTES = 128 << 10
 """The most that a look-up reads of a leaf without splitting it."""
 FANOUT = 32
-"""The most children, and the most segments, that a node has."""
+"""The most children that a node has. It has at most twice as many segments."""
 
 _SAMPLE = 32
 """So many rows for each new leaf choose where a page is split."""
@@ -140,6 +140,11 @@ class PageTree(Generic[P]):
         return self._root.node.low
 
     @property
+    def last(self) -> int:
+        """The latest time of a row, or ``-NEVER``."""
+        return max([segment.high for segment in self._root.node.contents], default=-NEVER)
+
+    @property
     def size(self) -> int:
         """The bytes of all rows."""
         return sum(segment.size for segment in self._root.node.contents)
@@ -180,30 +185,30 @@ class PageTree(Generic[P]):
         if len(times):
             self._set_root(self._look_up(self._root.node, _Probes(times, hashes, np.arange(len(times))), visit))
 
-    def time_after(self, size: int) -> int:
-        """Return a time before which the rows have at most ``size`` bytes. It is :data:`NEVER` if all rows have."""
-        contents = self._root.node.contents
-        lists = {self._root.node.children}
-        while contents := sorted(contents, key=lambda segment: segment.low):
-            segment = contents.pop(0)
-            if segment.size <= size:
-                size -= segment.size
-            elif segment in lists:
-                for child in self._list(segment):
-                    contents += child.contents
-                    lists.add(child.children)
-            else:
-                return segment.low
-        return NEVER
+    def time_after(self, size: int, since: int = -NEVER) -> int:
+        """Return the time by which the rows after ``since`` have about ``size`` bytes, or else :data:`NEVER`.
+
+        It reads no rows, and takes those of a segment to be spread evenly over its times.
+        """
+        segments, lists = [*self._root.node.segments], [self._root.node.children]
+        while True:
+            below = [segment for segment in lists if segment is not None and segment.high > since]
+            time = _time_after([*below, *(segment for segment in segments if segment.high > since)], size, since)
+            if time == NEVER or not (opened := [segment for segment in below if segment.low <= time]):
+                return time
+            children = [child for segment in opened for child in self._list(segment)]
+            segments += [segment for child in children for segment in child.segments]
+            lists = [*(segment for segment in below if segment.low > time), *(child.children for child in children)]
 
     def _append(self, node: Node, data: bytes, low: int, high: int) -> list[Node]:
         if len(data) + sum(segment.size for segment in node.segments) >= FULL_BYTES:
             page = self._format.joined([*self._take(node), self._format.decode(data)])
             if node.children is None:
-                return self._leaves(node.start, self._format.merged(page), FULL_BYTES // 2)
+                page = self._format.merged(page)
+                return self._leaves(node.start, page, FULL_BYTES // 2)
             return self._parents(node, self._pass_on(self._children(node), [page]))
         node.segments.append(self._write(data, low, high))
-        if len(node.segments) >= FANOUT:
+        if len(node.segments) >= 2 * FANOUT:
             self._merge_newest(node)
         return [node]
 
@@ -220,6 +225,7 @@ class PageTree(Generic[P]):
         """Write a page as one leaf or, if it has over ``most`` bytes, as several of about half that size."""
         data, low, high = _encoded(page)
         if len(data) > most and (pivots := _pivots(page, min(FANOUT, -(-2 * len(data) // most)))):
+            del data
             parts = _parts(page.times, page.hashes, pivots)
             starts = [start, *pivots]
             return [leaf for at, rows in parts for leaf in self._leaves(starts[at], page.take(rows), most)]
@@ -378,6 +384,18 @@ class _Probes:
 def _encoded(page: Page) -> tuple[bytes, int, int]:
     times = page.times
     return page.encode(), int(times.min()), int(times.max())
+
+
+def _time_after(segments: list[Segment], size: int, since: int) -> int:
+    if sum(segment.size for segment in segments) <= size:
+        return NEVER
+    _, sizes, lows, highs = np.array(segments, np.float64).T
+    befores = np.maximum(lows - 1, since)
+    times = np.unique([befores, highs])
+    totals = ((times[:, None] - befores).clip(0, highs - befores) / (highs - lows + 1)) @ sizes
+    if (at := int(np.searchsorted(totals, size, "right"))) == len(times):
+        return NEVER
+    return int(np.ceil(np.interp(size, totals[at - 1 : at + 1], times[at - 1 : at + 1]) + 0.25))
 
 
 def _pivots(page: Page, parts: int) -> list[Position]:

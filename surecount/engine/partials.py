@@ -1,4 +1,4 @@
-"""Partials: counts and measures per key, for one aggregate and window. They cross the network and are kept in state.
+"""Partials: counts and measures per key. In pages (:mod:`surecount.engine.window_pages`), each row has its window.
 
 Layout:
 
@@ -8,12 +8,12 @@ Layout:
 - An Arrow IPC record batch, without its schema: the key columns, ``count`` as int64, and a column for each measure
   (:mod:`surecount.engine.measures`). Optional keys may be null.
 
-Version 1 has only sums, and is still written for them, so that the code before an upgrade can take over again.
+Version 1 has only sums. Pages have it only for aggregates without measures.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 import numpy as np
@@ -52,7 +52,7 @@ def encode(partial: pa.RecordBatch, aggregate: Aggregate) -> bytes:
     return (version | wide << 8 * _BITS_AT).to_bytes(_header_bytes(version, aggregate), "little") + body
 
 
-def decode(data: bytes, aggregate: Aggregate) -> pa.RecordBatch:
+def decode(data: bytes | memoryview, aggregate: Aggregate) -> pa.RecordBatch:
     """Decode the output of :func:`encode`; raises UnknownVersionError."""
     if (version := data[0]) not in (1, VERSION):
         raise UnknownVersionError(f"the partial has version {version}; this code reads versions 1 to {VERSION}")
@@ -82,11 +82,28 @@ def converted(partial: pa.RecordBatch, was: Aggregate, now: Aggregate) -> pa.Rec
 
 def merge(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
     """Merge partials into one that has each key once."""
-    names = [f"k{i}" for i in range(len(aggregate.key))]
-    columns = {name: pa.concat_arrays([partial.column(name) for partial in partials]) for name in [*names, "count"]}
+    return merged_by(concat(partials, aggregate), [], aggregate)[0]
+
+
+def concat(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
+    """Concatenate partials."""
+    names = [*(f"k{i}" for i in range(len(aggregate.key))), "count"]
+    columns = {name: pa.concat_arrays([partial.column(name) for partial in partials]) for name in names}
     for measure in measures.of(aggregate):
         columns[measure.column] = measure.concat([partial.column(measure.column) for partial in partials])
-    return group(pa.table(columns), names, aggregate)
+    return pa.record_batch(columns)
+
+
+def merged_by(
+    partial: pa.RecordBatch, labels: Sequence[numbers.Int64s], aggregate: Aggregate
+) -> tuple[pa.RecordBatch, npt.NDArray[np.intp]]:
+    """Merge the rows that have the same key and ``labels``. Also return one of the merged rows for each."""
+    by = {f"l{i}": pa.array(column) for i, column in enumerate(labels)}
+    columns = dict(zip(partial.schema.names, partial.columns, strict=True)) | by
+    first = measures.Merge({"row": (listing(len(partial))[0], "min")}, lambda grouped: grouped["row"])
+    grouped = _group(columns, [*partial.schema.names[: len(aggregate.key)], *by], aggregate, {"first": first})
+    firsts = grouped.pop("first").to_numpy()
+    return pa.record_batch({name: column for name, column in grouped.items() if name not in by}), firsts
 
 
 def group(table: pa.Table, by: list[str], aggregate: Aggregate, *, with_rows: bool = False) -> pa.RecordBatch:
@@ -94,13 +111,18 @@ def group(table: pa.Table, by: list[str], aggregate: Aggregate, *, with_rows: bo
 
     ``with_rows`` adds the column ``rows``, which lists the row numbers of each group.
     """
-    merges = {one.column: one.merge(_whole(table.column(one.column))) for one in measures.of(aggregate)}
-    if with_rows:
-        merges["rows"] = measures.Merge({"all": listing(table.num_rows)}, lambda grouped: grouped["all"])
+    more = {"rows": measures.Merge({"all": listing(len(table))}, lambda grouped: grouped["all"])} if with_rows else {}
+    return pa.record_batch(_group({name: _whole(table[name]) for name in table.schema.names}, by, aggregate, more))
+
+
+def _group(
+    table: Mapping[str, pa.Array], by: list[str], aggregate: Aggregate, more: Mapping[str, measures.Merge]
+) -> dict[str, pa.Array]:
+    merges = {**{one.column: one.merge(table[one.column]) for one in measures.of(aggregate)}, **more}
     # Arrow lists rows only by a key.
-    inputs = {name: table.column(name) for name in by} or {"all": pa.array(np.zeros(table.num_rows, np.int8))}
+    inputs = {name: table[name] for name in by} or {"all": pa.array(np.zeros(len(table["count"]), np.int8))}
     grouping, functions = [*inputs], [("count", "sum")]
-    inputs["count"] = table.column("count")
+    inputs["count"] = table["count"]
     for column, one in merges.items():
         for name, (values, function) in one.inputs.items():
             inputs[f"{column}_{name}"] = values
@@ -110,7 +132,7 @@ def group(table: pa.Table, by: list[str], aggregate: Aggregate, *, with_rows: bo
     columns = [grouped[name] for name in [*by, "count_sum"]]
     for column, one in merges.items():
         columns.append(one.result({name: grouped[f"{column}_{name}_{how}"] for name, (_, how) in one.inputs.items()}))
-    return pa.RecordBatch.from_arrays(columns, names=[*by, "count", *merges])
+    return dict(zip([*by, "count", *merges], columns, strict=True))
 
 
 def _whole(column: pa.ChunkedArray) -> pa.Array:

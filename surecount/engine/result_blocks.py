@@ -1,116 +1,240 @@
-"""Encode results and corrections as JSON (docs/records.md), in blocks of up to 2,000 records.
+"""Encode results and corrections as JSON (docs/records.md), by columns, in blocks for ``Results.java``.
 
-A block contains the text that its records share only once, and one line for each record: the key as JSON, a tab, and
-the other parts of the value. The JVM puts the records together. JSON escapes tabs and line feeds in strings, so the JVM
-can split the lines without parsing them.
+Records of one aggregate and window are a *run*, whose shared texts a block has once. A record's key is
+``head + key + key_tail``, and its value is ``head + key + middle + rest + tail``. The JVM puts them together.
+
+Layout, little-endian:
+
+- int32: magic, layout, the number of runs, the number of records, and then the number of records of each run.
+- int32: the lengths of each run's ``head``, ``key_tail``, ``middle`` and ``tail``, a column at a time. Then those of
+  each record's ``key`` and ``rest``.
+- The bytes of these six columns.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import struct
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
+from itertools import accumulate, pairwise
+from typing import NamedTuple, TypeAlias
 
+import numpy as np
 import orjson
+import pyarrow as pa
+import pyarrow.compute as pc
 
-from surecount.engine import measures, times
-from surecount.engine.arrow_columns import to_list
-from surecount.engine.window_log import Merged
+from surecount import _released
+from surecount.engine import measures
+from surecount.engine.arrow_columns import offsets, to_list
+from surecount.engine.binary import value_bytes
+from surecount.engine.families import Family
+from surecount.engine.measures.base import json_integers
+from surecount.engine.numbers import Int64s
+from surecount.engine.page_tree import NEVER
+from surecount.engine.record_batches import LAYOUT
+from surecount.engine.spec import Measure
+from surecount.engine.window_pages import WindowPage
 
-MAX_RECORDS = 2000
-_MAX_CHARACTERS = 4 << 20
-"""Blocks have fewer records if keys are large."""
+__getattr__ = _released.names(result_blocks="MAX_RECORDS ResultBlock encode")
+
+BLOCK_BYTES = 1 << 20
+"""A block ends with the record that brings it to this size."""
+
+_HEAD = struct.Struct("<4s3i")
+_MAGIC = b"SCRE"
+_RUN_BYTES = 200
+"""About what the texts of a run take."""
+
+
+class Marks(NamedTuple):
+    """Whether an aggregate counted for only a part of a window, and the measures that were added after it had begun."""
+
+    is_incomplete: bool
+    partial_measures: tuple[Measure, ...]
 
 
 @dataclass(frozen=True)
-class ResultBlock:
-    """A block of up to :data:`MAX_RECORDS` records of one window.
+class Emitted:
+    """Results or, with ``late_by_ms`` for each run, corrections. ``marks`` are by the number of the run.
 
-    Each line has two parts, ``key`` and ``rest``. The record's key is ``head + key + key_tail``, and its value is
-    ``head + key + middle + rest + tail``.
+    The sets of windows that end by ``forgotten`` are gone. There, the column of a ``distinct`` measure counts values of
+    which nobody knows if they are new.
     """
 
-    head: str
-    key_tail: str
-    middle: str
-    tail: str
-    lines: str
+    rows: WindowPage
+    marks: Mapping[int, Marks]
+    late_by_ms: Int64s | None = None
+    forgotten: int = -NEVER
 
-    def records(self) -> Iterator[tuple[str, str]]:
-        """Return keys and values, put together as the JVM does it."""
-        for line in self.lines.split("\n"):
-            key, _, rest = line.partition("\t")
-            yield f"{self.head}{key}{self.key_tail}", f"{self.head}{key}{self.middle}{rest}{self.tail}"
-
-
-def encode(merged: Merged) -> Iterator[ResultBlock]:
-    """Encode the results of all keys of a window."""
-    start, end = times.to_rfc3339(merged.start), times.to_rfc3339(merged.end)
-    head = f'{{"aggregate":"{merged.aggregate.name}","key":'
-    key_tail = f',"start":"{start}"}}'
-    middle = f',"start":"{start}","end":"{end}","count":'
-    tail = _tail(merged)
-    counts = to_list(merged.partial.column("count"))
-    rests = map(str, counts)
-    for kind, objects in _measures(merged).items():
-        rests = map(f'{{}},"{kind}":{{}}'.format, rests, objects)
-    if merged.is_beyond_horizon:
-        rests = map(str.__add__, rests, _lower_bounds(merged))
-    lines = [f"{key}\t{rest}" for key, rest in zip(_keys(merged), rests, strict=True)]
-    size = max(1, min(MAX_RECORDS, _MAX_CHARACTERS // max(map(len, lines), default=1)))
-    for at in range(0, len(lines), size):
-        yield ResultBlock(head, key_tail, middle, tail, "\n".join(lines[at : at + size]))
+    def records(self) -> dict[str, int]:
+        """Return the number of records counted, by aggregate."""
+        counts = np.zeros(len(self.rows.family.members), np.int64)
+        np.add.at(counts, self.rows.members, self.rows.partial.column("count").to_numpy())
+        return {self.rows.family.members[at].name: int(counts[at]) for at in np.flatnonzero(counts).tolist()}
 
 
-def _tail(merged: Merged) -> str:
-    tail = "" if merged.late_by_ms is None else f',"late_by_ms":{merged.late_by_ms}'
-    if merged.is_incomplete or merged.partial_measures:
-        tail += ',"partial":true'
-    if merged.partial_measures and not merged.is_incomplete:
-        kinds: dict[str, list[str]] = {}
-        for measure in merged.partial_measures:
-            kinds.setdefault(measure.kind, []).append(measure.field.name)
-        tail += f',"partial_measures":{orjson.dumps(kinds).decode()}'
-    return tail + "}"
+def blocks(emitted: Emitted, key_end: str = "") -> Iterator[bytes]:
+    """Encode the records. ``key_end`` is added to the key of each."""
+    page = emitted.rows
+    runs, members = page.runs, page.members[page.runs]
+    bounds = _rfc3339(np.concatenate([page.starts[runs], page.times[runs]]))
+    start, end = bounds[: len(runs)], bounds[len(runs) :]
+    of_runs = [
+        _joined([[f'{{"aggregate":"{member.name}","key":' for member in page.family.members]], members),
+        _joined([',"start":"', start, f'"}}{key_end}'], members),
+        _joined([',"start":"', start, '","end":"', end, '","count":'], members),
+        _tails(emitted),
+    ]
+    keys, rests = _keys(page), _rests(emitted)
+    sizes = offsets(keys)[:-1].astype(np.int64) + offsets(rests)[:-1]
+    if sizes[-1] + _RUN_BYTES * len(runs) < BLOCK_BYTES:
+        yield block(np.diff(runs, append=len(page)), [*of_runs, keys, rests])
+        return
+    sizes += _RUN_BYTES * np.searchsorted(runs, np.arange(len(page)))
+    for first, last in pairwise([0, *(np.flatnonzero(np.diff(sizes // BLOCK_BYTES)) + 1).tolist(), len(page)]):
+        low, high = np.searchsorted(runs, first, "right") - 1, np.searchsorted(runs, last)
+        columns = [*(column[low:high] for column in of_runs), keys[first:last], rests[first:last]]
+        yield block(np.diff(np.maximum(runs[low:high], first), append=last), columns)
 
 
-def _lower_bounds(merged: Merged) -> Iterator[str]:
-    """Return the member ``lower_bound`` of each row, or nothing if its records had no value for ``distinct``."""
-    distinct = measures.distinct_of(merged.aggregate)
-    for counts in zip(*(to_list(merged.partial.column(measure.column)) for measure in distinct), strict=True):
-        names = [measure.field.name for measure, count in zip(distinct, counts, strict=True) if count]
+def block(run_sizes: Int64s, columns: Sequence[pa.Array]) -> bytes:
+    """Encode the six columns of strings, given the number of records of each run."""
+    head = _HEAD.pack(_MAGIC, LAYOUT, len(run_sizes), len(columns[-1]))
+    numbers = np.concatenate([run_sizes, *(ends[1:] - ends[:-1] for ends in map(offsets, columns))]).astype("<i4")
+    return b"".join([head, numbers.data, *map(value_bytes, columns)])
+
+
+def records(data: bytes) -> Iterator[tuple[str, str]]:
+    """Return the keys and values of a block, put together as the JVM does it."""
+    _, _, runs, rows = _HEAD.unpack_from(data)
+    numbers = np.frombuffer(data, "<i4", 5 * runs + 2 * rows, _HEAD.size).tolist()
+    bounds = accumulate(numbers[runs:], initial=_HEAD.size + 4 * len(numbers))
+    texts = [data[first:end].decode() for first, end in pairwise(bounds)]
+    keys, rests = iter(texts[4 * runs : 4 * runs + rows]), iter(texts[4 * runs + rows :])
+    for run in range(runs):
+        head, key_tail, middle, tail = texts[run : 4 * runs : runs]
+        for _ in range(numbers[run]):
+            key = next(keys)
+            yield f"{head}{key}{key_tail}", f"{head}{key}{middle}{next(rests)}{tail}"
+
+
+_Part: TypeAlias = str | list[str] | pa.Array
+"""A part of a text: the same for all rows, one for each member of a family, or one for each row."""
+
+
+def _joined(parts: Sequence[_Part], members: Int64s) -> pa.Array:
+    """Concatenate the parts of each row, given its member."""
+    merged: list[_Part] = []
+    for part in parts:
+        part = part[0] if isinstance(part, list) and len({*part}) == 1 else part
+        if merged and isinstance(part, str) and isinstance(merged[-1], str):
+            merged[-1] += part
+        else:
+            merged.append(part)
+    if len(merged) == 1 and isinstance(merged[0], str):
+        return pa.repeat(_scalar(merged[0]), len(members))
+    columns = [_column(part, members) for part in merged]
+    return columns[0] if len(columns) == 1 else pc.binary_join_element_wise(*columns, _scalar(""))
+
+
+def _column(part: _Part, members: Int64s) -> pa.Array | pa.Scalar:
+    if isinstance(part, list):
+        return _array(tuple(part)).take(pa.array(members))
+    return _scalar(part) if isinstance(part, str) else part
+
+
+@cache
+def _scalar(text: str) -> pa.Scalar:
+    return pa.scalar(text, pa.string())
+
+
+@cache
+def _array(texts: tuple[str, ...]) -> pa.Array:
+    return pa.array(texts, pa.string())
+
+
+def _rfc3339(times_ms: Int64s) -> pa.Array:
+    """Apply :func:`surecount.engine.times.to_rfc3339` to an array."""
+    texts = times_ms.view("datetime64[ms]").astype("S23").view(np.uint8).reshape(-1, 23)
+    texts = np.column_stack([texts, np.full(len(texts), ord("Z"), np.uint8)])
+    is_kept = np.ones(texts.shape, bool)
+    is_kept[times_ms % 1000 == 0, 19:23] = False
+    ends = np.append(0, np.cumsum(np.where(is_kept[:, 19], 24, 20))).astype(np.int32)
+    return pa.Array.from_buffers(pa.string(), len(texts), [None, pa.py_buffer(ends), pa.py_buffer(texts[is_kept])])
+
+
+def _tails(emitted: Emitted) -> pa.Array:
+    members = emitted.rows.members[emitted.rows.runs]
+    parts: list[_Part] = []
+    if emitted.late_by_ms is not None:
+        parts += (',"late_by_ms":', json_integers(pa.array(emitted.late_by_ms)))
+    if emitted.marks:
+        parts.append(pa.array([_marked(emitted.marks.get(run)) for run in range(len(members))], pa.string()))
+    return _joined([*parts, "}"], members)
+
+
+def _marked(marks: Marks | None) -> str:
+    if marks is None or not any(marks):
+        return ""
+    if marks.is_incomplete:
+        return ',"partial":true'
+    kinds: dict[str, list[str]] = {}
+    for measure in marks.partial_measures:
+        kinds.setdefault(measure.kind, []).append(measure.field.name)
+    return f',"partial":true,"partial_measures":{orjson.dumps(kinds).decode()}'
+
+
+def _keys(page: WindowPage) -> pa.Array:
+    parts: list[_Part] = ["{"]
+    for at, column in enumerate(page.keys):
+        parts += ("," * bool(at), _key_names(page.family, at), *_json(column))
+    return _joined([*parts, "}"], page.members)
+
+
+def _json(column: pa.Array) -> list[_Part]:
+    """Return the parts of each value of a key column as JSON."""
+    if column.type != pa.string():
+        return [json_integers(column)]
+    data = np.frombuffer(value_bytes(column), np.uint8)
+    if not column.null_count and not ((data < 0x20) | (data == ord('"')) | (data == ord("\\"))).any():
+        return ['"', column, '"']
+    return [pa.array([*map(orjson.dumps, to_list(column))], pa.binary()).view(pa.string())]
+
+
+def _rests(emitted: Emitted) -> pa.Array:
+    """Return each row's count, and an object for each kind of measure. Results have ``sum`` even if it is empty."""
+    page = emitted.rows
+    is_beyond = page.times <= emitted.forgotten
+    parts: list[_Part] = [json_integers(page.partial.column("count"))]
+    kinds: dict[str, list[_Part]] = {"sum": []}
+    for at, measure in enumerate(measures.of(page.family.shape)):
+        column = page.partial.column(measure.column)
+        if isinstance(measure, measures.Distinct) and is_beyond.any():
+            column = pa.array(column.to_numpy() * ~is_beyond)
+        for kind, texts in measure.texts(column).items():
+            of_kind = kinds.setdefault(kind, [])
+            of_kind += ("," * bool(of_kind), _measure_names(page.family, at), texts)
+    for kind, of_kind in kinds.items():
+        parts += (f',"{kind}":{{', *of_kind, "}")
+    if is_beyond.any():
+        parts.append(pa.array(_lower_bounds(page, is_beyond.tolist()), pa.string()))
+    return _joined(parts, page.members)
+
+
+def _lower_bounds(page: WindowPage, are_beyond: list[bool]) -> Iterator[str]:
+    """Return each row's member ``lower_bound``: the ``distinct`` fields that had values, if their sets are gone."""
+    counts = (to_list(page.partial.column(measure.column)) for measure in page.family.distinct)
+    fields = [[one.field.name for one in measures.distinct_of(member)] for member in page.family.members]
+    for is_beyond, member, *of_row in zip(are_beyond, page.members.tolist(), *counts, strict=True):
+        names = [name for name, count in zip(fields[member], of_row, strict=True) if count and is_beyond]
         yield f',"lower_bound":{orjson.dumps({"distinct": names}).decode()}' if names else ""
 
 
-def _keys(merged: Merged) -> Iterator[str]:
-    return _objects(
-        [field.path for field in merged.aggregate.key],
-        [
-            [orjson.dumps(value).decode() for value in to_list(merged.partial.column(f"k{i}"))]
-            for i in range(len(merged.aggregate.key))
-        ],
-        merged.partial.num_rows,
-    )
+def _key_names(family: Family, at: int) -> list[str]:
+    return [f"{orjson.dumps(member.key[at].name).decode()}:" for member in family.members]
 
 
-def _measures(merged: Merged) -> dict[str, Iterator[str]]:
-    """Return the JSON objects of each kind of measure. Results have ``sum`` even if it is empty."""
-    kinds: dict[str, dict[str, list[str]]] = {"sum": {}}
-    for one in measures.of(merged.aggregate):
-        column = merged.partial.column(one.column)
-        if merged.is_beyond_horizon and isinstance(one, measures.Distinct):
-            column = one.empty(len(column))
-        for member, texts in one.members(column).items():
-            kinds.setdefault(member, {})[one.field.name] = texts
-    return {kind: _objects([*found], [*found.values()], merged.partial.num_rows) for kind, found in kinds.items()}
-
-
-def _objects(names: list[str], columns: list[list[str]], rows: int) -> Iterator[str]:
-    """Return a JSON object for each row; the columns are JSON already."""
-    if not names:
-        return ("{}" for _ in range(rows))
-    names = [orjson.dumps(name).decode() for name in names]
-    if len(names) == 1:
-        return (f"{{{names[0]}:{value}}}" for value in columns[0])
-    escaped = [name.replace("{", "{{").replace("}", "}}") for name in names]
-    template = "{{" + ",".join(f"{name}:{{}}" for name in escaped) + "}}"
-    return (template.format(*row) for row in zip(*columns, strict=True))
+def _measure_names(family: Family, at: int) -> list[str]:
+    return [f"{orjson.dumps(member.measures[at].field.name).decode()}:" for member in family.members]

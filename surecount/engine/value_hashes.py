@@ -54,6 +54,11 @@ def of_pairs(keys: Hashes, column: pa.Array, rows: Rows) -> Hashes:
     return hashes
 
 
+def of_windows(names: Hashes, starts: Rows, ends: Rows) -> Hashes:
+    """Return the hash of each window, given that of its aggregate's name as a key, and its bounds."""
+    return _permuted(names ^ np.stack([starts, ends], axis=1).astype(np.uint64))
+
+
 def _of_numbers(column: pa.Array, rows: Rows) -> Hashes:
     if column.type == WIDE:
         return decimal128_words(column).take(rows, axis=0).view(np.uint64)

@@ -13,6 +13,7 @@ from itertools import islice
 import numpy as np
 import numpy.typing as npt
 
+from surecount.engine.arrow_columns import distinct
 from surecount.engine.numbers import Int64s
 from surecount.engine.spec import DAY_MS, Window, Zone, ZoneRules
 from surecount.engine.zone_clock import Clock, clock_of
@@ -47,6 +48,17 @@ def end(window: Window, start_ms: int) -> int:
     return _end(window, window.rules, start_ms)
 
 
+def ends(window: Window, starts_ms: Int64s) -> Int64s:
+    """Apply :func:`end` to an array."""
+    if window.is_fixed:
+        return starts(window, starts_ms) + window.length_ms
+    if len(listed := distinct(starts_ms)) <= _FEW_WINDOWS:
+        found = np.array([end(window, start_ms) for start_ms in listed], np.int64)
+    else:
+        found = _ends(window, clock_of(window.rules), np.array(listed))
+    return found[np.searchsorted(listed, starts_ms)]
+
+
 def is_window(window: Window, start_ms: int, end_ms: int) -> bool:
     """Return whether these are the bounds of one of the windows."""
     return start(window, start_ms) == start_ms and end(window, start_ms) == end_ms
@@ -79,15 +91,20 @@ def _start(window: Window, rules: tuple[ZoneRules, ...], time_ms: int) -> int:
 
 @lru_cache(maxsize=4096)
 def _end(window: Window, rules: tuple[ZoneRules, ...], time_ms: int) -> int:
-    clock, times = clock_of(rules), np.array([time_ms])
+    return int(_ends(window, clock_of(rules), np.array([time_ms]))[0])
+
+
+def _ends(window: Window, clock: Clock, times: Int64s) -> Int64s:
     if window.length_ms % DAY_MS == 0:
-        return int(clock.first(_marks(window, _reached(clock, times), later=1))[0])
-    while True:
-        stretch = clock.stretch(times)
-        due = _marks(window, times + clock.offsets[stretch], later=1) - clock.offsets[stretch]
-        times = clock.edges[stretch + 1]
-        if due[0] < times[0] or _begins_window(window, clock, stretch + 1)[0]:
-            return int(min(due[0], times[0]))
+        return clock.first(_marks(window, _reached(clock, times), later=1))
+    stretch = clock.stretch(times)
+    offsets, edges = clock.offsets[stretch], clock.edges[stretch + 1]
+    found = _marks(window, times + offsets, later=1) - offsets
+    rows = np.flatnonzero(found >= edges)  # the offset changes before the mark
+    found[rows] = edges[rows]
+    if len(rows := rows[~_begins_window(window, clock, stretch[rows] + 1)]):
+        found[rows] = _ends(window, clock, edges[rows])
+    return found
 
 
 def _starts(window: Window, clock: Clock, times: Int64s) -> Int64s:

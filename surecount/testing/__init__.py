@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -28,7 +28,8 @@ from surecount import config, pipelines
 from surecount.config import Pipeline
 from surecount.encoders.encoder import Writing, with_schema_file
 from surecount.engine import result_blocks, times
-from surecount.engine.combine import combine
+from surecount.engine.bucket_windows import BucketWindows
+from surecount.engine.combine import Combiner
 from surecount.engine.decode import Batch, Columns, Decoder
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.headers import PREFIX
@@ -36,7 +37,7 @@ from surecount.engine.id_log import PagedIdLog
 from surecount.engine.ids import of_fields, of_origins
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.engine.spec import Spec
-from surecount.engine.window_log import NO_WATERMARK, Merged, WindowLog
+from surecount.engine.window_state import NO_WATERMARK
 from surecount.flink.code import check_decode
 from surecount.testing.written import writer
 
@@ -214,7 +215,9 @@ class _Simulation:
         self._decode = Decoder(self._spec)
         source = pipeline.source
         self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember) if pipeline.has_ingest else None
-        self._windows = WindowLog(self._spec, _MemoryStore())
+        self._combine = Combiner(replace(self._spec, buckets=1))
+        self._windows = BucketWindows(self._spec, _MemoryStore())
+        self._timer: int | None = None
         self._watermark = NO_WATERMARK
         self._processed = 0
         self.outcome = Outcome(spec=self._spec)
@@ -230,9 +233,10 @@ class _Simulation:
         if len(whole.rows) and self._is_new(number, whole):
             unwanted = [name for name, wanted in whole.wanted.items() if not wanted[0]]
             self.outcome.accepted.append(number)
-            appended = self._windows.append(combine(columns, self._spec), self._watermark)
-            for late in appended.late:
-                self.outcome.corrections += _objects(late)
+            step = self._windows.append(self._combine(columns).get(0, b""), self._watermark)
+            self._timer = step.timer
+            order = [*self._spec.by_name]
+            self.outcome.corrections += _objects(step.emitted, lambda value: (order.index(value["aggregate"]),))
         for name in unwanted:
             self.outcome.filtered.setdefault(name, []).append(number)
         _, event_times = columns.timed()
@@ -248,10 +252,12 @@ class _Simulation:
         if watermark <= self._watermark:
             return
         self._watermark = watermark
-        for end in self._windows.open_timers():
-            if end <= watermark:
-                for closed in self._windows.close(end):
-                    self.outcome.results += _objects(closed)
+        closed: list[result_blocks.Emitted] = []
+        while self._timer is not None and self._timer <= watermark:
+            step = self._windows.close(watermark)
+            self._timer = step.timer
+            closed += step.emitted
+        self.outcome.results += _objects(closed, lambda value: (times.from_rfc3339(value["end"]), value["aggregate"]))
 
     def _is_new(self, number: int, columns: Columns) -> bool:
         """Return whether a record is the first with its event id; add others to the duplicates or rejects."""
@@ -267,7 +273,11 @@ class _Simulation:
         return not (admitted.too_old[0] or admitted.duplicate[0])
 
 
-def _objects(merged: Merged) -> Sequence[dict[str, Any]]:
-    """Return the results of a window, sorted by key."""
-    found = [record for block in result_blocks.encode(merged) for record in block.records()]
-    return [json.loads(value) for _, value in sorted(found)]
+def _objects(
+    emitted: Iterable[result_blocks.Emitted], order: Callable[[dict[str, Any]], tuple[Any, ...]]
+) -> Sequence[dict[str, Any]]:
+    """Return the values of results or corrections, sorted by ``order``, and then by window and key."""
+    blocks = (block for rows in emitted for block in result_blocks.blocks(rows))
+    values = [(key, json.loads(value)) for block in blocks for key, value in result_blocks.records(block)]
+    values.sort(key=lambda pair: (*order(pair[1]), times.from_rfc3339(pair[1]["start"]), pair[0]))
+    return [value for _, value in values]

@@ -1,4 +1,4 @@
-"""Write the lists and samples of a release: ``python -m tests.released.make VERSION FOLDER [PART …]``."""
+"""Write the lists and samples of the release again: ``python -m tests.released.make FOLDER [PART …]``."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from tests.released.checkout import FIRST, FIRST_FORMATS, RELEASES, extracted
-from tests.released.events import Scenario
+from tests.released.checkout import FIRST_FORMATS, KEPT, RELEASED, extracted
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
@@ -16,27 +15,24 @@ PARTS = ("interface", "first-formats", "samples")
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    releases = {release.version: release for release in RELEASES}
-    parser.add_argument("version", choices=releases)
     parser.add_argument("folder", type=Path, help="where to write; the kept files are in tests/released")
     parser.add_argument("parts", nargs="*", help=f"any of {', '.join(PARTS)}; default: all")
     arguments = parser.parse_args()
     target, parts = arguments.folder.resolve(), arguments.parts or PARTS
     if unknown := set(parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(unknown)}")
-    release = releases[arguments.version]
-    (target / release.version).mkdir(parents=True, exist_ok=True)
+    (target / KEPT.name).mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="surecount-") as name:
         work = Path(name)
-        checkout = extracted(release.commit, work)
+        release = extracted(RELEASED, work)
         if "interface" in parts:
-            (target / release.version / "interface.json").write_text(checkout.script("interface"))
-        if "first-formats" in parts and release is FIRST:
+            (target / KEPT.name / "interface.json").write_text(release.script("interface"))
+        if "first-formats" in parts:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
         if "samples" in parts:
-            checkout.build_jars()
+            release.build_jars()
             (work / "shop").mkdir()
-            run_and_keep(Shop(work / "shop", checkout, Scenario(release)), target / release.version)
+            run_and_keep(Shop(work / "shop", release), target / KEPT.name)
 
 
 if __name__ == "__main__":

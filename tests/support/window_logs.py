@@ -1,21 +1,34 @@
-"""Window logs as the job uses them, without Flink."""
+"""The windows step as the job uses it, without Flink."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import result_blocks
+from surecount.engine import combine, families, page_tree, result_blocks, window_log
 from surecount.engine.aggregate_changes import AggregateChanges
-from surecount.engine.combine import by_bucket, combine, unpack
+from surecount.engine.bucket_windows import BucketWindows
 from surecount.engine.decode import Batch, Columns, Decoder
 from surecount.engine.spec import Spec
 from surecount.engine.store import Store
-from surecount.engine.window_log import NO_WATERMARK, Merged, WindowLog
+from surecount.engine.window_pages import WindowFormat
+from surecount.engine.window_state import NO_WATERMARK
+
+
+def shrink_pages(monkeypatch, full=1500):
+    """Let a few rows cause merges, and trees of several levels."""
+    for name, value in {"FULL_BYTES": full, "SMALL_BYTES": full // 4, "FANOUT": 4}.items():
+        monkeypatch.setattr(page_tree, name, value)
+
+
+def pages_in(data, spec):
+    """Decode the rows that a batch has for a bucket."""
+    of_spec = families.of(spec.aggregates)
+    return [WindowFormat(of_spec[piece.family]).decode(piece.rows) for piece in combine.read(data)]
 
 
 class MemoryStore(dict[str, bytes]):
@@ -45,6 +58,7 @@ class WindowsOperator:
     def __init__(self, spec: Spec, stores: Sequence[Store] = ()) -> None:
         self.stores: Sequence[Any] = stores or [MemoryStore() for _ in range(spec.buckets)]
         self.texts: list[str] = []
+        self.keys: list[str] = []
         self.newest_ms = NO_WATERMARK
         self._runs = [spec]
         self.restart()
@@ -60,13 +74,8 @@ class WindowsOperator:
 
     def restart(self) -> None:
         """Keep the state, and lose the watermark and all timers."""
-        changes = AggregateChanges.between(self._runs[:-1], self._runs[-1])
         self.watermark = NO_WATERMARK
-        self._logs = [WindowLog(self._runs[-1], store, changes) for store in self.stores]
-        for log in self._logs:
-            if not log.has_started():
-                log.start(self.newest_ms)
-        self._timers = [set(log.open_timers()) for log in self._logs]
+        self._open(AggregateChanges.between(self._runs[:-1], self._runs[-1]))
 
     def upgrade(self, spec: Spec) -> None:
         """Start another run."""
@@ -83,18 +92,73 @@ class WindowsOperator:
     def send_columns(self, columns: Columns) -> None:
         """Process a decoded batch."""
         self.newest_ms = int(columns.time_ms.max(initial=self.newest_ms))
-        for bucket, data in by_bucket(combine(columns, self._runs[-1])).items():
-            appended = self._logs[bucket].append(unpack(bucket, data), self.watermark)
-            self._timers[bucket] |= set(appended.timers)
-            self._write(appended.late)
+        self._append(columns)
 
     def advance(self, watermark: int, *, fire: bool = True) -> None:
         """Advance the watermark. Unless they ``fire``, timers wait for the next advance."""
         self.watermark = max(self.watermark, watermark)
-        for log, timers in zip(self._logs, self._timers, strict=True):
-            for time in sorted(time for time in timers if fire and time <= self.watermark):
-                timers.discard(time)
-                self._write(log.close(time))
+        if fire:
+            self._fire()
 
-    def _write(self, windows: Iterable[Merged]) -> None:
-        self.texts += [text for one in windows for block in result_blocks.encode(one) for _, text in block.records()]
+    def _open(self, changes):
+        self._combine = combine.Combiner(self._runs[-1])
+        self._buckets = [BucketWindows(self._runs[-1], store, changes) for store in self.stores]
+        self._timers = {}
+        for bucket, windows in enumerate(self._buckets):
+            windows.migrate()
+            if not windows.has_started():
+                windows.start(self.newest_ms)
+            self._take(bucket, windows.append(b"", self.watermark))
+
+    def _append(self, columns):
+        for bucket, data in self._combine(columns).items():
+            self._take(bucket, self._buckets[bucket].append(data, self.watermark))
+
+    def _fire(self):
+        for bucket, windows in enumerate(self._buckets):
+            while self._timers[bucket] is not None and self._timers[bucket] <= self.watermark:
+                self._take(bucket, windows.close(self.watermark))
+
+    def _take(self, bucket, step):
+        self._timers[bucket] = step.timer
+        for emitted in step.emitted:
+            for block in result_blocks.blocks(emitted):
+                self._write(result_blocks.records(block))
+
+    def _write(self, records):
+        for key, value in records:
+            self.keys.append(key)
+            self.texts.append(value)
+
+
+class ReleasedOperator(WindowsOperator):
+    """The same with the window logs of 0.2.0, through their released names."""
+
+    def succeeded(self, *upgraded):
+        """Return an operator that has restored this one's state, maybe with another spec."""
+        operator = WindowsOperator.__new__(WindowsOperator)
+        vars(operator).update(vars(self), _runs=[*self._runs, *upgraded])
+        operator.restart()
+        return operator
+
+    def _open(self, changes):
+        self._logs = [window_log.WindowLog(self._runs[-1], store, changes) for store in self.stores]
+        for log in self._logs:
+            if not log.has_started():
+                log.start(self.newest_ms)
+        self._timers = [set(log.open_timers()) for log in self._logs]
+
+    def _append(self, columns):
+        for bucket, data in combine.by_bucket(combine.combine(columns, self._runs[-1])).items():
+            appended = self._logs[bucket].append(combine.unpack(bucket, data), self.watermark)
+            self._timers[bucket] |= set(appended.timers)
+            self._write_merged(appended.late)
+
+    def _fire(self):
+        for log, timers in zip(self._logs, self._timers, strict=True):
+            for time in sorted(time for time in timers if time <= self.watermark):
+                timers.discard(time)
+                self._write_merged(log.close(time))
+
+    def _write_merged(self, windows):
+        self._write(record for one in windows for block in result_blocks.encode(one) for record in block.records())

@@ -16,12 +16,11 @@ from surecount import config
 from surecount.audit.outputs.results import OutputReader
 from surecount.audit.records.truth import Truth
 from surecount.config import Pipeline
-from surecount.engine import combine, partials, result_blocks
 from surecount.engine.decode import Batch, Decoder
-from surecount.engine.window_log import Merged
 from surecount.errors import SurecountError
 from tests.support.examples import examples
 from tests.support.records import NOW
+from tests.support.window_logs import WindowsOperator
 
 ODD = [
     *(
@@ -104,10 +103,10 @@ def test_a_field_name_is_refused_or_appears_unchanged_in_results(names: list[str
     spec = pipeline.spec()
     columns, rejected = Decoder(spec)(Batch(pa.array([value], pa.binary()), np.array([NOW])))
     assert rejected == []
-    [piece] = combine.combine(columns, spec)
-    partial = partials.decode(piece.partial, spec.aggregates[0])
-    merged = Merged(spec.aggregates[0], piece.start, piece.start + 60_000, partial)
-    [(key, result)] = [record for block in result_blocks.encode(merged) for record in block.records()]
+    operator = WindowsOperator(spec)
+    operator.send_columns(columns)
+    operator.advance(NOW + 60_000)
+    [key], [result] = operator.keys, operator.texts
     read = json.loads(result)
     assert read["key"] == {first: "ada", second: 'q"{}%s'} and read["sum"] == {third: 3, fourth: 5}
     # The audit agrees on the record and the result.

@@ -33,6 +33,12 @@ def listing(rows: int) -> tuple[pa.Array, str]:
     return pa.array(np.arange(rows, dtype=np.int32)), "list"
 
 
+def json_integers(column: pa.Array) -> pa.Array:
+    """Return each integer of a column as JSON."""
+    texts = column.cast(pa.string())
+    return texts.fill_null("null") if column.null_count else texts
+
+
 @dataclass(frozen=True)
 class Measure(ABC):
     """A measure of a field. ``column`` is its name in partials, ``kind`` the member of results that contains it."""
@@ -60,6 +66,12 @@ class Measure(ABC):
     def members(self, column: pa.Array) -> dict[str, list[str]]:
         """Return the JSON of each row for each member of results in which the measure appears."""
         return {self.kind: self.finish(column)}
+
+    def texts(self, column: pa.Array) -> dict[str, pa.Array]:
+        """Return :meth:`members` as columns of strings."""
+        if column.type == pa.int64() and self.field.type != "decimal" and self.field.type != "float":
+            return {self.kind: json_integers(column)}
+        return {member: pa.array(texts, pa.string()) for member, texts in self.members(column).items()}
 
     def empty(self, rows: int) -> pa.Array:
         """Return a column of partials for keys that had no value."""

@@ -10,7 +10,7 @@ import pyarrow as pa
 
 from surecount.engine import decimals, numbers
 from surecount.engine.arrow_columns import WIDE, decimal128_words, to_list
-from surecount.engine.measures.base import Grouped, Measure, Merge, listing
+from surecount.engine.measures.base import Grouped, Measure, Merge, json_integers, listing
 from surecount.engine.numbers import Int64s
 from surecount.engine.spec import MeasureKind
 
@@ -91,7 +91,7 @@ class Distinct(Sum):
     """The number of different values.
 
     The values travel beside the partials (:mod:`surecount.engine.distinct_values`). Its column counts them with their
-    repetitions, until the window log replaces that by the number of values that are new to the window.
+    repetitions, until its bucket replaces that by the number of values that are new to the window.
     """
 
     kind = "distinct"
@@ -101,6 +101,9 @@ class Distinct(Sum):
 
     def finish(self, column: pa.Array) -> list[str]:
         return [*map(str, to_list(column))]
+
+    def texts(self, column: pa.Array) -> dict[str, pa.Array]:
+        return {self.kind: json_integers(column)}
 
 
 def _ones(values: pa.Array) -> pa.Array:

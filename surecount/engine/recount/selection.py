@@ -37,6 +37,7 @@ class Selection:
 
     def __init__(self, spec: Spec, task: Task) -> None:
         self._spec, self._task = counted_by(spec, task), task
+        self._combine = combine.Combiner(spec, self._spec.by_name)
         self._void_ids = HashSet.of_ids(task.void_ids, len(spec.event_id))
         self._void_origins, self._replayed = HashSet.of_origins(task.void_origins), HashSet.of_origins(task.replayed)
         self._users: dict[str, list[str]] = {}
@@ -51,7 +52,7 @@ class Selection:
         if self._void_origins or self._replayed:
             is_kept, tally = self._are_kept(arrived, rows, None)
             rows = rows[is_kept]
-        yield from combine.by_bucket(combine.combine(self._events(columns, arrived, rows), self._spec)).items()
+        yield from self._combine(self._events(columns, arrived, rows)).items()
         yield tally_bucket(self._spec), encode_tally(tally | {COUNTED: len(rows)})
 
     def candidates(self, columns: Columns, arrived: Arrived, role: int, buckets: int) -> Iterator[tuple[int, bytes]]:

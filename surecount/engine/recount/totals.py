@@ -4,30 +4,31 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import replace
 
+import numpy as np
 import orjson
+import pyarrow as pa
 
-from surecount.engine import combine, result_blocks
+from surecount import _released
+from surecount.engine import result_blocks
+from surecount.engine.bucket_windows import BucketWindows
 from surecount.engine.recount.scratch import Stores
 from surecount.engine.recount.task import Receipt, decode_tallies, tally_bucket
-from surecount.engine.result_blocks import ResultBlock
 from surecount.engine.spec import Spec
-from surecount.engine.window_log import NO_WATERMARK, WindowLog
+from surecount.engine.window_state import NO_WATERMARK
+
+__getattr__ = _released.names(recount_totals="Totals")
 
 _END_OF_TIME = (1 << 63) - 1
 
 
-class Totals:
-    """The windows of some buckets.
-
-    All windows are open until the end. So each has a log of its own: a log's manifest is rewritten with each partial.
-    """
+class RecountedWindows:
+    """The windows of some buckets, which are all open until the end."""
 
     def __init__(self, spec: Spec, mark: str) -> None:
         self._spec, self._mark = spec, mark
         self._stores = Stores()
-        self._log = WindowLog(spec, self._stores)
+        self._windows = BucketWindows(spec, self._stores)
         self._buckets: set[int] = set()
         self._tally = Counter[str]()
 
@@ -37,21 +38,19 @@ class Totals:
         if bucket == tally_bucket(self._spec):
             self._tally.update(decode_tallies(pieces))
             return
-        for piece in combine.unpack(bucket, pieces):
-            self._stores.current = f"{piece.aggregate} {piece.start} {bucket}"
-            self._log.append(iter([piece]), NO_WATERMARK)
+        self._stores.current = str(bucket)
+        self._windows.append(pieces, NO_WATERMARK)
 
-    def finish(self) -> Iterator[ResultBlock]:
-        """Return the results with the mark after their keys, and then a receipt whose key is the mark."""
+    def finish(self) -> Iterator[bytes]:
+        """Return blocks of results with the mark after their keys, and then a receipt whose key is the mark."""
         results = 0
         for name in self._stores.names():
             self._stores.current = name
-            for merged in self._log.close(_END_OF_TIME):
-                results += merged.partial.num_rows
-                for block in result_blocks.encode(merged):
-                    yield replace(block, key_tail=block.key_tail + self._mark)
-        receipt = Receipt(sorted(self._buckets), results, dict(self._tally))
-        yield ResultBlock("", self._mark, "", "", "\t" + orjson.dumps(receipt).decode())
+            for emitted in self._windows.close_all(_END_OF_TIME):
+                results += len(emitted.rows)
+                yield from result_blocks.blocks(emitted, self._mark)
+        receipt = orjson.dumps(Receipt(sorted(self._buckets), results, dict(self._tally))).decode()
+        yield result_blocks.block(np.array([1]), [pa.array([text]) for text in ("", self._mark, "", "", "", receipt)])
 
     def close(self) -> None:
         """Free the disk."""

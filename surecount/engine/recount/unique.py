@@ -45,6 +45,7 @@ class Unique:
 
     def __init__(self, spec: Spec, task: Task, batch_records: int) -> None:
         self._spec, self._ranks_copies, self._batch_records = counted_by(spec, task), task.ranks_copies, batch_records
+        self._combine = combine.Combiner(spec, self._spec.by_name)
         self._spill = Spill()
         self._held: list[Int64s] = []
         self._records = self._spilled = self._width = 0
@@ -97,7 +98,7 @@ class Unique:
 
     def _combined(self, events: Columns) -> Iterator[tuple[int, bytes]]:
         events = replace(events, wanted={name: mask for name, mask in events.wanted.items() if not mask.all()})
-        yield from combine.by_bucket(combine.combine(events, self._spec)).items()
+        yield from self._combine(events).items()
 
     def _spill_ids(self) -> None:
         if not self._held:

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 
 from surecount import batchwise
 from surecount.audit.records.truth import Truth
-from surecount.engine import clean_rows, combine, failures, partials
+from surecount.engine import clean_rows, failures
 from surecount.engine.clean_rows import RELAYED_HEADER, Records
 from surecount.engine.event_times import OfRecords
 from surecount.engine.headers import REPLAYED_HEADER
@@ -29,6 +29,7 @@ from surecount.rejects.reading import REASONS
 from tests.support.examples import examples
 from tests.support.record_batches import Output, Sent, batch, opened, process
 from tests.support.records import PIPELINE
+from tests.support.window_logs import pages_in
 from udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify
 
 NOW = 1_769_904_000_000
@@ -45,16 +46,15 @@ POISON = 666
 def counted(function: Decode, found: Output) -> dict[int, int]:
     """How often each value of the field k was counted."""
     sums: dict[int, int] = {}
-    for bucket, data in found.pieces.items():
-        for k, count in _counts(function, bucket, data):
+    for data in found.pieces.values():
+        for k, count in _counts(function, data):
             sums[k] = sums.get(k, 0) + count
     return sums
 
 
-def _counts(function: Decode, bucket: int, data: bytes) -> Iterator[tuple[int, int]]:
+def _counts(function: Decode, data: bytes) -> Iterator[tuple[int, int]]:
     if isinstance(function, DecodeAndCombine):
-        for piece in combine.unpack(bucket, data):
-            partial = partials.decode(piece.partial, SPEC.aggregates[0])
+        for partial in (page.partial for page in pages_in(data, SPEC)):
             yield from zip(partial.column("k0").to_pylist(), partial.column("count").to_pylist(), strict=True)
     else:
         for found in Records.decode(data):
@@ -99,7 +99,7 @@ STAGES: dict[str, Callable[..., bool]] = {
     "surecount.engine.decode.Decoder.__call__": lambda _, batch: any(
         b"666" in (v or b"") for v in batch.values.to_pylist()
     ),
-    "surecount.engine.combine.combine": lambda found, _: POISON in found.fields["k"].to_pylist(),
+    "surecount.engine.combine.Combiner.__call__": lambda _, found: POISON in found.fields["k"].to_pylist(),
     "surecount.engine.partials.encode": lambda partial, _: POISON in partial.column("k0").to_pylist(),
     "surecount.engine.clean_rows.by_bucket": lambda _, found, *__: POISON in found.fields["k"].to_pylist(),
     "surecount.engine.clean_rows.Records.encode": lambda self: any(b"666" in v for v in self.column("value")),
@@ -154,7 +154,7 @@ def test_a_bug_in_any_stage_rejects_one_record(stage: str, error: str, monkeypat
 @pytest.mark.parametrize("error", ERRORS)
 def test_any_exception_rejects_one_record(error: str, monkeypatch: pytest.MonkeyPatch) -> None:
     function = made(DecodeAndCombine)
-    break_stage(monkeypatch, "surecount.engine.combine.combine", ERRORS[error])
+    break_stage(monkeypatch, "surecount.engine.combine.Combiner.__call__", ERRORS[error])
     found = process(
         function, batch([[Sent(good(1), kafka_ms=NOW), Sent(good(POISON), kafka_ms=NOW), Sent(b"", kafka_ms=NOW)]])
     )
@@ -196,14 +196,14 @@ def test_a_rejected_relay_copy_has_the_origin_of_its_original(monkeypatch: pytes
 
 def test_every_bucket_is_touched_after_a_batch_was_split(monkeypatch: pytest.MonkeyPatch) -> None:
     function = made(DecodeAndCombine)
-    break_stage(monkeypatch, "surecount.engine.combine.combine", ValueError())
+    break_stage(monkeypatch, "surecount.engine.combine.Combiner.__call__", ValueError())
     found = process(function, batch([[Sent(good(POISON), kafka_ms=NOW)]]))
     assert sorted(found.pieces) == list(range(SPEC.buckets))
 
 
 def test_a_shutdown_does_not_reject_a_record(monkeypatch: pytest.MonkeyPatch) -> None:
     function = made(DecodeAndCombine)
-    break_stage(monkeypatch, "surecount.engine.combine.combine", KeyboardInterrupt())
+    break_stage(monkeypatch, "surecount.engine.combine.Combiner.__call__", KeyboardInterrupt())
     with pytest.raises(KeyboardInterrupt):
         process(function, batch([[Sent(good(POISON), kafka_ms=NOW)]]))
 

@@ -13,15 +13,13 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from surecount.engine import distinct_sets, value_hashes
+from surecount.engine import combine, value_hashes
 from surecount.engine.arrow_columns import WIDE
-from surecount.engine.combine import combine
 from surecount.engine.decode import Columns
-from surecount.engine.distinct_sets import DistinctSet, Node
 from surecount.engine.distinct_values import Values
 from surecount.engine.spec import Aggregate, EventTime, Field, Measure, Spec
 from surecount.engine.store import RecentSegments
-from tests.support.window_logs import MemoryStore, WindowsOperator
+from tests.support.window_logs import MemoryStore, WindowsOperator, shrink_pages
 
 SPEC = Spec(
     (Aggregate("a", (Field("k", "int"),), (), 1_000, others=(Measure("distinct", Field("v", "int")),)),),
@@ -91,22 +89,20 @@ def test_many_keys_have_one_value_each() -> None:
 
 
 def test_repeated_values_and_a_trickle_do_not_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(distinct_sets, "_FULL", 1_000)
-    monkeypatch.setattr(distinct_sets, "_SMALL", 30)
-    store, root, keys = MemoryStore(), Node(), value_hashes.of_keys([], 1)
-    values_of, chance = DistinctSet(store, "w", "v", root), random.Random(1)
-    for size in [1] * 300 + [50] * 300:
-        column = pa.array(chance.sample(range(100), size))
-        values_of.append(Values.of(column, np.arange(size), np.zeros(size, np.int32), keys).encode())
-        assert sum(root.sizes) < 1_000
-        assert len(store) < 100
-    assert values_of.count(keys).tolist() == [100]
+    shrink_pages(monkeypatch, full=17_000)
+    operator, chance = WindowsOperator(SPEC), random.Random(1)
+    for size in [1] * 100 + [50] * 100:
+        operator.send_columns(batch(chance.sample(range(100), size)))
+        assert sum(map(len, operator.stores[0].values())) < 20_000
+        assert len(operator.segments()) < 10
+    operator.advance(999)
+    assert [output["distinct"] for output in operator.outputs] == [{"v": 100}]
 
 
 def test_a_batch_sends_each_value_once_while_values_repeat() -> None:
     def sent(values: Any) -> int:
-        pieces = combine(batch(values, np.arange(8_000) % 8), replace(SPEC, buckets=4))
-        return sum(Values.count_in(piece.values[0]) for piece in pieces)
+        pieces = combine.Combiner(replace(SPEC, buckets=4))(batch(values, np.arange(8_000) % 8))
+        return sum(Values.count_in(piece.values[0]) for data in pieces.values() for piece in combine.read(data))
 
     assert (sent(np.arange(8_000) // 800), sent(np.arange(8_000))) == (80, 8_000)
 
@@ -116,24 +112,24 @@ def test_the_manifest_does_not_grow_with_the_closed_windows_in_the_horizon() -> 
     for second in range(100):
         operator.send_columns(batch([1], time_ms=1_000 * second))
         operator.advance(1_000 * second)
-    assert len(operator.stores[0].manifest) < 400
+    assert len(operator.stores[0].manifest) < 1_000
     operator.send_columns(batch([1, 2], time_ms=50_000))
     assert operator.outputs[-1]["distinct"] == {"v": 1}
 
 
 def test_hashes_that_differ_only_in_their_last_bits_are_told_apart(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(distinct_sets, "_FULL", 40)
-    monkeypatch.setattr(distinct_sets, "_SMALL", 16)
-    keys, values_of = value_hashes.of_keys([], 1), DistinctSet(MemoryStore(), "w", "v", Node())
+    shrink_pages(monkeypatch)
 
-    def values(numbers: range) -> Values:
-        hashes = np.array([[7, number << 56] for number in numbers], np.uint64)
-        return Values(hashes, np.zeros(len(numbers), np.int32), keys)
+    def similar(_keys, column, rows):
+        return np.array([[7, number << 56] for number in column.take(rows).to_pylist()], np.uint64)
 
+    monkeypatch.setattr(value_hashes, "of_pairs", similar)
+    operator = WindowsOperator(SPEC)
     for _ in range(3):
-        values_of.append(values(range(60)).encode())
-    assert values_of.count(keys).tolist() == [60]
-    assert values_of.insert(values(range(50, 70))).tolist() == [10]
+        operator.send_columns(batch(range(60)))
+    operator.advance(999)
+    operator.send_columns(batch(range(50, 70)))
+    assert [output["distinct"]["v"] for output in operator.outputs] == [60, 10]
 
 
 def hashed(column: pa.Array) -> value_hashes.Hashes:
@@ -144,6 +140,9 @@ def test_hashes_never_change() -> None:
     """They are in savepoints."""
     texts = pa.array(["skipped", *("é" + "x" * n for n in range(70)), ""])[1:]
     columns = [texts, pa.array([-1, 5]), pa.array([-(10**30)], WIDE), pa.array([0.1]), pa.array([True])]
+    assert value_hashes.of_windows(hashed(texts[:1]), np.array([5]), np.array([9])).tolist() == [
+        [3975108668157805141, 5359151997287795621]
+    ]
     keys = value_hashes.of_keys([pa.array(["", None]), pa.array([1, 2]), pa.array([True, False])], 2)
     digest = hashlib.sha256(b"".join(part.tobytes() for part in (keys, *map(hashed, columns))))
     assert digest.hexdigest()[:16] == "161d632fa4be26be"

@@ -9,12 +9,11 @@ from typing import Any
 
 import pytest
 
-from surecount.engine import distinct_sets, window_log
 from surecount.engine.aggregate_changes import AggregateChanges
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Condition, EventTime, Field, Measure, MeasureKind, Spec
 from tests.support.examples import examples
 from tests.support.measures_model import expected, merged, milliseconds
-from tests.support.window_logs import WindowsOperator
+from tests.support.window_logs import ReleasedOperator, WindowsOperator, shrink_pages
 
 INT, DECIMAL = Field("i", "int", optional=True), Field("d", "decimal", 2, optional=True)
 FLOAT, TEXT = Field("f", "float", optional=True), Field("s", "string", optional=True)
@@ -61,10 +60,7 @@ def random_records(chance: random.Random, count: int) -> list[dict[str, Any]]:
 
 @pytest.fixture
 def tiny_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let a few records cause merges, and sets of several levels."""
-    monkeypatch.setattr(window_log, "_COMPACT_SEGMENTS", 3)
-    for name, value in {"_FULL": 8, "_SMALL": 2, "_TRICKLE": 2}.items():
-        monkeypatch.setattr(distinct_sets, name, value)
+    shrink_pages(monkeypatch)
 
 
 def disturb(operator: WindowsOperator, chance: random.Random) -> None:
@@ -223,14 +219,14 @@ def test_a_window_with_only_late_values_does_not_open_after_a_restore() -> None:
 
 def test_a_sum_is_added_in_front_in_state_of_the_release() -> None:
     before, after = (spec(aggregate([Measure("sum", field) for field in fields])) for fields in ([INT], [FLOAT, INT]))
-    operator = WindowsOperator(before)
+    operator = ReleasedOperator(before)
     operator.send([{"ts": 1, "n": 0, "i": HUGE}])
     for store in operator.stores:
         content = json.loads(store.manifest or '{"v":1,"closed":{},"open":[],"measures":{}}')
         assert content["v"] == 1
         del content["measures"]
         store.manifest = json.dumps(content).encode()
-    operator.upgrade(after)
+    operator = operator.succeeded(after)
     operator.send([{"ts": 1, "n": 0, "i": 1, "f": 0.5}])
     operator.advance(50)
     assert [output["sum"] for output in operator.outputs] == [{"f": 0.5, "i": HUGE + 1}]

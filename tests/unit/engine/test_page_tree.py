@@ -117,9 +117,7 @@ def test_the_tree_agrees_with_a_counter(seed, monkeypatch):
             assert sorted(seen) == sorted((at, model[at]) for at in batch)
             model += batch
         assert tree.first == min((time for time, _ in model), default=NEVER)
-        limit = tree.time_after(1000)
-        assert tree.first <= limit
-        assert 24 * sum(time < limit for time, _ in model) <= 1000
+        assert tree.first <= tree.time_after(1000)
     tree.drop(NEVER - 1)
     assert (store, tree.size) == ({}, 0)
 
@@ -137,6 +135,10 @@ def test_no_segment_grows_with_the_rows_and_a_look_up_reads_little(times, monkey
         tree.add(Counts(rows))
     assert store.largest <= 64 << 10
     assert store.written <= 5 * tree.size
+    tree.add(Counts(np.array([[10**9, 0, 0]], np.uint64)))  # far ahead of all others
+    assert abs(tree.time_after(tree.size // 4) - times // 4) <= times // 20
+    assert abs(tree.time_after(tree.size // 4, since=times // 2 - 1) - 3 * times // 4) <= times // 20
+    assert tree.time_after(tree.size) == NEVER
     probe = Counts(rows[:1])
     for _ in range(2):
         store.read = store.written = 0

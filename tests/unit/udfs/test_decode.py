@@ -9,12 +9,11 @@ from typing import Any
 import pytest
 
 from surecount import __version__
-from surecount.engine import partials
-from surecount.engine.combine import unpack
 from surecount.engine.event_times import EventTimes, OfRecords
 from surecount.engine.headers import RELAYED_HEADER
 from surecount.engine.spec import Aggregate, EventTime, Field, SourceTopic, Spec
 from tests.support.record_batches import Sent, batch, opened, process
+from tests.support.window_logs import pages_in
 from udfs.decode import DecodeAndCombine, DecodeAndIdentify
 
 SPEC = Spec(
@@ -53,9 +52,8 @@ def test_only_the_first_batch_after_a_start_touches_all_buckets(value: bytes) ->
 def test_every_record_of_a_batch_is_in_a_piece_or_rejected() -> None:
     values = [json.dumps({"k": k, "ts": k}).encode() if k % 7 else b"broken" for k in range(50)]
     processed = process(combining(), of_values(*values))
-    found = [piece for bucket, data in processed.pieces.items() for piece in unpack(bucket, data)]
-    assert {piece.bucket for piece in found} <= set(range(SPEC.buckets))
-    assert sum(partials.decode(piece.partial, SPEC.aggregates[0]).num_rows for piece in found) == 42
+    assert {*processed.pieces} <= set(range(SPEC.buckets))
+    assert sum(len(page) for data in processed.pieces.values() for page in pages_in(data, SPEC)) == 42
     assert [(one.key, one.value) for one in processed.rejected] == [(None, b"broken")] * 8
     assert processed.rejected[1].added_headers == {
         "topic": "in", "partition": "0", "offset": "7", "reason": "not_json", "timestamp": "0",

@@ -18,9 +18,9 @@ from surecount import config
 from surecount.amend.bounded_job import JobFailedError
 from surecount.amend.counting import Counted, Request, Tally, proven, task_of
 from surecount.config import Pipeline
+from surecount.engine import result_blocks
 from surecount.engine.recount.candidates import CLEAN, RAW, WITNESS
 from surecount.engine.recount.task import Task, decode_tallies, tally_bucket
-from surecount.engine.result_blocks import ResultBlock
 from surecount.engine.spec import SourceTopic
 from surecount.journal.entries import Cut, Origin, Span
 from surecount.udfs import recount
@@ -169,7 +169,7 @@ def written(pipeline: Pipeline, task: Task, records: list[Record], subtasks: int
     if id_buckets:
         pieces = keyed(lambda: recount.KeepOneCopy(spec, task, 16), pieces, subtasks)
     rows = keyed(lambda: recount.AddUp(spec, MARK), pieces, subtasks)
-    found = [record for _, *parts in rows for record in ResultBlock(*(part.decode() for part in parts)).records()]
+    found = [record for _, block in rows for record in result_blocks.records(block)]
     assert all(key.endswith(MARK) for key, _ in found)
     return [(key.removesuffix(MARK).encode(), value.encode()) for key, value in found]
 

@@ -141,6 +141,9 @@ public final class AnnouncingSource<T>
         /** Flink waits for this future if there are neither records nor announcements. */
         private CompletableFuture<Void> available = CompletableFuture.completedFuture(null);
 
+        /** Null while there are records to read. */
+        private CompletableFuture<Void> ended;
+
         Reader(
                 SourceReader<T, KafkaPartitionSplit> reader,
                 Announcer<T> announcer,
@@ -165,7 +168,14 @@ public final class AnnouncingSource<T>
         public InputStatus pollNext(ReaderOutput<T> output) throws Exception {
             T announcement = announcements.poll();
             if (announcement == null) {
-                return reader.pollNext(output);
+                if (ended == null) {
+                    InputStatus status = reader.pollNext(output);
+                    if (status != InputStatus.END_OF_INPUT || progress == null) {
+                        return status;
+                    }
+                    ended = progress.exhausted();
+                }
+                return ended.isDone() ? InputStatus.END_OF_INPUT : InputStatus.NOTHING_AVAILABLE;
             }
             output.collect(announcement);
             return InputStatus.MORE_AVAILABLE;
@@ -209,7 +219,7 @@ public final class AnnouncingSource<T>
             if (!announcements.isEmpty()) {
                 return CompletableFuture.completedFuture(null);
             }
-            CompletableFuture<Void> records = reader.isAvailable();
+            CompletableFuture<Void> records = ended == null ? reader.isAvailable() : ended;
             if (records.isDone()) {
                 return records;
             }

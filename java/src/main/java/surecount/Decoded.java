@@ -33,7 +33,8 @@ import org.apache.flink.types.Row;
  *
  * <p>Every batch ends with such a row, in order. The operator sends a watermark after the records of the batch that
  * advances it, and as time passes ({@link SubtaskWatermark}). Only a subtask without partitions tells Flink that it is
- * idle. State contains only the newest event time, from which the clock continues after a restart.
+ * idle. State contains the newest event time, from which the clock continues after a restart, and that of the {@link
+ * WatermarkPace}.
  */
 public final class Decoded extends AbstractStreamOperator<Row> implements OneInputStreamOperator<Row, Row> {
 
@@ -47,6 +48,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private final ArrayList<String> topics;
     private final Watermarks watermarks;
     private String noteName;
+    private String limitName;
 
     private transient WaitNote note;
     private transient ListState<Long> newestState;
@@ -54,6 +56,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient PartitionWatermarks partitionWatermarks;
     private transient Progress progress;
     private transient Peers peers;
+    private transient WatermarkPace pace;
     private transient SubtaskWatermark subtaskWatermark;
     private transient String clientId;
     private transient Map<TopicPartition, Split> splits;
@@ -84,6 +87,12 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         return this;
     }
 
+    /** Paces the watermark for the {@link ClosingReporter} of this name. Returns this. */
+    public Decoded limitedBy(String limitName) {
+        this.limitName = limitName;
+        return this;
+    }
+
     @Override
     public void initializeState(StateInitializationContext context) throws Exception {
         super.initializeState(context);
@@ -96,6 +105,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
                 partitionWatermarks.restore(ms);
             }
         }
+        if (limitName != null) {
+            pace = WatermarkPace.start(getContainingTask().getEnvironment(), limitName, context.getOperatorStateStore());
+        }
     }
 
     @Override
@@ -104,6 +116,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         if (partitionWatermarks != null) {
             newestState.update(List.of(partitionWatermarks.newest()));
         }
+        if (pace != null) {
+            pace.snapshot();
+        }
     }
 
     @Override
@@ -111,6 +126,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         super.open();
         wholes = WholeValues.of(getContainingTask());
         progress = Progress.ofTask();
+        if (pace != null) {
+            progress.endOnlyIf(pace::isUnlimited);
+        }
         splits = new HashMap<>();
         sent = PartitionWatermarks.NONE;
         if (watermarks != null) {
@@ -132,6 +150,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         }
         if (peers != null) {
             peers.close();
+        }
+        if (pace != null) {
+            pace.close();
         }
         super.close();
     }
@@ -214,7 +235,11 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         wholes.drop(batch);
         batch++;
         int entries = from.getInt();
-        progress.decoded(from.getInt(from.limit() - Integer.BYTES));
+        int recordBatches = from.getInt(from.limit() - Integer.BYTES);
+        progress.decoded(recordBatches);
+        if (pace != null) {
+            pace.decoded(recordBatches);
+        }
         if (partitionWatermarks == null) {
             return;
         }
@@ -242,6 +267,15 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             return;
         }
         long watermark = subtaskWatermark.current();
+        if (pace != null) {
+            // The last watermark of a bounded input would close all windows at once, so the input ends after them.
+            long wanted = progress.waitsToEnd() ? Long.MAX_VALUE : watermark;
+            watermark = pace.allow(wanted, getProcessingTimeService().getCurrentProcessingTime());
+            if (watermark == Long.MAX_VALUE) {
+                progress.end();
+                return;
+            }
+        }
         if (watermark > sent) {
             send(new Watermark(watermark));
             sent = watermark;

@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.ListOffsetsOptions;
@@ -33,6 +34,10 @@ final class Progress {
     private final Ends ends;
     private final Queue<Emitted> inFlight = new ArrayDeque<>();
     private final Map<TopicPartition, Long> decoded = new ConcurrentHashMap<>();
+    private final CompletableFuture<Void> ended = new CompletableFuture<>();
+
+    private BooleanSupplier mayEnd = () -> true;
+    private boolean isExhausted;
 
     private Progress(Ends ends) {
         this.ends = ends;
@@ -90,6 +95,29 @@ final class Progress {
             Emitted emitted = inFlight.remove();
             decoded.merge(emitted.partition(), emitted.next(), Math::max);
         }
+    }
+
+    /** Unless this holds when a bounded input has no more records, it ends only at {@link #end}. */
+    void endOnlyIf(BooleanSupplier mayEnd) {
+        this.mayEnd = mayEnd;
+    }
+
+    /** Notes that the input has no more records. It ends when the returned future is done. */
+    CompletableFuture<Void> exhausted() {
+        isExhausted = true;
+        if (mayEnd.getAsBoolean()) {
+            end();
+        }
+        return ended;
+    }
+
+    /** Returns whether the input has no more records, and all are decoded. */
+    boolean waitsToEnd() {
+        return isExhausted && inFlight.isEmpty();
+    }
+
+    void end() {
+        ended.complete(null);
     }
 
     /** Returns whether everything before {@code offset} is decoded. */

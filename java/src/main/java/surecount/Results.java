@@ -1,70 +1,94 @@
 package surecount;
 
+import java.nio.ByteBuffer;
 import org.apache.flink.streaming.api.functions.ProcessFunction;
 import org.apache.flink.types.Row;
 import org.apache.flink.util.Collector;
 
 /**
- * Splits blocks of results and corrections into records. {@code surecount/engine/result_blocks.py} encodes them as rows
- * of a kind and five texts.
- *
- * <p>The texts are head, key tail, middle, tail and lines. Each line has two fields, separated by a tab. The key of a
- * record is head, first field and key tail. Its value is head, first field, middle, second field and tail. Corrections
- * go to a side output.
+ * Splits blocks of results and corrections into records. It gets rows of a kind and a block, whose layout is in {@code
+ * surecount/engine/result_blocks.py}. Corrections go to a side output.
  */
 public final class Results extends ProcessFunction<Row, byte[][]> {
 
-    private static final long serialVersionUID = 1L;
+    private static final long serialVersionUID = 2L;
 
     static final int RESULT = 0;
     static final int CORRECTION = 1;
 
-    @Override
-    public void processElement(Row block, Context context, Collector<byte[][]> out) {
-        int kind = (Integer) block.getField(0);
-        byte[] head = (byte[]) block.getField(1);
-        byte[] keyTail = (byte[]) block.getField(2);
-        byte[] middle = (byte[]) block.getField(3);
-        byte[] tail = (byte[]) block.getField(4);
-        byte[] lines = (byte[]) block.getField(5);
-        int first = 0;
-        while (first < lines.length) {
-            int tab = find(lines, '\t', first);
-            int end = find(lines, '\n', tab);
-            int key = tab - first;
-            int rest = end - tab - 1;
-            byte[] k = new byte[head.length + key + keyTail.length];
-            int at = put(k, 0, head, 0, head.length);
-            at = put(k, at, lines, first, key);
-            put(k, at, keyTail, 0, keyTail.length);
-            byte[] v = new byte[head.length + key + middle.length + rest + tail.length];
-            at = put(v, 0, k, 0, head.length + key);
-            at = put(v, at, middle, 0, middle.length);
-            at = put(v, at, lines, tab + 1, rest);
-            put(v, at, tail, 0, tail.length);
-            byte[][] record = {null, k, v};
-            if (kind == RESULT) {
-                out.collect(record);
-            } else if (kind == CORRECTION) {
-                context.output(Outgoing.CORRECTIONS, record);
-            } else {
-                throw new IllegalStateException("unknown kind of block: " + kind);
+    /** "SCRE". */
+    static final int MAGIC = 0x45524353;
+
+    /** The texts of a column, one after the other. */
+    private static final class Column {
+        private final ByteBuffer block;
+        private int lengthAt;
+        private int start;
+        private int length;
+
+        Column(ByteBuffer block, int lengthAt, int start) {
+            this.block = block;
+            this.lengthAt = lengthAt;
+            this.start = start;
+        }
+
+        /** Returns the column after this one, which has {@code count} texts and has not been read yet. */
+        Column following(int count) {
+            int end = start;
+            for (int i = 0; i < count; i++) {
+                end += block.getInt(lengthAt + i * Integer.BYTES);
             }
-            first = end + 1;
+            return new Column(block, lengthAt + count * Integer.BYTES, end);
+        }
+
+        void next() {
+            start += length;
+            length = block.getInt(lengthAt);
+            lengthAt += Integer.BYTES;
+        }
+
+        int copy(byte[] to, int at) {
+            System.arraycopy(block.array(), start, to, at, length);
+            return at + length;
         }
     }
 
-    /** Returns the position of a byte, or the length of the array if it does not occur. */
-    private static int find(byte[] bytes, char expected, int from) {
-        int at = from;
-        while (at < bytes.length && bytes[at] != expected) {
-            at++;
+    @Override
+    public void processElement(Row row, Context context, Collector<byte[][]> out) {
+        int kind = (Integer) row.getField(0);
+        if (kind != RESULT && kind != CORRECTION) {
+            throw new IllegalStateException("unknown kind of block: " + kind);
         }
-        return at;
-    }
-
-    private static int put(byte[] to, int at, byte[] from, int first, int length) {
-        System.arraycopy(from, first, to, at, length);
-        return at + length;
+        ByteBuffer block = RecordBatchLayout.view((byte[]) row.getField(1));
+        Outgoing.check(block, MAGIC, "results");
+        int runs = block.getInt();
+        int records = block.getInt();
+        int lengthsAt = block.position() + runs * Integer.BYTES;
+        Column head = new Column(block, lengthsAt, lengthsAt + (4 * runs + 2 * records) * Integer.BYTES);
+        Column keyTail = head.following(runs);
+        Column middle = keyTail.following(runs);
+        Column tail = middle.following(runs);
+        Column key = tail.following(runs);
+        Column rest = key.following(records);
+        for (int run = 0; run < runs; run++) {
+            head.next();
+            keyTail.next();
+            middle.next();
+            tail.next();
+            for (int left = block.getInt(); left > 0; left--) {
+                key.next();
+                rest.next();
+                byte[] k = new byte[head.length + key.length + keyTail.length];
+                keyTail.copy(k, key.copy(k, head.copy(k, 0)));
+                byte[] v = new byte[head.length + key.length + middle.length + rest.length + tail.length];
+                tail.copy(v, rest.copy(v, middle.copy(v, key.copy(v, head.copy(v, 0)))));
+                byte[][] record = {null, k, v};
+                if (kind == RESULT) {
+                    out.collect(record);
+                } else {
+                    context.output(Outgoing.CORRECTIONS, record);
+                }
+            }
+        }
     }
 }

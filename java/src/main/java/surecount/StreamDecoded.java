@@ -28,16 +28,20 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     private static final TopicPartition STREAM = new TopicPartition("", 0);
 
     private final Watermarks watermarks;
+    private final String limitName;
 
     private transient ListState<Long> newestState;
     private transient PartitionWatermarks times;
     private transient WholeValues wholes;
     private transient int batch;
+    private transient WatermarkPace pace;
+    private transient long wanted;
     private transient long sent;
     private transient boolean isOutputIdle;
 
     /** If {@code watermarks} is null, the operator forwards those of the stream. */
-    public StreamDecoded(Watermarks watermarks) {
+    public StreamDecoded(Watermarks watermarks, String limitName) {
+        this.limitName = limitName;
         this.watermarks = watermarks;
     }
 
@@ -50,12 +54,14 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
             times = watermarks.start();
             newestState.get().forEach(times::restore);
         }
+        pace = WatermarkPace.start(getContainingTask().getEnvironment(), limitName, context.getOperatorStateStore());
     }
 
     @Override
     public void snapshotState(StateSnapshotContext context) throws Exception {
         super.snapshotState(context);
         newestState.update(times == null ? List.of() : List.of(times.newest()));
+        pace.snapshot();
     }
 
     @Override
@@ -63,11 +69,20 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         super.open();
         wholes = WholeValues.of(getContainingTask());
         sent = PartitionWatermarks.NONE;
+        wanted = PartitionWatermarks.NONE;
         if (times != null) {
             // Without a partition, it would be silent sooner than source.idle_after, while a source is still starting.
             times.observe(STREAM, PartitionWatermarks.NONE, PartitionWatermarks.NONE, now());
-            tick(0);
         }
+        tick(0);
+    }
+
+    @Override
+    public void close() throws Exception {
+        if (pace != null) {
+            pace.close();
+        }
+        super.close();
     }
 
     private long now() {
@@ -76,8 +91,14 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     private void tick(long scheduledMs) {
         if (sent < Long.MAX_VALUE) {
-            times.tick(now(), true);
-            advance();
+            if (times == null) {
+                boolean wasIdle = isOutputIdle;
+                send(wanted);
+                setIdle(wasIdle);
+            } else {
+                times.tick(now(), true);
+                advance();
+            }
             getProcessingTimeService().registerTimer(now() + Decoded.TICK_MS, this::tick);
         }
     }
@@ -104,6 +125,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
             throw new IllegalStateException("got the end of batch " + ended + ", but expected batch " + batch);
         }
         wholes.drop(batch++);
+        pace.decoded(from.getInt(from.limit() - Integer.BYTES));
         if (times != null) {
             for (int entries = from.getInt(); entries > 0; entries--) {
                 from.getLong(); // topic and partition
@@ -119,7 +141,10 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     }
 
     /** Makes the output active first, because Flink drops watermarks of an idle output. */
-    private void send(long watermark) {
+    private void send(long proposal) {
+        wanted = Math.max(wanted, proposal);
+        // The end of a user's stream cannot wait.
+        long watermark = wanted == Long.MAX_VALUE ? wanted : pace.allow(wanted, now());
         if (watermark > sent) {
             sent = watermark;
             setIdle(false);

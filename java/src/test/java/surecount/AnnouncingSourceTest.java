@@ -28,6 +28,7 @@ class AnnouncingSourceTest {
     private final FakeReader fake = new FakeReader();
     private final ReadAhead readAhead = ReadAhead.begin("announcing-0");
     private final RecordBatchSchema schema = new RecordBatchSchema(List.of("a", "b"));
+    private final Progress progress = Progress.begin(asked -> Map.of());
     private final AnnouncingSource.Reader<byte[]> reader =
             new AnnouncingSource.Reader<>(
                     fake,
@@ -35,7 +36,7 @@ class AnnouncingSourceTest {
                     Map.of("a:5:100", 700L, "b:1:-2", 50L),
                     readAhead,
                     new TopicIds(Map.of()),
-                    Progress.begin(asked -> Map.of()));
+                    progress);
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);
@@ -43,6 +44,17 @@ class AnnouncingSourceTest {
 
     private InputStatus poll() throws Exception {
         return reader.pollNext(new Output());
+    }
+
+    @Test
+    void aBoundedInputEndsOnlyWhenTheWatermarkIsFree() throws Exception {
+        progress.endOnlyIf(() -> false);
+        fake.isEnded = true;
+        assertEquals(InputStatus.NOTHING_AVAILABLE, poll());
+        CompletableFuture<Void> available = reader.isAvailable();
+        assertEquals(List.of(true, false), List.of(progress.waitsToEnd(), available.isDone()));
+        progress.end();
+        assertEquals(List.of(true, InputStatus.END_OF_INPUT), List.of(available.isDone(), poll()));
     }
 
     @Test

@@ -28,12 +28,12 @@ class SubtaskWatermarkTest {
     private boolean isKafkaDown;
     private long nowMs = 1_000_000 * HOUR;
 
-    private static final class JobManager implements GlobalAggregateManager {
+    static final class JobManager implements GlobalAggregateManager {
         private Object accumulator;
 
         @Override
         @SuppressWarnings("unchecked")
-        public <I, A, O> O updateGlobalAggregate(String name, Object value, AggregateFunction<I, A, O> function) {
+        public synchronized <I, A, O> O updateGlobalAggregate(String name, Object value, AggregateFunction<I, A, O> function) {
             accumulator = function.add((I) value, accumulator == null ? function.createAccumulator() : (A) accumulator);
             return function.getResult((A) accumulator);
         }

@@ -1,0 +1,79 @@
+"""A year of windows that closes at once, because nothing has moved the watermark before."""
+
+import json
+import time
+from itertools import pairwise
+
+import pytest
+from confluent_kafka import Producer
+
+from surecount.audit import audit
+from surecount.kafka import clients
+from surecount.waiting import wait_until
+from tests.support.pipelines import wait_for_checkpoint
+
+HOUR_MS = 3_600_000
+HOURS, CUSTOMERS = 365 * 24, 12
+PIPELINE = """
+[source]
+topics = ["NAME.in"]
+event_time = { field = "ts", unit = "ms" }
+idle_after = "1 h"
+
+[[aggregate]]
+name = "a"
+key = ["customer"]
+sum = ["amount"]
+window = "1 h"
+
+[[aggregate]]
+name = "b"
+key = ["customer"]
+distinct = ["amount"]
+window = "1 h"
+
+[checkpoint]
+interval = "500 ms"
+"""
+
+
+@pytest.mark.parametrize("bounded", [False, True])
+def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
+    run = make(PIPELINE)
+    producer = Producer(clients.properties(run.pipeline.kafka) | {"queue.buffering.max.messages": 1_000_000})
+    first = (time.time_ns() // 1_000_000 // HOUR_MS - HOURS - 2) * HOUR_MS
+
+    def send(partition, hour, customer):
+        # Long keys make much state of few records.
+        value = {"ts": first + hour * HOUR_MS, "customer": f"{customer:x>1000}", "amount": 1}
+        producer.produce(f"{run.pipeline.name}.in", json.dumps(value).encode(), partition=partition)
+        producer.poll(0)
+
+    # Partition 1 holds the watermark at the first hour.
+    send(1, 0, "early")
+    for hour in range(HOURS + 1):
+        for customer in range(CUSTOMERS):
+            send(0, hour, customer)
+    producer.flush()
+    job_id = run.submit(bounded=bounded, parallelism=1 if bounded else 2)
+    expected = 2 * ((HOURS + bounded) * CUSTOMERS + 1)
+    if not bounded:
+        wait_for_checkpoint(run, (HOURS + 1) * CUSTOMERS)
+        assert run.read(run.pipeline.topics.results) == []
+        for partition in (0, 1):
+            send(partition, HOURS + 0.5, "next")
+        producer.flush()
+    written = []
+
+    def is_written():
+        written[:] = run.read(run.pipeline.topics.results)
+        return len(written) >= expected
+
+    wait_until(is_written, 180, "all results", poll_s=3, seen=lambda: len(written))
+    assert len(written) == expected
+    assert run.failures(job_id) == []
+    # The marker of a commit takes an offset.
+    offsets = [message.offset() for message in written if message.partition() == 0]
+    assert any(later - earlier > 1 for earlier, later in pairwise(offsets))
+    report = audit(run.pipeline, bounded=bounded)
+    assert report.balanced, report.summary()
