@@ -194,7 +194,7 @@ def key_by_bucket(*streams: DataStream) -> KeyedStream:
 def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:
     """Split blocks into records with a Java function. Returns a Java stream for :func:`sink`, with side outputs."""
     java = get_gateway().jvm.surecount
-    return blocks._j_data_stream.process(function, java.Outgoing.TYPE).name(name).uid(name)
+    return blocks._j_data_stream.transform(name, java.Outgoing.TYPE, java.WatchingProcess(function)).uid(name)
 
 
 def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:

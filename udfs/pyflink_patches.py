@@ -21,6 +21,8 @@ from pyflink.common import TypeInformation
 from pyflink.datastream import DataStream, KeyedStream, ProcessFunction, data_stream
 from pyflink.java_gateway import get_gateway
 
+from surecount.udfs.channels import report_dead_threads
+
 SWITCH = "surecount.replace-internals"
 """The job parameter that disables the patches if it is "false".
 
@@ -83,10 +85,11 @@ def _process(
 
 
 def prepare_worker(context: Any) -> None:
-    """Apply the patches to this Python worker, if the job parameter enables them.
+    """Let this Python worker report lost channels. Apply the patches to it, if the job parameter enables them.
 
     Raises AttributeError if PyFlink or Beam lacks a patched attribute, as another version may.
     """
+    report_dead_threads(context)
     if context.get_job_parameter(SWITCH, "") == "true":
         _replace_all()
 

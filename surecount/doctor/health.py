@@ -17,6 +17,7 @@ from surecount.doctor.hiccups import confirmed
 from surecount.doctor.job_rules import check_job, check_lost_commits
 from surecount.doctor.view_rules import check_stores
 from surecount.flink import metrics
+from surecount.flink.lost_channels import fix_of
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders
@@ -64,7 +65,7 @@ def _health(job: FlinkJob, findings: Sequence[Finding]) -> JobHealth:
     alarm = "broken" if is_blind(findings) else "fail"
     problems = [finding.seen for finding in findings if finding.state == alarm]
     notes = [finding.seen for finding in findings if finding.state not in ("ok", alarm)]
-    notes += {fix: None for problem in problems if (fix := mend_of(problem))}
+    notes += {fix: None for problem in problems if (fix := fix_of(problem) or mend_of(problem))}
     return JobHealth(job.id, job.name, job.state, job.started_ms, tuple(problems), tuple(notes))
 
 

@@ -8,6 +8,7 @@ from surecount.config import Job, format_duration
 from surecount.doctor.facts import Facts, JobFacts, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.doctor.findings import Finding, unchecked
 from surecount.doctor.formatting import rough_duration, timestamp
+from surecount.flink.lost_channels import fix_of
 from surecount.flink.run_ledger import Lost, Run, begun
 
 RECENT_MS = 600_000
@@ -31,14 +32,15 @@ def check_restarts(job: JobFacts, now_ms: int) -> Finding:
     """A restart is an alarm for ten minutes, and until a checkpoint completes."""
     if not job.restarts and job.restarted_ms is None:
         return Finding("ok", f"{job.name} did not restart")
+    fix = fix_of(job.cause)
     if job.restarted_ms is None:
-        return Finding("warn", f"{job.name} restarted {job.restarts} time(s){_because(job.cause)}")
+        return Finding("warn", f"{job.name} restarted {job.restarts} time(s){_because(job.cause)}", fix)
     age = now_ms - job.restarted_ms
     count = max(job.restarts, 1)  # Flink's numRestarts metric may not include this restart yet
     message = f"{job.name} restarted {count} time(s), the last {rough_duration(age)} ago{_because(job.cause)}"
     if job.completed_ms is None or job.completed_ms < job.restarted_ms:
-        return Finding("fail", f"{message}; it has completed no checkpoint since")
-    return Finding("fail" if age < RECENT_MS else "warn", message)
+        return Finding("fail", f"{message}; it has completed no checkpoint since", fix)
+    return Finding("fail" if age < RECENT_MS else "warn", message, fix)
 
 
 def _because(cause: str) -> str:
@@ -105,7 +107,7 @@ def running(facts: Facts) -> Iterator[Finding]:
         elif found is not None and found.state == "RUNNING":
             yield Finding("ok", f"{job} runs as {found.id}")
         elif found is not None:
-            yield Finding("warn", f"{job} is {found.state}{_because(found.cause)}")
+            yield Finding("warn", f"{job} is {found.state}{_because(found.cause)}", fix_of(found.cause))
         elif last is None:
             yield Finding("ok", f"{job} was never started")
         elif last.bounded:

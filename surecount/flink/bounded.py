@@ -9,6 +9,7 @@ from functools import partial
 
 from surecount.config import Job
 from surecount.errors import SurecountError
+from surecount.flink.lost_channels import fix_of
 from surecount.flink.rest import RUNNING_STATES, Failure, Flink
 from surecount.flink.run_ledger import TakenError
 from surecount.kafka import consumer_groups, patterns, topics
@@ -20,7 +21,6 @@ MAX_RESTARTS = 5
 
 _START_TIMEOUT_S = 120.0
 _POLL_S = 0.5
-_WORKER_GONE = "StatusRuntimeException: CANCELLED: client cancelled"
 
 
 def wait_until_running(flink: Flink, job_id: str) -> float:
@@ -151,8 +151,4 @@ def _stuck(name: str, job_id: str, cause: str, job: Job | None) -> SurecountErro
 
 
 def _hint(cause: str) -> str:
-    if _WORKER_GONE in cause:
-        return (
-            "a Python worker has ended, perhaps in a decode function or for lack of memory: see its TaskManager's log"
-        )
-    return mend_of(cause)
+    return fix_of(cause) or mend_of(cause)

@@ -12,6 +12,7 @@ from urllib.parse import quote
 import requests
 
 from surecount.errors import DeniedError, SurecountError
+from surecount.flink.lost_channels import plain_cause
 from surecount.flink.rest_tls import RestTls
 from surecount.flink.storage import uri_of
 from surecount.waiting import wait_until
@@ -216,7 +217,7 @@ class Flink:
     def failures(self, job_id: str, most: int) -> list[Failure]:
         """The ``most`` last failures of a job, oldest first. A JobManager that takes a job over knows none."""
         history = self.get(f"/jobs/{job_id}/exceptions?maxExceptions={most}")["exceptionHistory"]["entries"]
-        return [Failure(entry["timestamp"], innermost(entry["stacktrace"])) for entry in reversed(history)]
+        return [Failure(entry["timestamp"], plain_cause(innermost(entry["stacktrace"]))) for entry in reversed(history)]
 
     def checkpoints(self, job_id: str) -> dict[str, Any]:
         """Checkpoint statistics: counts, latest and history."""

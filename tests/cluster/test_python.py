@@ -10,13 +10,12 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
 
 import surecount as sc
 from docs.python_reference import PAGE
@@ -30,6 +29,7 @@ from surecount.local.layout import EXAMPLES, PROJECT
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
+from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import PIPELINE, Running, read_committed, send
 from tests.support.projects import write_packages
 
@@ -41,25 +41,6 @@ def from_page(title: str) -> str:
     """The code of a file on the reference page."""
     [code] = re.findall(rf'title="{title}"\n(.*?)^```', PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
     return code
-
-
-def produce(stack: Stack, topic: str, lines: Iterable[str]) -> None:
-    producer = Producer({"bootstrap.servers": stack.bootstrap_servers})
-    for line in lines:
-        producer.produce(topic, line.encode())
-    assert producer.flush(WAIT_S) == 0
-
-
-def flink_run(stack: Stack, folder: Path, *arguments: str | Path) -> str:
-    """Submit a job with Flink's own command line. Returns its id when it runs."""
-    environment = stack.flink_env()
-    command = [Path(environment["FLINK_BIN_DIR"], "flink"), "run", "-d", "-m", stack.flink_url.removeprefix("http://")]
-    done = subprocess.run(
-        [*command, *arguments], cwd=folder, env=environment, capture_output=True, text=True, check=False
-    )
-    found = re.search(r"JobID ([0-9a-f]{32})", done.stdout)
-    assert found, done.stdout + done.stderr
-    return found[1]
 
 
 @pytest.fixture

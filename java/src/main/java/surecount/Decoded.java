@@ -52,6 +52,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
 
     private transient WaitNote note;
     private transient ListState<Long> newestState;
+    private transient ChannelWatch watch;
     private transient WholeValues wholes;
     private transient PartitionWatermarks partitionWatermarks;
     private transient Progress progress;
@@ -124,6 +125,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     @Override
     public void open() throws Exception {
         super.open();
+        watch = ChannelWatch.start(getContainingTask());
         wholes = WholeValues.of(getContainingTask());
         progress = Progress.ofTask();
         if (pace != null) {
@@ -145,6 +147,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
 
     @Override
     public void close() throws Exception {
+        if (watch != null) {
+            watch.close();
+        }
         if (note != null) {
             note.close();
         }

@@ -2,12 +2,12 @@ package surecount;
 
 import java.lang.reflect.Field;
 
-/** Reads and writes private fields of Flink's Kafka connector, where it offers no other way. */
+/** Reads and writes private fields of Flink, its Kafka connector and Beam, where they offer no other way. */
 public final class Internals {
 
     private Internals() {}
 
-    /** Returns a field of an object. Throws IllegalStateException if the connector's version has no such field. */
+    /** Returns a field of an object. Throws IllegalStateException if its version has no such field. */
     @SuppressWarnings("unchecked")
     public static <T> T get(Object owner, String name) {
         try {
@@ -15,6 +15,16 @@ public final class Internals {
         } catch (IllegalAccessException e) {
             throw unsupported(owner, name, e);
         }
+    }
+
+    /** Follows a path of fields such as {@code call.stream}. Returns null if one is null. Throws like {@link #get}. */
+    @SuppressWarnings("unchecked")
+    static <T> T at(Object owner, String path) {
+        Object value = owner;
+        for (String name : path.split("\\.")) {
+            value = value == null ? null : get(value, name);
+        }
+        return (T) value;
     }
 
     /** Sets a field of an object, which no other thread may know yet. Throws like {@link #get}. */
@@ -41,7 +51,7 @@ public final class Internals {
     private static IllegalStateException unsupported(Object owner, String name, Exception cause) {
         return new IllegalStateException(
                 owner.getClass().getName() + " has no usable field " + name
-                        + "; use the version of Flink's Kafka connector that surecount comes with",
+                        + "; use the versions of Flink and its Kafka connector that surecount comes with",
                 cause);
     }
 }

@@ -32,6 +32,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     private transient ListState<Long> newestState;
     private transient PartitionWatermarks times;
+    private transient ChannelWatch watch;
     private transient WholeValues wholes;
     private transient int batch;
     private transient WatermarkPace pace;
@@ -67,6 +68,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     @Override
     public void open() throws Exception {
         super.open();
+        watch = ChannelWatch.start(getContainingTask());
         wholes = WholeValues.of(getContainingTask());
         sent = PartitionWatermarks.NONE;
         wanted = PartitionWatermarks.NONE;
@@ -81,6 +83,14 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     public void close() throws Exception {
         if (pace != null) {
             pace.close();
+        }
+        super.close();
+    }
+
+    @Override
+    public void close() throws Exception {
+        if (watch != null) {
+            watch.close();
         }
         super.close();
     }

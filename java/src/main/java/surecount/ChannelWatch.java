@@ -1,0 +1,130 @@
+package surecount;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.flink.api.common.TaskInfo;
+import org.apache.flink.runtime.execution.Environment;
+import org.apache.flink.streaming.runtime.tasks.OperatorChain;
+import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
+import org.apache.flink.streaming.runtime.tasks.StreamTask;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Fails a task when a channel to one of its Python workers is lost. Beam would let the task or the worker wait forever.
+ *
+ * <p>A thread looks at the channels, so records pay nothing. It never measures how long Python takes: a function may
+ * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end.
+ */
+final class ChannelWatch {
+
+    private static final Logger LOG = LoggerFactory.getLogger(ChannelWatch.class);
+    private static final long PERIOD_MS = 200;
+    /** gRPC notes the cause just after the end of a stream, and a dead worker's streams end one by one. */
+    private static final long SETTLE_MS = 50;
+    private static final String SWITCH = "surecount.replace-internals";
+    private static final Set<ChannelWatch> OPEN = ConcurrentHashMap.newKeySet();
+
+    private final StreamTask<?, ?> task;
+    private final Environment environment;
+    private final Thread thread = new Thread(this::run, "surecount-channel-watch");
+    private final Set<PythonWorker> workers = ConcurrentHashMap.newKeySet();
+    private final Set<PythonWorker> lost = ConcurrentHashMap.newKeySet();
+    private volatile boolean isClosed;
+
+    private ChannelWatch(StreamTask<?, ?> task) {
+        this.task = task;
+        environment = task.getEnvironment();
+    }
+
+    /** Watches the workers of all Python operators in a task, also those that open later. */
+    static ChannelWatch start(StreamTask<?, ?> task) {
+        ChannelWatch watch = new ChannelWatch(task);
+        OPEN.add(watch);
+        watch.thread.setDaemon(true);
+        watch.thread.start();
+        return watch;
+    }
+
+    /** Ends the watch, and discards broken workers. The task may have failed on one before the thread saw it. */
+    void close() {
+        isClosed = true;
+        OPEN.remove(this);
+        thread.interrupt();
+        try {
+            findWorkers();
+            for (PythonWorker worker : workers) {
+                Optional<String> loss = loss(worker);
+                loss.ifPresent(why -> failAllTasksOf(worker, why));
+                if (loss.isPresent() || lost.contains(worker)) {
+                    worker.discard();
+                }
+                note(worker).toFile().delete();
+            }
+        } catch (Exception e) {
+            LOG.warn("Cannot discard a broken Python worker", e);
+        }
+    }
+
+    private void run() {
+        try {
+            while (!isClosed && lost.isEmpty()) {
+                Thread.sleep(PERIOD_MS);
+                look();
+            }
+        } catch (InterruptedException closed) {
+            // Nothing is left to watch.
+        } catch (Throwable error) {
+            // With another version of PyFlink, the switch lets a job run without the watch.
+            Map<String, String> parameters = task.getExecutionConfig().getGlobalJobParameters().toMap();
+            LOG.warn("Cannot watch the channels to Python", error);
+            if (!isClosed && (error instanceof Error || "true".equals(parameters.get(SWITCH)))) {
+                environment.failExternally(error);
+            }
+        }
+    }
+
+    private void look() throws Exception {
+        findWorkers();
+        for (PythonWorker worker : workers) {
+            if (loss(worker).isPresent()) {
+                Thread.sleep(SETTLE_MS);
+                loss(worker).ifPresent(why -> failAllTasksOf(worker, why));
+            }
+        }
+    }
+
+    private void findWorkers() {
+        OperatorChain<?, ?> chain = Internals.get(task, "operatorChain");
+        if (chain != null) {
+            for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
+                PythonWorker.of(operator.getStreamOperator()).ifPresent(workers::add);
+            }
+        }
+    }
+
+    /** The first task to end discards the worker. The others would fail on that, and might report it as the cause. */
+    private static void failAllTasksOf(PythonWorker worker, String loss) {
+        for (ChannelWatch watch : OPEN) {
+            if (watch.workers.contains(worker) && watch.lost.add(worker)) {
+                watch.environment.failExternally(new IOException(loss));
+            }
+        }
+    }
+
+    private Optional<String> loss(PythonWorker worker) throws Exception {
+        Path note = note(worker);
+        return note.toFile().exists() ? Optional.of(Files.readString(note)) : worker.loss();
+    }
+
+    /** A stream stays open if its thread in the worker dies. Then {@code udfs/channels.py} writes this file. */
+    private Path note(PythonWorker worker) {
+        TaskInfo info = environment.getTaskInfo();
+        return Path.of(worker.folder, "surecount-lost-" + info.getIndexOfThisSubtask() + "-" + info.getAttemptNumber());
+    }
+}

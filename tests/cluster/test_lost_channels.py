@@ -1,0 +1,136 @@
+"""A job that loses a channel to its Python worker fails within seconds, names the cause, and stays exact."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from surecount.audit import audit
+from surecount.flink.bounded import wait_until_running
+from surecount.local.stack import Stack
+from surecount.waiting import wait_until
+from tests.support.commands import run_command, run_for
+from tests.support.own_jobs import flink_run, produce
+from tests.support.pipelines import PIPELINE, drain, results, running_stack, send, wait_for_checkpoint
+
+SUPPORT = Path(__file__).parents[1] / "support"
+FAULTY = PIPELINE.replace('topics = ["NAME.in"]', 'topics = ["NAME.in"]\ndecode = "NAME_faults:decode"')
+AT_MS = 1_700_000_000_000
+LIMIT_S = 10
+"""Far below the 20 minutes after which four expired checkpoints would restart the job."""
+
+CAUSES = {
+    "large_state": ("lost the state channel to the Python worker", "direct buffer memory"),
+    "cancelled_state": ("lost the state channel to the Python worker",),
+    "lost_output": ("lost the data channel to the Python worker",),
+    "dead_reader": ("lost a channel to the Python worker", "its thread in the worker died", "memory"),
+    "killed": ("channel to the Python worker",),
+}
+
+
+@pytest.fixture(scope="module")
+def stack(tmp_path_factory, request):
+    """A stack with 128 MB of direct memory."""
+    running = Stack(tmp_path_factory.mktemp("stack"), is_owned=True)
+    settings = {
+        "taskmanager.memory.task.off-heap.size": "0",
+        "taskmanager.memory.framework.off-heap.size": "96 mb",
+        "taskmanager.memory.network.min": "32 mb",
+        "taskmanager.memory.network.max": "32 mb",
+        "restart-strategy.exponential-delay.max-backoff": "1 s",
+    }
+    with running_stack(running, request, slots=2, flink_settings=settings):
+        yield running
+
+
+def faulty(make, text=FAULTY):
+    run = make(text, partitions=1)
+    shutil.copy(SUPPORT / "channel_faults.py", run.file.parent / f"{run.pipeline.name}_faults.py")
+    return run
+
+
+def survive(run, job, fault, counted):
+    """Cause a fault after ``counted`` records, and wait until the job has failed and continued. Adds 11 records."""
+    send(run, 10, AT_MS, keys=3)
+    wait_for_checkpoint(run, counted + 10)
+    earlier, file = len(run.flink.failures(job, 16)), run.file.parent / fault
+    record = {"ts": AT_MS, "customer": "c0", "amount": 1, "fault": fault, "file": str(file)}
+    produce(run.stack, f"{run.pipeline.name}.in", [json.dumps(record)])
+
+    failure = wait_until(lambda: run.flink.failures(job, 16)[earlier:], 60, f"the job to fail on {fault}")[0]
+
+    seconds = failure.at_ms / 1000 - float(file.read_text())
+    print(f"{fault}: failed after {seconds:.2f} s: {failure.cause}")
+    assert 0 <= seconds < LIMIT_S
+    assert all(part in failure.cause for part in CAUSES[fault]), failure.cause
+    wait_for_checkpoint(run, counted + 11)
+    assert len(run.flink.failures(job, 16)) == earlier + 1, "one restart gives the job working channels"
+    return counted + 11
+
+
+def assert_exact(run, job, counted):
+    drain(run, job)
+    corrections = [json.loads(message.value()) for message in run.read(run.pipeline.topics.corrections)]
+    assert sum(output["count"] for output in [*results(run), *corrections]) == counted
+
+
+def test_each_loss_fails_the_job_and_status_names_it(make):
+    run = faulty(make)
+    job = run.submit()
+    taskmanagers = run.stack.taskmanagers()
+    counted = survive(run, job, "large_state", 0)
+
+    command = (run.file.parent, "status", "--dir", str(run.stack.directory))
+    shown = " ".join(run_command(*command, expect=1).split())
+    status = json.loads(run_command(*command, "--json", expect=1))
+    [health] = [one for one in status["jobs"] if one["id"] == job]
+    doctor = " ".join(run_for(run, "doctor", expect=1).split())
+    assert not status["ok"]
+    for text in (shown, " ".join([*health["problems"], *health["notes"]]), doctor):
+        assert "lost the state channel to the Python worker" in text
+        assert "ran out of direct memory: raise taskmanager.memory.task.off-heap.size" in text
+
+    for fault in ("lost_output", "dead_reader", "killed"):
+        counted = survive(run, job, fault, counted)
+    assert_exact(run, job, counted)
+    assert run.stack.taskmanagers() == taskmanagers
+    report = audit(run.pipeline)
+    assert report.balanced, report.summary()
+
+
+def test_a_job_without_patches_fails_too(make):
+    run = faulty(make, FAULTY + "[performance]\nreplace_internals = false\n")
+    job = run.submit()
+    counted = survive(run, job, "cancelled_state", 0)
+    assert_exact(run, job, survive(run, job, "lost_output", counted))
+
+
+def test_a_users_job_gets_a_new_worker_while_another_task_keeps_the_slot(make):
+    run = faulty(make)
+    admin = AdminClient({"bootstrap.servers": run.stack.bootstrap_servers})
+    [created] = admin.create_topics([NewTopic(f"{run.pipeline.name}.other", 1)]).values()
+    created.result(30)
+    job = flink_run(run.stack, run.file.parent, "-py", SUPPORT / "two_regions_job.py", run.file)
+    wait_until_running(run.flink, job)
+    before = time.time() * 1000
+
+    counted = survive(run, job, "cancelled_state", 0)
+
+    [other] = [vertex for vertex in run.flink.vertices(job) if "large_list" in vertex["name"]]
+    assert other["start-time"] < before, "the other task has not restarted"
+
+    file = run.file.parent / "large_list"
+    produce(run.stack, f"{run.pipeline.name}.other", [str(file)])
+    failure = wait_until(lambda: run.flink.failures(job, 16)[1:], 60, "the job to fail on the large list")[0]
+    print(f"large_list: failed after {failure.at_ms / 1000 - float(file.read_text()):.2f} s: {failure.cause}")
+    assert failure.at_ms / 1000 - float(file.read_text()) < LIMIT_S
+    assert "channel to the Python worker" in failure.cause
+    send(run, 5, AT_MS)
+    counted += 5
+    wait_for_checkpoint(run, counted)  # which needs the user's task, too
+    assert_exact(run, job, counted)

@@ -1,0 +1,70 @@
+"""A decode function that breaks a channel of its own worker. Tests ship it as a user's module.
+
+A record names a fault and a file. The fault happens once: the file, with the time, prevents a second.
+"""
+
+import gc
+import json
+import os
+import signal
+import time
+from pathlib import Path
+
+
+def decode(value):
+    record = json.loads(value)
+    if "fault" in record and not (done := Path(record["file"])).exists():
+        done.write_text(str(time.time()))
+        globals()[record["fault"]]()
+    return record
+
+
+def _find(name):
+    return [one for one in gc.get_objects() if type(one).__name__ == name]
+
+
+def _write_state(size):
+    """Write and wait for the answer, as PyFlink does at the end of a bundle."""
+    from apache_beam.portability.api.beam_fn_api_pb2 import StateKey
+
+    [handler] = _find("GrpcStateHandler")
+    handler.append_raw(StateKey(), bytes(size)).get()
+
+
+def _cancel(method):
+    [call] = [call for call in _find("_MultiThreadedRendezvous") if call._state.method.endswith(method)]
+    call.cancel()
+
+
+def large_state():
+    _write_state(200 << 20)
+
+
+def cancelled_state():
+    _cancel("/State")
+    _write_state(1)
+
+
+def dead_reader():
+    def no_memory(*_):
+        raise MemoryError
+
+    [handler] = _find("GrpcStateHandler")
+    handler._responses_by_id = type("Full", (dict,), {"pop": no_memory})()
+    _write_state(1)
+
+
+def lost_output():
+    """Lose the data channel after all input has arrived. The bundle then succeeds, and the JVM waits for its rows."""
+    [channel] = _find("GrpcClientDataChannel")
+    [handler] = _find("GrpcStateHandler")
+    received = channel._received[handler._context.process_instruction_id]
+    deadline = time.monotonic() + 20
+    while not any(element.is_last for element in [*received.queue]):
+        assert time.monotonic() < deadline, "the bundle's input has not ended"
+        time.sleep(0.01)
+    _cancel("/Data")
+
+
+def killed():
+    os.kill(os.getpid(), signal.SIGKILL)
