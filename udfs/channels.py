@@ -15,8 +15,13 @@ from typing import Any
 
 from surecount.engine.memory import LIMIT
 
-_OWNERS = ("grpc.", "apache_beam.runners.worker.")
-"""The packages whose threads read and write channels."""
+_LOOPS = {
+    ("grpc._channel", "channel_spin"),
+    ("grpc._channel", "consume_request_iterator"),
+    ("apache_beam.runners.worker.sdk_worker", "pull_responses"),
+    ("apache_beam.runners.worker.data_plane", "_read_inputs"),
+}
+"""The functions in which threads read and write channels, with their modules."""
 _SEEN_BY_JVM = ("CANCELLED", "UNAVAILABLE")
 """The status of a stream that has ended on both sides, as it also does when a job ends."""
 
@@ -44,8 +49,8 @@ def _on_death(earlier_hook: Callable[[threading.ExceptHookArgs], object], death:
 
 
 def _served_channel(death: threading.ExceptHookArgs) -> bool:
-    modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(death.exc_traceback))
-    return bool(next((name for name in modules if name != "threading"), "").startswith(_OWNERS))
+    frames = (frame for frame, _ in traceback.walk_tb(death.exc_traceback))
+    return any((frame.f_globals.get("__name__"), frame.f_code.co_name) in _LOOPS for frame in frames)
 
 
 def _describe(error: BaseException | None) -> str | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import importlib
+import inspect
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
@@ -75,6 +77,11 @@ def state_handler(worker):
     handler = GrpcStateHandler(services.BeamFnStateStub(worker.connection))
     assert write(handler).wait(20)
     return handler
+
+
+@pytest.mark.parametrize(("module", "function"), sorted(channels._LOOPS))
+def test_the_watched_functions_exist(module, function):
+    assert f"def {function}(" in inspect.getsource(importlib.import_module(module))
 
 
 def test_a_dead_reader_of_state_is_reported(worker):
