@@ -20,6 +20,7 @@ def decode(value):
 
 
 def _find(name):
+    gc.unfreeze()  # our jobs hide all loaded objects from the collector
     return [one for one in gc.get_objects() if type(one).__name__ == name]
 
 
