@@ -33,7 +33,7 @@ def fix_of(cause: str) -> str:
 
     ``cause`` is a text that contains a result of :func:`plain_cause`.
     """
-    if "direct buffer memory" in cause.lower():
+    if re.search(r"direct (buffer )?memory", cause, re.IGNORECASE):
         return (
             "the TaskManager ran out of direct memory: raise taskmanager.memory.task.off-heap.size, or give it fewer "
             "slots"
