@@ -23,6 +23,7 @@ from surecount.errors import SurecountError
 
 _MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
 _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 2, 7, 30, 90, 365, 400)))
+_ROUND_YEARS_MS = tuple(years * 366 * _DAY for years in (2, 5, 10))
 _LONGEST_AHEAD = 365 * _DAY
 _DEFAULT_MAX_VALUE = 1 << 20
 _FIELD_PATH: TypeAdapter[str] = TypeAdapter(FieldPath)
@@ -90,7 +91,7 @@ class _Guess:
         self._sums()
         window_ms = self._window(times)
         if ids:
-            self._horizon(window_ms, behind_ms)
+            self._horizon(window_ms, behind_ms, has_times=times is not None)
         if (largest := max(map(len, sample.records))) > _DEFAULT_MAX_VALUE:
             self._source.settings["max_value"] = f"{min(31, 2 * (largest >> 20) + 2)} MiB"
             self._source.remark("max_value", f"The largest record has {largest:,} bytes.")
@@ -207,13 +208,19 @@ class _Guess:
             self._source.settings.setdefault("event_id", []).append(self._use(column, "event id", settings, is_lenient))
         return ids
 
-    def _horizon(self, window_ms: int, behind_ms: int) -> None:
-        needed_ms = window_ms + max(behind_ms, _HOUR)
-        self._source.settings["horizon"] = format_duration(_rounded(needed_ms))
-        self._source.remark(
-            "horizon",
-            "How long ids are remembered; older records are rejected. It has to cover the window and the disorder.",
-        )
+    def _horizon(self, window_ms: int, behind_ms: int, *, has_times: bool) -> None:
+        source, needed_ms = self._source, window_ms + max(behind_ms, _HOUR)
+        covers = "older records are rejected. It has to cover the window and the disorder."
+        if needed_ms <= _DAY or not has_times:  # without them, a copy has a new event time
+            source.settings["horizon"] = format_duration(_rounded(needed_ms))
+            source.remark("horizon", f"How long ids are remembered; {covers}")
+            if has_times:
+                source.remark("horizon", 'To send old events again, add remember = "400 d": it keeps ids on disk.')
+            return
+        source.settings["horizon"] = format_duration(_DAY)
+        source.remark("horizon", "For this long, a copy is found whatever its event time. These ids need memory.")
+        source.settings["remember"] = format_duration(_rounded(needed_ms, (*_ROUND_MS, *_ROUND_YEARS_MS)))
+        source.remark("remember", f"How long ids stay on disk, to find copies with the same event time; {covers}")
 
     def _keys(self) -> None:
         if self._wishes.keys is None:
@@ -305,8 +312,8 @@ def _names(columns: Sequence[Column]) -> str:
     return ", ".join(column.name for column in columns[:5]) + (", …" if len(columns) > 5 else "")
 
 
-def _rounded(ms: int) -> int:
-    return next((step for step in _ROUND_MS if step >= ms), _ROUND_MS[-1])
+def _rounded(ms: int, steps: tuple[int, ...] = _ROUND_MS) -> int:
+    return next((step for step in steps if step >= ms), steps[-1])
 
 
 def _about(ms: int) -> str:
