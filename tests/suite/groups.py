@@ -81,7 +81,7 @@ REST = (
     Group("watermarks", 7, THIRD, "job/test_watermarks job/test_event_times", _JOBS),
     Group("hostile", 6.5, THIRD, "job/test_adversary job/test_large_records job/test_worker_memory", _JOBS),
     Group("channels", 3, HALF, "cluster/test_lost_channels", f"udfs/ java/ {_ours('flink/lost_channels')}"),
-    Group("submit", 4, THIRD,
+    Group("submit", 5, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_topics_made_beforehand "
           "cluster/test_benchmarks",
           f"{_STARTS} udfs/ benchmarks/peers/ benchmarks/meter/ {_ours('cli/submit cli/templates kafka/topic')}"),

@@ -42,7 +42,8 @@ class Released(Ours):
         if not python.exists():
             raise SurecountError(f"{python} does not exist", f"run `make setup` in {self.checkout}")
         slots = self.stage.flink.get("/overview")["slots-total"]
-        command = [python, "-P", Path(__file__).with_name("program.py"), self.host.stack.directory, str(slots)]
+        program = Path(__file__).with_name("program.py")
+        command = [str(python), "-P", str(program), str(self.host.stack.directory), str(slots)]
         with self._log.open("wb") as errors:
             self._clients.append(
                 subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True)
