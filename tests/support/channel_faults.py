@@ -26,10 +26,10 @@ def _find(name):
 
 def _write_state(size):
     """Write and wait for the answer, as PyFlink does at the end of a bundle."""
-    from apache_beam.portability.api.beam_fn_api_pb2 import StateKey
+    from apache_beam.portability.api import beam_fn_api_pb2
 
     [handler] = _find("GrpcStateHandler")
-    handler.append_raw(StateKey(), bytes(size)).get()
+    handler.append_raw(beam_fn_api_pb2.StateKey(), bytes(size)).get()
 
 
 def _cancel(method):
