@@ -67,6 +67,8 @@ REST = (
           f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules')}"),
     Group("recount", 7, THIRD, "cluster/test_recount job/test_counting",
           f"{_JOBS} {_ours('amend/ journal/ cli/recount')}"),
+    Group("remember", 3, THIRD, "cluster/test_remember",
+          f"jobs/ udfs/ {_ours('engine/id_ audit/ingest audit/held_ids amend/ explain/ rejects/')}"),
     Group("amended-inputs", 12, THIRD, "cluster/test_amended_inputs", f"{_JOBS} {_ours('amend/ explain/')}"),
     Group("void", 5, THIRD, "cluster/test_void cluster/test_explain job/test_sifter",
           f"udfs/ {_ours('amend/ journal/ explain/ kafka/sifter kafka/ranges engine/id_log cli/void cli/explain')}"),
