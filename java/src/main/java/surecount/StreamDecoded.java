@@ -84,11 +84,6 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         if (pace != null) {
             pace.close();
         }
-        super.close();
-    }
-
-    @Override
-    public void close() throws Exception {
         if (watch != null) {
             watch.close();
         }
