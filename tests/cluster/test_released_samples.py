@@ -1,4 +1,4 @@
-"""Jobs continue from the kept checkpoints and the kept backup of 0.1.0, on topics with the records that it wrote."""
+"""Jobs continue from the kept checkpoints and backup of each release, on topics with the records that it wrote."""
 
 from __future__ import annotations
 
@@ -20,38 +20,41 @@ from surecount.kafka.admin import Admin
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.released.checkout import KEPT
+from tests.released.events import APPENDED, BEFORE, CLOSING, FILE, LATE_AFTER, NEW, SCENARIOS, WAITING, Scenario
 from tests.released.samples import kept_topic
-from tests.released.scenario import BEFORE, CLOSING, COPIES, FILE, NEW, POSTED, WAIT_S, write_pipeline
+from tests.released.scenario import PERIOD, WAIT_S
 from tests.savepoints.make import count, produce
-from tests.savepoints.records import encode
 from tests.support.commands import run_command
 from tests.support.pipelines import Running, keep_forever
 
 pytestmark = pytest.mark.long
 
-TOPICS = sorted(file.stem for file in (KEPT / "topics").iterdir())
+
+@pytest.fixture(params=SCENARIOS, ids=str)
+def scenario(request: pytest.FixtureRequest) -> Scenario:
+    return request.param
 
 
 @pytest.fixture
-def shop(stack: Stack, tmp_path: Path) -> Iterator[Running]:
-    """The pipeline of the samples, with the kept records at their offsets."""
-    file = write_pipeline(tmp_path, stack.bootstrap_servers)
+def shop(scenario: Scenario, stack: Stack, tmp_path: Path) -> Iterator[Running]:
+    """The pipeline of the samples, with the kept records of its jobs at their offsets. It has no journal yet."""
+    file = scenario.write_pipeline(tmp_path, stack.bootstrap_servers)
     run = Running(config.load(file), file, stack)
     topics.ensure_source(run.pipeline, 1)
     keep_forever(run.pipeline)
     topics.ensure_outputs(run.pipeline)
-    restore_records(run)
+    kept = {file.stem for file in (scenario.release.folder / "topics").iterdir()}
+    restore_records(run, scenario, sorted(kept - {*run.pipeline.journal_topics}))
     yield run
     admin = AdminClient(clients.properties(run.pipeline.kafka))
-    for deleted in admin.delete_topics(TOPICS).values():
+    for deleted in admin.delete_topics([*topics.existing(run.pipeline.kafka, sorted(kept))]).values():
         deleted.result(WAIT_S)
-    wait_until(lambda: not {*TOPICS} & {*Admin(run.pipeline.kafka).metadata().topics}, WAIT_S, "the deletion")
+    wait_until(lambda: not kept & {*Admin(run.pipeline.kafka).metadata().topics}, WAIT_S, "the deletion")
     for job in run.pipeline.jobs:
         shutil.rmtree(stack.savepoints_dir / LEDGER / job.name, ignore_errors=True)
 
 
-def restore_records(run: Running) -> None:
+def restore_records(run: Running, scenario: Scenario, names: list[str]) -> None:
     """Write the kept records. Markers of transactions, and aborted records, fill the offsets between them."""
     properties = clients.properties(run.pipeline.kafka)
     plain, transactional = Producer(properties), Producer({**properties, "transactional.id": "samples"})
@@ -62,8 +65,8 @@ def restore_records(run: Running) -> None:
             producer.produce(topic, row["value"], row["key"], 0, timestamp=row["timestamp"], headers=row["headers"])
         assert producer.flush(WAIT_S) == 0
 
-    for topic in TOPICS:
-        rows, end = kept_topic(topic)
+    for topic in names:
+        rows, end = kept_topic(scenario.release, topic)
         runs = [[row for _, row in same] for _, same in groupby(enumerate(rows), lambda at: at[1]["offset"] - at[0])]
         for records, following in zip(runs, [*(later[0]["offset"] for later in runs[1:]), end], strict=False):
             gap = following - records[-1]["offset"] - 1
@@ -79,37 +82,47 @@ def restore_records(run: Running) -> None:
             )  # fmt: skip
 
 
-def check_counts_on(run: Running) -> None:
-    """Send copies of earlier events and new ones, close the open windows, and audit old and new records."""
-    expected, clean = len(BEFORE), count(run, "shop.clean")
-    for copies, events in ((POSTED[1], NEW), *(([], [event]) for event in CLOSING)):
-        produce(run, [encode(event) for event in (*copies, *events)])
+def check_counts_on(run: Running, scenario: Scenario) -> None:
+    """Send copies of earlier events and new ones, close the open windows, and check old and new outputs."""
+    expected, clean, new = len(BEFORE), count(run, "shop.clean"), [*WAITING, *APPENDED, *NEW]
+    for copies, events in ((scenario.again, new), *(([], [event]) for event in CLOSING)):
+        produce(run, [scenario.encode(event) for event in (*copies, *events)])
         expected += len(events)
         wait_until(lambda end=expected: clean() == end, WAIT_S, f"{expected} clean records", 1, seen=clean)
     results = count(run, "shop.results")
-    wait_until(lambda: results() == 18, WAIT_S, "the results of three minutes", 1, seen=results)
+    wait_until(lambda: results() == 3 * scenario.rows, WAIT_S, "the results of three minutes", 1, seen=results)
     report = audit(run.pipeline)
     assert report.balanced, report.summary()
-    [books] = report.books
-    assert (books.results, books.corrections) == (len(BEFORE) + len(NEW) - 2, 2)
-    assert len(run.read("shop.duplicates")) == len(COPIES) + len(POSTED[1])
+    late, counted = 1 + len(LATE_AFTER), len(scenario.counted([*BEFORE, *new]))
+    assert {(books.results + books.corrections, books.voided) for books in report.books} == {
+        (counted, len(scenario.voided))
+    }
+    assert {books.results for books in report.books} == {len(BEFORE) + len(new) - late}
+    scenario.check_outputs(run.pipeline, [*BEFORE, *new])
+    if scenario.amends:
+        assert PERIOD in run_command(run.file.parent, "periods", "verify", FILE)
 
 
-def test_jobs_continue_from_checkpoints(shop: Running, no_jobs_left: None) -> None:  # noqa: ARG001  # ends first
-    shutil.copytree(KEPT / "checkpoints", shop.stack.checkpoints_dir, dirs_exist_ok=True)
+@pytest.mark.usefixtures("shop", "no_jobs_left")  # the jobs end before their topics are deleted
+def test_jobs_continue_from_checkpoints(shop: Running, scenario: Scenario) -> None:
+    kept = scenario.release.folder
+    if scenario.amends:
+        run_command(shop.file.parent, "journal", FILE, "--restore", str(kept / "backup"))
+    shutil.copytree(kept / "checkpoints", shop.stack.checkpoints_dir, dirs_exist_ok=True)
     shutil.copytree(
-        KEPT / "backup" / "savepoints" / LEDGER, shop.stack.savepoints_dir / LEDGER,
+        kept / "backup" / "savepoints" / LEDGER, shop.stack.savepoints_dir / LEDGER,
         ignore=shutil.ignore_patterns("*-stopped-*"), dirs_exist_ok=True,
     )  # fmt: skip
     life = Life(shop.pipeline, shop.file, shop.flink, shop.stack.flink_env())
     life.start(shop.pipeline.jobs, accepted=["topic_made_anew"])  # this is another Kafka
     assert all("/chk-" in life.ledger(job).runs()[-1].snapshot for job in shop.pipeline.jobs)
-    check_counts_on(shop)
+    check_counts_on(shop, scenario)
 
 
-def test_the_backup_is_recovered_and_a_dry_run_tells(shop: Running, no_jobs_left: None) -> None:  # noqa: ARG001
+@pytest.mark.usefixtures("shop", "no_jobs_left")
+def test_the_backup_is_recovered_and_a_dry_run_tells(shop: Running, scenario: Scenario) -> None:
     folder, text = shop.file.parent, shop.file.read_text()
-    recover = ("recover", str(KEPT / "backup"), FILE, "--dir", str(shop.stack.directory))
+    recover = ("recover", str(scenario.release.folder / "backup"), FILE, "--dir", str(shop.stack.directory))
     shop.file.write_text(f"{text}\n[state]\nbuckets = 8\n")
     refused = run_command(folder, *recover, "--dry-run", expect=1)
     assert "its state has 16 buckets" in refused and "can start" not in refused
@@ -117,4 +130,4 @@ def test_the_backup_is_recovered_and_a_dry_run_tells(shop: Running, no_jobs_left
     assert "can start from the backup without loss" in run_command(folder, *recover, "--dry-run")
     assert not [*shop.stack.savepoints_dir.glob(f"{LEDGER}/shop.*/*.json")]
     assert "shop.aggregate runs as" in run_command(folder, *recover)
-    check_counts_on(shop)
+    check_counts_on(shop, scenario)

@@ -1,4 +1,4 @@
-"""A pipeline that ran on 0.1.0 continues with the present code, by the steps of docs/compatibility.md."""
+"""A pipeline that ran on a release continues with the present code, by the steps of docs/compatibility.md."""
 
 from __future__ import annotations
 
@@ -10,39 +10,42 @@ from pathlib import Path
 import pytest
 
 from tests.released import fields
-from tests.released.checkout import PRESENT, RELEASED, extracted, has_commit
-from tests.released.samples import kept
-from tests.released.scenario import (
+from tests.released.checkout import PRESENT, extracted, has_commit
+from tests.released.events import (
     APPENDED,
     BAD,
     BEFORE,
+    CLOSED,
     CLOSING,
     COPIES,
     FILE,
+    LATE_AFTER,
+    MINUTE,
     NEW,
     POSTED,
+    SCENARIOS,
     WAITING,
-    Shop,
-    lines,
-    run_release,
+    Scenario,
+    time_of,
 )
+from tests.released.scenario import PERIOD, Shop, run_release
+from tests.savepoints.records import T0
 from tests.support.pipelines import KEPT_LOGS
 
-pytestmark = [
-    pytest.mark.long,
-    pytest.mark.timeout(1_800),
-    pytest.mark.skipif(not has_commit(RELEASED), reason=f"the clone lacks {RELEASED}: run `git fetch --unshallow`"),
-]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800)]
 
 
-def test_ingest_spool_view_and_audit_of_the_release_continue(tmp_path: Path) -> None:
-    release = extracted(RELEASED, tmp_path)
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=str)
+def test_ingest_spool_view_and_audit_of_the_release_continue(scenario: Scenario, tmp_path: Path) -> None:
+    if not has_commit(commit := scenario.release.commit):
+        pytest.skip(f"the clone lacks {commit}: run `git fetch --unshallow`")
+    release = extracted(commit, tmp_path)
     release.build_jars()
     folder = tmp_path / "shop"
     folder.mkdir()
-    shop = Shop(folder, PRESENT)
+    shop = Shop(folder, PRESENT, scenario)
     try:
-        run_release(Shop(folder, release))
+        run_release(Shop(folder, release, scenario))
         continue_and_check(shop)
     except BaseException:
         if shop.stack.logs_dir.exists():
@@ -53,7 +56,8 @@ def test_ingest_spool_view_and_audit_of_the_release_continue(tmp_path: Path) -> 
 
 
 def continue_and_check(shop: Shop) -> None:
-    assert shop.audited.windows == 6
+    scenario = shop.scenario
+    assert shop.audited.windows == scenario.rows
     shop.up()
     shop.ask("start", FILE)
     events = [*BEFORE, *WAITING]
@@ -63,36 +67,51 @@ def continue_and_check(shop: Shop) -> None:
         assert shop.post(POSTED[1], "second").headers["Idempotent-Replayed"] == "true"
 
         with (shop.folder / "events.jsonl").open("ab") as file:
-            file.write(lines(APPENDED))
+            file.write(scenario.lines(APPENDED))
         assert shop.ask("send", FILE, "events.jsonl", "--id", "events", "--resume")["records"] == len(APPENDED)
-        # Ingest still knows the ids of earlier events.
-        shop.post([*POSTED[1], *NEW], "new")
+        # Ingest still knows the ids of earlier events, and the void ones.
+        shop.post([*scenario.again, *NEW], "new")
         events += [*APPENDED, *NEW]
         for number, closing in enumerate(CLOSING):
             shop.wait_for("clean", len(events) + number)
             shop.post([closing], f"closing {number}")
 
-        # The release has replayed the first two rejects, so only those of its replay are left.
+        # The release has replayed the first two rejects, and recounted the backfill. Those of its replay are left.
         replay = shop.ask("rejects replay", FILE)
         assert sum(row["count"] for row in replay["replayed"]) == len(BAD)
-        shop.wait_for("rejects", 3 * len(BAD))
-        shop.wait_for("duplicates", len(COPIES) + len(POSTED[1]))
-        shop.wait_for("results", 18)
-        shop.wait_for_readers(18, len(events))
+        shop.wait_for("rejects", 3 * len(BAD) + len(scenario.backfill))
+        shop.wait_for("duplicates", len(COPIES) + len(scenario.again))
+        shop.wait_for("results", 3 * scenario.rows)
+        scenario.check_outputs(shop.pipeline, events)
+        if scenario.amends:
+            continue_the_journal(shop)
+        on_time, events = len(events) - 1 - len(LATE_AFTER), scenario.counted(events)
+        shop.wait_for_readers(3 * scenario.rows, len(events))
         shop.inspect()
         rows = shop.rows()
 
     audit = shop.printed["audit"]
     assert audit["balanced"], audit
-    [books], [_view], [_spool] = audit["books"], audit["views"], audit["spools"]
-    assert (books["results"], books["corrections"], books["open"]) == (len(events) - 2, 2, len(CLOSING))
-    assert (shop.audited.windows, shop.audited.differences, shop.audited.unjudged) == (18, 0, 0)
+    [_view], [_spool] = audit["views"], audit["spools"]
+    accounts = {(books["results"], books["corrections"], books["open"]) for books in audit["books"]}
+    assert accounts == {(on_time, len(events) - on_time, len(CLOSING))}
+    assert (shop.audited.windows, shop.audited.differences, shop.audited.unjudged) == (3 * scenario.rows, 0, 0)
     counts: Counter[str] = Counter()
     for row in rows:
         counts[row["key"]["who"]] += row["count"]
     assert counts == Counter(event["who"] for event in events)
     assert sum(row["sum"]["amount"] for row in rows) == sum(event["amount"] for event in events)
     assert sum(Decimal(row["sum"]["tax"]) for row in rows) == sum(Decimal(event["tax"]) for event in events)
+    shop.ask("query", FILE, "sums")
     shop.ask("stop", FILE)
     shop.ask("backup", FILE, "second-backup")
-    assert fields.missing(kept("outputs.json"), shop.printed) == []
+    assert fields.missing(scenario.release.kept("outputs.json"), shop.printed) == []
+
+
+def continue_the_journal(shop: Shop) -> None:
+    """Close the minute that had an unsettled void at the upgrade, and ask about the period that the release closed."""
+    shop.ask("close", FILE, "--from", time_of(T0 + MINUTE), "--to", time_of(T0 + 2 * MINUTE), "--name", "second")
+    frozen = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD)["rows"]
+    assert sum(row["count"] for row in frozen) == len(shop.scenario.counted(CLOSED))
+    later = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD, "--adjustments")["totals"]
+    assert later["adjustments"]["count"] == len(LATE_AFTER)

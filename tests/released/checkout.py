@@ -14,11 +14,8 @@ from typing import Any
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
-RELEASED = "3c7054a"
-"""The commit of version 0.1.0."""
 FIRST_FORMATS = "67d9b9f"
 """The commit that first wrote the run ledger 1, backup 1 and stack.json 2."""
-KEPT = HERE / "0.1.0"
 
 _COMMAND_S = 400
 

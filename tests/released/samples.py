@@ -15,8 +15,9 @@ from surecount.flink.run_ledger import LEDGER
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from tests.released import fields
-from tests.released.checkout import KEPT
-from tests.released.scenario import FILE, WITHOUT_CLUSTER, Shop, copy_checkpoints, run_release
+from tests.released.checkout import Release
+from tests.released.events import FILE
+from tests.released.scenario import WITHOUT_CLUSTER, Shop, copy_checkpoints, run_release
 from tests.support.pipelines import read_committed
 
 # Bytes are written as Latin-1, which has a character for each of them, and keeps JSON readable.
@@ -43,6 +44,8 @@ def run_and_keep(shop: Shop, target: Path) -> None:
         ledgers / "shop.aggregate", target / LEDGER / "shop.aggregate", ignore=shutil.ignore_patterns("code-*")
     )
     shop.version.script("mishaps", target)
+    if shop.scenario.amends:
+        (target / "report.json").write_text(shop.version.script("gaps"))
     _remove_names(target, {folder: "/srv/shop", shop.version.root: "/opt/surecount", Path(sys.prefix): "/opt/venv"})
 
 
@@ -52,7 +55,8 @@ def _keep_of_cluster(shop: Shop, target: Path) -> None:
     for name in ("stack.json", "state.json"):
         shutil.copy(shop.stack.directory / name, target)
     admin = Admin(pipeline.kafka)
-    ends = topics.offsets(pipeline.kafka, [name for name in admin.metadata().topics if name.startswith("shop.")])
+    names = {name for name in admin.metadata().topics if name.startswith("shop.")} - {pipeline.journal_topics.recounts}
+    ends = topics.offsets(pipeline.kafka, sorted(names))
     groups = {group: consumer_groups.committed_with_metadata(pipeline.kafka, group, ends) for group in admin.groups()}
     positions = {group: {topic: at for (topic, _), at in found.items()} for group, found in groups.items() if found}
     _write(target / "positions.json", positions)
@@ -90,18 +94,13 @@ def _remove_names(target: Path, paths: dict[Path, str]) -> None:
         file.write_text(text)
 
 
-def kept(name: str) -> Any:
-    """The content of a kept JSON file."""
-    return json.loads((KEPT / name).read_text())
-
-
-def kept_topic(topic: str) -> tuple[list[dict[str, Any]], int]:
+def kept_topic(release: Release, topic: str) -> tuple[list[dict[str, Any]], int]:
     """The kept records of a topic, and its end offset. Keys and values, also of headers, are bytes."""
 
     def data(text: str | None) -> bytes | None:
         return None if text is None else text.encode(_BYTES)
 
-    *rows, last = map(json.loads, (KEPT / "topics" / f"{topic}.jsonl").read_text().splitlines())
+    *rows, last = map(json.loads, (release.folder / "topics" / f"{topic}.jsonl").read_text().splitlines())
     for row in rows:
         headers = [(name, data(value)) for name, value in row["headers"]]
         row.update(key=data(row["key"]), value=data(row["value"]), headers=headers)

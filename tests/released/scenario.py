@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 from collections.abc import Callable, Iterator
@@ -17,47 +18,36 @@ from surecount.config import Pipeline
 from surecount.flink.rest import Flink
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.released.checkout import HERE, PRESENT, Checkout
-from tests.savepoints.records import encode, record
+from tests.released.checkout import PRESENT, Checkout
+from tests.released.events import (
+    BAD,
+    CLOSED,
+    COPIES,
+    DAY,
+    FILE,
+    IN_FILE,
+    LATE,
+    MINUTE,
+    POSTED,
+    WAITING,
+    Scenario,
+    time_of,
+)
+from tests.savepoints.records import T0
 from tests.support.pipelines import read_committed
 
-FILE = "shop.toml"
 WAIT_S = 180
-
-# Events are half a second apart, and a window has six keys. So the first minute closes before the upgrade.
-IN_FILE = [record(number) for number in range(100)]
-BAD = [b"not JSON", b'{"id": "no time"}']
-POSTED = [[record(number) for number in range(first, first + 50)] for first in (100, 150)]
-LATE = record(340, late=True)
-BEFORE = [*IN_FILE, *POSTED[0], *POSTED[1], LATE]
-COPIES = IN_FILE[:5]
-WAITING = [record(number) for number in range(200, 220)]
-"""Accepted by the spool of the release, while Kafka is down."""
-APPENDED = [record(number) for number in range(220, 240)]
-NEW = [*(record(number) for number in range(240, 340)), record(341, late=True)]
-CLOSING = [record(1_200), record(1_201)]
-"""Each in a batch of its own: clean records carry the watermark that ingest had before their batch."""
+PERIOD = "first"
 
 # Small files of snapshots go into `_metadata`. A checkpoint then refers to no path, and can be kept as a sample.
 _UP = ("up", "--kafka-port", 0, "--flink-port", 0, "--set", "execution.checkpointing.data-inline-threshold=1mb")
 
 
-def lines(events: list[dict[str, Any]]) -> bytes:
-    """Events as JSON Lines."""
-    return b"".join(encode(event) + b"\n" for event in events)
-
-
-def write_pipeline(folder: Path, servers: str) -> Path:
-    """Write the pipeline file, with the address of its brokers."""
-    (folder / FILE).write_text((HERE / FILE).read_text().replace("localhost:9092", servers))
-    return folder / FILE
-
-
 class Shop:
     """The folder of a user, with a stack, and a ``version`` of surecount. ``printed`` has JSON outputs by command."""
 
-    def __init__(self, folder: Path, version: Checkout) -> None:
-        self.folder, self.version = folder, version
+    def __init__(self, folder: Path, version: Checkout, scenario: Scenario) -> None:
+        self.folder, self.version, self.scenario = folder, version, scenario
         self.stack = Stack(folder / ".surecount")
         self.printed: dict[str, Any] = {}
         self._urls: dict[str, str] = {}
@@ -74,7 +64,7 @@ class Shop:
     def up(self) -> None:
         """Start the stack. Its ports are free ones, so the pipeline file gets the new address."""
         self.version.run(self.folder, *_UP)
-        write_pipeline(self.folder, self.stack.bootstrap_servers)
+        self.scenario.write_pipeline(self.folder, self.stack.bootstrap_servers)
 
     def ask(self, command: str, *arguments: object, codes: tuple[int, ...] = (0,)) -> Any:
         """Run a command with ``--json``, and keep what it prints."""
@@ -118,7 +108,9 @@ class Shop:
     def post(self, events: list[dict[str, Any]], key: str) -> requests.Response:
         """Send events to the spool, with an idempotency key."""
         headers = {"Content-Type": "application/x-ndjson", "Idempotency-Key": key}
-        answer = requests.post(f"{self.url('spool')}/events", lines(events), headers=headers, timeout=WAIT_S)
+        answer = requests.post(
+            f"{self.url('spool')}/events", self.scenario.lines(events), headers=headers, timeout=WAIT_S
+        )
         assert answer.status_code == 200, answer.text
         return answer
 
@@ -130,7 +122,7 @@ class Shop:
     def wait_for_readers(self, windows: int, events: int) -> None:
         """Wait until the continuous audit has checked so many windows, and the view has counted so many events."""
         self.wait(lambda: self.audited.windows >= windows and not self.audited.behind, f"{windows} audited windows")
-        self.wait(lambda: sum(row["count"] for row in self.rows()) >= events, f"{events} events in the view")
+        self.wait(lambda: sum(row["count"] for row in self.rows()) == events, f"{events} events in the view")
 
     def rows(self) -> list[dict[str, Any]]:
         """The windows in the view."""
@@ -150,6 +142,12 @@ class Shop:
         for path in ("/v1", "/v1/sums/corrections"):
             self.get("view", path)
         self.get("spool", "/status")
+        if self.scenario.amends:
+            self.ask("journal", FILE)
+            self.ask("periods list", FILE)
+            self.ask("periods show", FILE, PERIOD)
+            self.ask("explain", FILE, "measures", "--from", time_of(T0), "--to", time_of(T0 + MINUTE))
+            self.get("view", "/v1/measures")
 
 
 WITHOUT_CLUSTER = {
@@ -164,11 +162,11 @@ WITHOUT_CLUSTER = {
 
 def run_release(shop: Shop, before_stop: Callable[[Shop], None] = lambda _: None) -> None:
     """Run the pipeline with the release, and take the steps of docs/compatibility.md until the stack is down."""
-    folder = shop.folder
+    folder, scenario = shop.folder, shop.scenario
     with ExitStack() as running:
         running.callback(shop.stack.down)
         shop.up()
-        (folder / "events.jsonl").write_bytes(lines(IN_FILE) + b"".join(line + b"\n" for line in BAD))
+        (folder / "events.jsonl").write_bytes(scenario.first_file)
         shop.ask("send", FILE, "events.jsonl", "--id", "events", "--partitions", 1)
         shop.ask("submit", FILE)
         running.enter_context(shop.spool())
@@ -177,13 +175,16 @@ def run_release(shop: Shop, before_stop: Callable[[Shop], None] = lambda _: None
             shop.post(POSTED[0], "first")
             shop.wait_for("clean", len(IN_FILE) + len(POSTED[0]))
             shop.post(POSTED[1], "second")
-            shop.wait_for("results", 6)
+            shop.wait_for("results", scenario.rows)
             shop.post([*COPIES, LATE], "late")
             shop.ask("rejects replay", FILE)
-            shop.wait_for("corrections", 1)
+            shop.wait_for("corrections", len(shop.pipeline.spec().aggregates))
             shop.wait_for("duplicates", len(COPIES))
             shop.wait_for("rejects", 2 * len(BAD))  # the replayed ones are as bad as before
-            shop.wait_for_readers(6, 121)
+            shop.wait_for_readers(scenario.rows, len(CLOSED))
+            if scenario.amends:
+                _amend(shop)
+                shop.wait_for_readers(scenario.rows, len(scenario.counted(CLOSED)))
             shop.inspect()
             assert shop.printed["audit"]["balanced"], shop.printed["audit"]
             before_stop(shop)
@@ -193,6 +194,19 @@ def run_release(shop: Shop, before_stop: Callable[[Shop], None] = lambda _: None
         assert PRESENT.json(folder, "status", codes=(0, 1))["processes"]
         PRESENT.run(folder, "down")
         shop.post(WAITING, "waiting")
+
+
+def _amend(shop: Shop) -> None:
+    """Write each kind of entry of the journal. The backfill comes in a file that ``send`` has to convert."""
+    scenario = shop.scenario
+    (shop.folder / "backfill.json").write_text(json.dumps([*map(scenario.as_sent, scenario.backfill)], indent=1))
+    shop.version.run(shop.folder, "send", FILE, "backfill.json", "--id", "backfill")
+    shop.wait_for("rejects", 2 * len(BAD) + len(scenario.backfill))
+    past = ("--from", time_of(T0 - DAY), "--to", time_of(T0 + MINUTE))
+    shop.ask("recount", FILE, *past, "--reason", "a backfill", "--yes")
+    ids = [f"--id={event['id']}" for event in (*scenario.voided, *scenario.void_ahead)]
+    shop.ask("void", FILE, *ids, "--accept", "not_found", "--wait", 0, "--reason", "tests", "--yes")
+    shop.ask("close", FILE, *past, "--name", PERIOD)
 
 
 def copy_checkpoints(shop: Shop, target: Path) -> None:

@@ -1,4 +1,4 @@
-"""Write what only failures and recoveries leave, with the code of 0.1.0: ledger entries, and events put aside.
+"""Write what only failures and recoveries leave, with released code: ledger entries, and events put aside.
 
 The argument is a folder of samples that has a copy of the ledger of ``shop.aggregate``.
 """

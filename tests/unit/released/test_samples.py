@@ -1,11 +1,13 @@
-"""What 0.1.0 has stored opens whole, and what a later release might store is refused.
+"""What each release has stored opens whole, and what a later release might store is refused.
 
 Jobs continue from the kept snapshots in tests/cluster/test_released_samples.py.
 """
 
 from __future__ import annotations
 
+import gzip
 import json
+import re
 import shutil
 import sqlite3
 from collections import Counter
@@ -17,17 +19,20 @@ import pytest
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount import config
+from surecount.audit.adjustments.outputs import Shapes, parse
 from surecount.audit.follow.state import Store, status_of
 from surecount.audit.outputs.results import MalformedError, OutputReader
 from surecount.audit.records.truth import Truth
+from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import code
 from surecount.flink.run_ledger import LEDGER, Ledger, config_of, hash_of
 from surecount.flink.storage import Folder
+from surecount.journal import entries
 from surecount.kafka.positioned_producer import OffsetAndMetadata
 from surecount.kafka.spool_positions import HEADER, SpoolPosition
 from surecount.local.spec import load_observed, load_stack
-from surecount.ops import backup
+from surecount.ops import backup, backup_journal
 from surecount.ops.offset_translation import digest
 from surecount.rejects.reading import Reject
 from surecount.rejects.replay import _offsets_of
@@ -38,21 +43,36 @@ from surecount.versions import NewerFormatError
 from surecount.view import records
 from surecount.view.reports import Report
 from tests.released import fields
-from tests.released.checkout import KEPT
-from tests.released.samples import kept, kept_topic
-from tests.released.scenario import BAD, BEFORE, COPIES, FILE, IN_FILE, WAITING, WITHOUT_CLUSTER, lines
-from tests.savepoints.records import T0
+from tests.released.checkout import Release
+from tests.released.events import BAD, BEFORE, CLOSED, COPIES, FILE, IN_FILE, SCENARIOS, WAITING, Scenario
+from tests.released.samples import kept_topic
+from tests.released.scenario import PERIOD, WITHOUT_CLUSTER
+from tests.support import measures_model
 from tests.support.filled_view import fill
 from tests.support.terminal import invoke
 
-PIPELINE = config.load(KEPT / "backup" / "pipeline" / FILE)
-CLOSED = [event for event in BEFORE if event["ts"] < T0 + 60_000]
+amending = pytest.mark.parametrize("scenario", [scenario for scenario in SCENARIOS if scenario.amends], ids=str)
+
+
+@pytest.fixture(params=SCENARIOS, ids=str)
+def scenario(request: pytest.FixtureRequest) -> Scenario:
+    return request.param
 
 
 @pytest.fixture
-def copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def release(scenario: Scenario) -> Release:
+    return scenario.release
+
+
+@pytest.fixture
+def pipeline(release: Release) -> Pipeline:
+    return config.load(release.folder / "backup" / "pipeline" / FILE)
+
+
+@pytest.fixture
+def copy(release: Release, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A copy of the samples as working directory, with the pipeline file and the database."""
-    folder = Path(shutil.copytree(KEPT, tmp_path / "shop"))
+    folder = Path(shutil.copytree(release.folder, tmp_path / "shop"))
     monkeypatch.chdir(folder)
     shutil.copy(folder / "backup" / "pipeline" / FILE, folder)
     with closing(sqlite3.connect(folder / "shop.db")) as database:
@@ -60,121 +80,189 @@ def copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder
 
 
-def position(group: str) -> tuple[str, int, str]:
+def position(folder: Path, group: str) -> tuple[str, int, str]:
     """Topic, offset and metadata of the first kept position whose group begins with this name."""
-    committed = next(found for name, found in kept("positions.json").items() if name.startswith(group))
+    groups = json.loads((folder / "positions.json").read_text())
+    committed = next(found for name, found in groups.items() if name.startswith(group))
     return next((topic, *at) for topic, at in committed.items())
 
 
-def test_every_kind_of_ledger_entry_is_read() -> None:
-    names = {file.name.removeprefix("000001-").removeprefix("000002-") for file in (KEPT / LEDGER).glob("*/*")}
+def test_every_kind_of_ledger_entry_is_read(release: Release, pipeline: Pipeline) -> None:
+    names = {
+        file.name.removeprefix("000001-").removeprefix("000002-") for file in (release.folder / LEDGER).glob("*/*")
+    }
     kinds = {name.partition("-")[0].removesuffix(".json") for name in names}
     assert kinds == {"ledger", "run", "stopped", "refused", "lost", "settled", "moved", "recovery", "recovered"}
-    ledger = Ledger(Folder(KEPT.as_uri()), "shop.aggregate")
+    ledger = Ledger(Folder(release.folder.as_uri()), "shop.aggregate")
     first, second = ledger.runs()
     assert [ledger.job_id(1), ledger.job_id(2)] == [first.job_id, second.job_id]
     assert (Path(first.stopped_with).name, first.moved.offsets) == (first.moved.savepoint, (("shop.clean", 0, 7),))
     assert (second.refused, second.recovery_number) == ("no slots", 1)
     assert [(lost.restarts, lost.commits) for lost in ledger.lost()] == [(1, {"corrections": 2})]
     # Settings that were added since do not make the same file look changed.
-    assert hash_of(config_of(first.pipeline())) == hash_of(config_of(PIPELINE)) == first.config_hash
+    assert hash_of(config_of(first.pipeline())) == hash_of(config_of(pipeline)) == first.config_hash
 
 
-def test_the_backup_is_read_with_its_code_and_finds_its_records(tmp_path: Path) -> None:
-    folder = Folder((KEPT / "backup").as_uri())
+def test_the_backup_is_read_with_its_code_and_finds_its_records(release: Release, tmp_path: Path) -> None:
+    folder = Folder((release.folder / "backup").as_uri())
     content = backup.load(folder)
-    assert (content.surecount, [*content.jobs]) == ("0.1.0", ["ingest", "aggregate"])
+    assert (content.surecount, [*content.jobs]) == (release.version, ["ingest", "aggregate"])
     ledger = Ledger(folder.folder(backup.SAVEPOINTS), "shop.aggregate")
     [run] = ledger.runs()
     code.unzip_code(ledger.code(run.code_hash), tmp_path)
     assert code.hash_of_code(tmp_path) == run.code_hash
     [read_to] = content.jobs["aggregate"].reads
-    last = kept_topic("shop.clean")[0][-len(read_to.before) :]
+    last = kept_topic(release, "shop.clean")[0][-len(read_to.before) :]
     assert read_to.before == tuple(digest(row["key"], row["value"], row["headers"]) for row in last)
 
 
-def test_the_files_of_the_stack_are_read() -> None:
-    stack, observed = load_stack(KEPT / "stack.json"), load_observed(KEPT / "state.json")
+def test_the_files_of_the_stack_are_read(release: Release) -> None:
+    stack, observed = load_stack(release.folder / "stack.json"), load_observed(release.folder / "state.json")
     assert {process.name for process in stack.processes} == {*observed.processes} >= {"kafka-1", "taskmanager-1"}
 
 
 @pytest.mark.usefixtures("copy")
-def test_the_spool_has_the_events_that_it_could_not_send() -> None:
-    assert invoke("spool", "export", "--dir", "spool").encode() == lines(WAITING)
+def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario, release: Release) -> None:
+    assert invoke("spool", "export", "--dir", "spool").encode() == scenario.lines(WAITING)
     account = json.loads(invoke("spool", "status", "--dir", "spool", "--json"))
     assert (account["sent"], account["waiting"]) == (len(BEFORE) - len(IN_FILE) + len(COPIES), len(WAITING))
-    aside = Aside(KEPT / "aside.jsonl")
+    aside = Aside(release.folder / "aside.jsonl")
     assert (aside.refused, aside.lost) == (1, 2)
 
 
-def test_the_view_answers_before_and_after_its_migration(copy: Path) -> None:
-    def totals() -> tuple[int, int]:
-        rows = json.loads(invoke("query", FILE, "sums", "--json"))["rows"]
+def test_the_view_answers_before_and_after_its_migration(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
+    def totals(aggregate: str) -> tuple[int, int]:
+        rows = json.loads(invoke("query", FILE, aggregate, "--json"))["rows"]
         return sum(row["count"] for row in rows), sum(row["sum"]["amount"] for row in rows)
 
-    assert totals() == (len(CLOSED), sum(event["amount"] for event in CLOSED))
-    fill(PIPELINE, PIPELINE.view, [])
-    assert totals() == (len(CLOSED), sum(event["amount"] for event in CLOSED))
+    counted, names = scenario.counted(CLOSED), [aggregate.name for aggregate in pipeline.spec().aggregates]
+    assert {*map(totals, names)} == {(len(counted), sum(event["amount"] for event in counted))}
+    fill(pipeline, pipeline.view, [])
+    assert {*map(totals, names)} == {(len(counted), sum(event["amount"] for event in counted))}
     with closing(sqlite3.connect(copy / "shop.db")) as database:
         assert database.execute("SELECT version FROM _view").fetchall() == [(4,)]
 
 
-def test_the_state_of_the_continuous_audit_has_its_open_windows(copy: Path) -> None:
+@amending
+@pytest.mark.usefixtures("copy")
+def test_the_view_has_the_measures_that_adjustments_have_replaced(scenario: Scenario, pipeline: Pipeline) -> None:
+    fill(pipeline, pipeline.view, [])
+    rows = json.loads(invoke("query", FILE, "measures", "--json"))["rows"]
+    model = measures_model.expected(scenario.counted(CLOSED), pipeline.spec().aggregates[1:])
+    assert {
+        (row["key"]["who"], measures_model.milliseconds(row["start"])): (row["max"]["amount"], row["distinct"]["id"])
+        for row in rows
+    } == {(who, start): (row["max", "amount"], row["distinct", "id"]) for (_, (who,), start), row in model.items()}
+
+
+def test_the_state_of_the_continuous_audit_has_its_open_windows(scenario: Scenario, copy: Path) -> None:
     with closing(Store(copy / "audit", "shop")) as store:
         state = store.load()
-    [table] = state.tables.values()
-    assert (state.windows, state.differences) == (6, 0) and status_of(copy / "audit", "shop").windows == 6
-    assert sum(table["expected"].to_pylist()) - sum(table["found"].to_pylist()) == len(BEFORE) - len(CLOSED)
+    assert (state.windows, state.differences) == (scenario.rows, 0)
+    assert status_of(copy / "audit", "shop").windows == scenario.rows
+    tables = [table for table in state.tables.values() if "expected" in table.column_names]
+    unwritten = {sum(table["expected"].to_pylist()) - sum(table["found"].to_pylist()) for table in tables}
+    assert unwritten == {len(BEFORE) - len(CLOSED)}
 
 
-def test_positions_in_kafka_are_read() -> None:
-    sent = lines(IN_FILE) + b"".join(line + b"\n" for line in BAD)
-    _, byte, metadata = position("surecount.shop.send.")
+def test_positions_in_kafka_are_read(scenario: Scenario, release: Release) -> None:
+    sent = scenario.first_file
+    _, byte, metadata = position(release.folder, "surecount.shop.send.events")
     send = Position.parse(byte, metadata)
     assert (send.byte, send.line, send.head.digest) == (len(sent), len(IN_FILE) + len(BAD), Head.of(sent).digest)
 
-    _, offset, metadata = position("surecount.shop.spool.")
+    _, offset, metadata = position(release.folder, "surecount.shop.spool.")
     spool = SpoolPosition.of("id", OffsetAndMetadata(offset, metadata))
     assert spool.run and spool.position == spool.end == len(BEFORE) - len(IN_FILE) + len(COPIES)
 
-    topic, offset, metadata = position("surecount.shop.replay.")
+    topic, offset, metadata = position(release.folder, "surecount.shop.replay.")
     assert _offsets_of("replay", [ClientPartition(topic, 0, offset, metadata)]) == {0: offset}
 
-    topic, offset, metadata = position("shop.view.primary")
+    topic, offset, metadata = position(release.folder, "shop.view.primary")
     report = Report.of_partition((topic, 0), offset, metadata)
     assert (report.store, report.state, report.missing) == ("primary", "running", 0)
 
 
-def test_the_view_and_the_audit_read_results_and_corrections() -> None:
-    reader = OutputReader(Truth(PIPELINE).plans)
-    results, corrections = kept_topic("shop.results")[0], kept_topic("shop.corrections")[0]
+@amending
+def test_positions_of_version_2_are_read(scenario: Scenario, release: Release) -> None:
+    _, byte, metadata = position(release.folder, "surecount.shop.send.backfill")
+    send = Position.parse(byte, metadata)
+    assert json.loads(metadata)["version"] == 2 and send.converted_from and send.line == len(scenario.backfill)
+
+    report = Report.of_partition(("shop.results", 0), 0, (release.folder / "report.json").read_text())
+    assert release.kept("report.json")["version"] == 2 and (report.missing, report.began_late) == (3, True)
+
+
+def test_the_view_and_the_audit_read_results_and_corrections(
+    scenario: Scenario, release: Release, pipeline: Pipeline
+) -> None:
+    reader = OutputReader(Truth(pipeline).plans)
+    results = kept_topic(release, "shop.results")[0]
+    corrections = [row for row in kept_topic(release, "shop.corrections")[0] if b'"adjustment"' not in row["value"]]
     audited = [reader.result(row["key"], row["value"]) for row in results]
     audited += [reader.correction(row["key"], row["value"]) for row in corrections]
     viewed = [records.read(row["value"]) for row in (*results, *corrections)]
-    assert sum(window.records for window in audited) == sum(window.count for window in viewed) == len(CLOSED)
-    assert sum(window.sums["amount"] for window in viewed) == sum(event["amount"] for event in CLOSED)
+    counted = [*map(scenario.as_sent, CLOSED)] * len(pipeline.spec().aggregates)
+    assert sum(window.records for window in audited) == sum(window.count for window in viewed) == len(counted)
+    assert sum(window.sums["amount"] for window in viewed) == sum(event["amount"] for event in counted)
+    scenario.check_totals(pipeline, [json.loads(row["value"]) for row in (*results, *corrections)], CLOSED)
 
 
-def test_the_headers_of_records_lead_to_their_origins() -> None:
-    raw = {row["offset"]: row for row in kept_topic("shop.in")[0]}
-    assert sum(HEADER in dict(row["headers"]) for row in raw.values()) == len(raw) - len(IN_FILE) - len(BAD)
+@amending
+def test_the_journal_is_read_from_its_topic_and_from_the_backup(scenario: Scenario, release: Release) -> None:
+    folder = Folder((release.folder / "backup").as_uri())
+    journal = backup_journal.load(folder, backup.load(folder).journal)
+    assert release.kept("backup/backup.json")["version"] == 2
+    assert journal.entries == tuple(entries.decode(row["value"], "") for row in kept_topic(release, "shop.journal")[0])
+    recount, void, close = journal.entries
+    assert (recount.id, void.id, close.id) == ("recount-1", "void-2", "close-3")
+    assert {text for [text] in void.ids} == {event["id"] for event in (*scenario.voided, *scenario.void_ahead)}
+
+
+@amending
+def test_the_view_and_the_audit_read_adjustments(scenario: Scenario, release: Release, pipeline: Pipeline) -> None:
+    shapes, aggregates = Shapes(Truth(pipeline).plans), len(pipeline.spec().aggregates)
+    rows = [row for row in kept_topic(release, "shop.corrections")[0] if b'"adjustment"' in row["value"]]
+    counts = ([1] * len(scenario.backfill) + [-1] * len(scenario.voided)) * aggregates
+    assert sorted(records.read(row["value"]).count for row in rows) == sorted(counts)
+    audited = [shapes.window(members)[0].adjustment(members) for members in (parse(row["value"]) for row in rows)]
+    totals = [(adjustment.entry, adjustment.total and adjustment.total.tally.count) for adjustment in audited]
+    # The window of the backfill, the closed one of each aggregate without its void event, and the open one.
+    assert Counter(totals) == {("recount-1", 1): 2, ("void-2", 19): 1, ("void-2", 40): 1, ("void-2", None): 2}
+
+
+@amending
+def test_the_statement_is_verified(scenario: Scenario, release: Release, tmp_path: Path) -> None:
+    close = entries.decode(kept_topic(release, "shop.journal")[0][-1]["value"], "")
+    statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(release, "shop.periods")[0])
+    (tmp_path / "statement.jsonl").write_bytes(statement)
+    assert PERIOD in invoke("periods", "verify", str(tmp_path / "statement.jsonl"), "--digest", close.digest)
+    assert {totals["count"] for totals in close.totals.values()} == {len(scenario.counted(CLOSED))}
+
+
+def test_the_headers_of_records_lead_to_their_origins(scenario: Scenario, release: Release) -> None:
+    raw = {row["offset"]: row for row in kept_topic(release, "shop.in")[0]}
+    from_files, rejects = len(IN_FILE) + len(BAD) + len(scenario.backfill), 2 * len(BAD) + len(scenario.backfill)
+    assert sum(HEADER in dict(row["headers"]) for row in raw.values()) == len(raw) - from_files
     reasons: Counter[str] = Counter()
-    for topic, records_in_it in (("clean", len(BEFORE)), ("duplicates", len(COPIES)), ("rejects", 2 * len(BAD))):
-        rows = kept_topic(f"shop.{topic}")[0]
+    for topic, records_in_it in (("clean", len(BEFORE)), ("duplicates", len(COPIES)), ("rejects", rejects)):
+        rows = kept_topic(release, f"shop.{topic}")[0]
         assert len(rows) == records_in_it
         for row in rows:
             read = Reject(0, row["offset"], row["timestamp"], row["key"], row["value"], tuple(row["headers"]))
-            assert (read.header("version"), read.header("topic")) == ("0.1.0", "shop.in")
+            assert (read.header("version"), read.header("topic")) == (release.version, "shop.in")
             assert raw[read.number("offset")]["value"] == row["value"]
             reasons[read.reason] += 1
     assert (reasons["not_json"], reasons["missing_field"]) == (2, 2)
 
 
 @pytest.mark.usefixtures("copy")
-def test_commands_without_a_cluster_print_every_released_field() -> None:
+def test_commands_without_a_cluster_print_every_released_field(release: Release) -> None:
     printed = {name: json.loads(invoke(*name.split(), *more, "--json")) for name, more in WITHOUT_CLUSTER.items()}
-    assert printed.keys() <= kept("outputs.json").keys()
-    assert fields.missing(kept("outputs.json"), printed) == []
+    assert printed.keys() <= release.kept("outputs.json").keys()
+    missing = fields.missing(release.kept("outputs.json"), printed)
+    # These are names of jobs, which only a stack knows. test_released_upgrade.py asks one.
+    assert [path for path in missing if not path.startswith("query: .jobs.")] == []
 
 
 def newer(text: str) -> str:
@@ -207,13 +295,13 @@ def newer_segments(folder: Path) -> None:
 
 def newer_audit(folder: Path) -> None:
     file = folder / "audit" / "shop.state"
-    file.write_bytes(file.read_bytes().replace(b'"version":2', b'"version":9', 1))
+    file.write_bytes(re.sub(rb'"version":\d', b'"version":9', file.read_bytes(), count=1))
     with closing(Store(folder / "audit", "shop")) as store:
         store.load()
 
 
-def newer_position(group: str) -> tuple[int, str]:
-    _, offset, metadata = position(group)
+def newer_position(folder: Path, group: str) -> tuple[int, str]:
+    _, offset, metadata = position(folder, group)
     return offset, newer(metadata or "{}")
 
 
@@ -225,12 +313,14 @@ NEWER: dict[str, Callable[[Path], object]] = {
     "segments": newer_segments,
     "audit": newer_audit,
     "audit's status": lambda folder: status_of(rewrite(folder / "audit" / "shop.json").parent, "shop"),
-    "send's position": lambda _: Position.parse(*newer_position("surecount.shop.send.")),
-    "spool's position": lambda _: SpoolPosition.of("id", OffsetAndMetadata(*newer_position("surecount.shop.spool."))),
-    "replay's position": lambda _: _offsets_of(
-        "", [ClientPartition("t", 0, *newer_position("surecount.shop.replay."))]
+    "send's position": lambda folder: Position.parse(*newer_position(folder, "surecount.shop.send.")),
+    "spool's position": lambda folder: SpoolPosition.of(
+        "id", OffsetAndMetadata(*newer_position(folder, "surecount.shop.spool."))
     ),
-    "view's report": lambda _: Report.of_partition(("t", 0), *newer_position("shop.view.")),
+    "replay's position": lambda folder: _offsets_of(
+        "", [ClientPartition("t", 0, *newer_position(folder, "surecount.shop.replay."))]
+    ),
+    "view's report": lambda folder: Report.of_partition(("t", 0), *newer_position(folder, "shop.view.")),
 }
 
 
@@ -240,19 +330,19 @@ def test_a_newer_format_is_refused(name: str, copy: Path) -> None:
         NEWER[name](copy)
 
 
-def test_a_newer_backup_view_and_result_are_refused(copy: Path) -> None:
+def test_a_newer_backup_view_and_result_are_refused(release: Release, pipeline: Pipeline, copy: Path) -> None:
     with pytest.raises(SurecountError, match="version 99"):
         backup.load(Folder(rewrite(copy / "backup" / backup.CONTENTS).parent.as_uri()))
     with closing(sqlite3.connect(copy / "shop.db")) as database, database:
         database.execute("UPDATE _view SET version = 99")
     with pytest.raises(SurecountError, match="version 99"):
-        fill(PIPELINE, PIPELINE.view, [])
-    result = kept_topic("shop.results")[0][0]
+        fill(pipeline, pipeline.view, [])
+    result = kept_topic(release, "shop.results")[0][0]
     value = result["value"][:-1] + b',"version":2}'
     with pytest.raises(records.UnreadableError, match="newer version"):
         records.read(value)
     with pytest.raises(MalformedError, match="version"):
-        OutputReader(Truth(PIPELINE).plans).result(result["key"], value)
+        OutputReader(Truth(pipeline).plans).result(result["key"], value)
 
 
 @pytest.mark.parametrize("length", [9, 12, 40, -200, -20])
