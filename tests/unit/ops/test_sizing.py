@@ -61,6 +61,16 @@ def test_the_state_of_open_windows_is_as_large_as_the_measured_checkpoint() -> N
     assert sizing.state_bytes(one_window, replace(LOAD, keys=10_000)) == pytest.approx(4.8e6, rel=0.1)
 
 
+@pytest.mark.parametrize(
+    ("within", "beyond", "worker", "state"), [(30_500_000, 0, 723e6, 848e6), (183_333, 5_316_667, 637e6, 170e6)]
+)
+def test_memory_and_state_of_event_ids_are_as_measured(within: int, beyond: int, worker: float, state: float) -> None:
+    """The peaks of the benchmark ``ids``."""
+    modelled = sizing.worker_bytes(pipeline(event_id=["id"]), replace(LOAD, value_bytes=36), within)
+    assert worker < modelled < 1.25 * worker
+    assert 0.95 * state < sizing.id_state_bytes(within, beyond) < 1.5 * state
+
+
 def meter(**source: str) -> Pipeline:
     """Twelve aggregates of CloudEvents: hourly, and monthly with a maximum and distinct values."""
     kinds = [{"window": "1 h"}, {"window": "1 month", "max": ["data.tokens"], "distinct": ["data.user"]}] * 6
