@@ -36,6 +36,9 @@ _MAX_BATCH_BYTES = 16 << 20
 Values that stay in the JVM count as a quarter of their size.
 """
 
+_CATCH_UP_TIMES = 4
+"""While a job catches up, batches may wait this many times ``performance.batch_time``."""
+
 _MAX_CLOCK_SKEW_MS = 60_000
 """The accepted difference between the clocks of two machines. Event times further in the future are ignored."""
 
@@ -62,7 +65,10 @@ def read_batches(
     # Event times are known after decoding only, so watermarks are made there.
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), uid)
     source.uid(with_recovery_number(uid, arguments))
-    batches = source._j_data_stream.transform("batches", BYTES.get_java_type_info(), batcher(pipeline, batch_time_ms))
+    # A partition must not count as idle while its records wait in a batch.
+    catch_up_ms = min(_CATCH_UP_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
+    gather = batcher(pipeline, batch_time_ms).catchingUp(catch_up_ms)
+    batches = source._j_data_stream.transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 
 

@@ -5,11 +5,13 @@ It rejects nothing. All other records go to :mod:`surecount.engine.verdicts`, wh
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
 import numpy as np
 import numpy.typing as npt
+import pyarrow as pa
 
 from surecount.engine import checks, time_columns, times, typed_columns
 from surecount.engine.spec import Condition, Field, Spec
@@ -21,6 +23,8 @@ Int64s = npt.NDArray[np.int64]
 
 ColumnSource = Callable[[Field], TokenColumn | TypedColumn]
 """Returns a field of each record of a batch: as tokens, or converted already."""
+
+_MANY_CONDITIONS = 3
 
 
 @dataclass(frozen=True)
@@ -45,6 +49,8 @@ class ColumnRules:
         self._source = source
         self._kafka_ms = kafka_ms
         self._columns: dict[Field, TypedColumn] = {}
+        self._conditions = Counter(condition.field for condition in spec.filters)
+        self._coded: dict[Field, tuple[pa.Array, npt.NDArray[np.intp]]] = {}
         self._is_decided = np.ones(len(kafka_ms), bool)
 
     def sort(self, rows: Bools) -> Sorted:
@@ -87,8 +93,19 @@ class ColumnRules:
         """Return the rows that meet all conditions."""
         for condition in conditions:
             self._require(condition.field, rows, may_be_absent=True)
-            rows = rows & checks.passing(condition, self.column(condition.field).values)
+            rows = rows & self._passing(condition)
         return rows
+
+    def _passing(self, condition: Condition) -> Bools:
+        """A text with many conditions, such as an event's type, is compared once for each of its different values."""
+        field, values = condition.field, self.column(condition.field).values
+        if field.type != "string" or self._conditions[field] < _MANY_CONDITIONS:
+            return checks.passing(condition, values)
+        if field not in self._coded:
+            coded = values.dictionary_encode(null_encoding="encode")
+            self._coded[field] = coded.dictionary, coded.indices.to_numpy().astype(np.intp)
+        different, indexes = self._coded[field]
+        return checks.passing(condition, different).take(indexes)
 
     def times(self) -> tuple[Int64s, Bools]:
         """Return the event times in ms, and which are valid."""

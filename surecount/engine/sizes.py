@@ -13,6 +13,7 @@ import orjson
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from surecount.engine.arrow_columns import offsets
 from surecount.engine.spec import Aggregate
 
 Int64s = npt.NDArray[np.int64]
@@ -55,6 +56,8 @@ def large_keys(aggregate: Aggregate, fields: Mapping[str, pa.Array], limit: int)
     # A sum's name may be in partial_measures, too. That of another measure also in latest_time or lower_bound.
     names = [(field, 2) for field in (*aggregate.key, *aggregate.sums)] + [(one.field, 3) for one in aggregate.others]
     left = room(limit) - _ADDED_BYTES - sum(_FIELD_BYTES + n * len(orjson.dumps(field.name)) for field, n in names)
+    if sum(map(_longest, (*keys, *keys, *texts * len(texts)))) <= left:
+        return
     # A result has its key twice: as the record's key, and in the value. Its texts may be from different records, so
     # each gets an equal share of the rest.
     at_most = 2 * sum(map(_at_most, keys)) + (len(texts) * np.max([*map(_at_most, texts)], axis=0) if texts else 0)
@@ -71,6 +74,12 @@ def large_keys(aggregate: Aggregate, fields: Mapping[str, pa.Array], limit: int)
 def _at_most(texts: pa.Array) -> Int64s:
     """Return how many bytes each text has as JSON, at most."""
     return _ESCAPED_BYTES * _lengths(texts) + len("null")
+
+
+def _longest(texts: pa.Array) -> int:
+    """Return the greatest of :func:`_at_most`, or more."""
+    ends = offsets(texts)
+    return _ESCAPED_BYTES * int((ends[1:] - ends[:-1]).max(initial=0)) + len("null")
 
 
 def _because(limit: int) -> str:

@@ -14,9 +14,11 @@ from hypothesis import strategies as st
 
 from surecount import batchwise, config
 from surecount.engine import checks, reasons
+from surecount.engine.column_rules import ColumnRules
 from surecount.engine.decode import Batch, Columns, Decoder, Rejected
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import Check, Field, Spec
+from surecount.engine.spec import Aggregate, Check, Condition, EventTime, Field, Spec
+from surecount.engine.tokens import NULL, STRING, TokenColumn
 from tests.support.checked_records import BAD, CHECKS, DOCUMENT, FINE, GOOD, ORDER, SPEC, record, spec
 from tests.support.examples import examples
 
@@ -228,3 +230,25 @@ def test_a_broken_cloud_event_is_rejected(changes: dict[str, Any], reason: str) 
     columns, rejected = decode([json.dumps(EVENT).encode(), json.dumps(broken).encode()], cloud_events())
     assert [(r.row, r.reason) for r in rejected] == [(1, reason)]
     assert columns.rows.tolist() == [0]
+
+
+def test_many_conditions_on_one_text_choose_the_same_records_as_each_alone() -> None:
+    kind = Field("type", "string", optional=True)
+    conditions = [
+        Condition(kind, allowed=("a",)), Condition(kind, required=False, excluded=("a",)), Condition(kind, prefix="b"),
+        Condition(kind, required=False, absent=True),
+    ]  # fmt: skip
+    aggregates = [Aggregate(f"a{at}", (), (), 10, where=(one,)) for at, one in enumerate(conditions)]
+    kinds = ["a", None, "b", "ba", "", "a", None]
+    tokens = TokenColumn(
+        np.array([STRING if text is not None else NULL for text in kinds], np.uint8),
+        pa.array([text or "" for text in kinds]),
+    )
+
+    def wanted(*chosen):
+        spec = Spec(chosen, EventTime(), 1 << 40, 1 << 20, 1)
+        outcome = ColumnRules(spec, lambda _: tokens, np.full(len(kinds), 1 << 40)).sort(np.ones(len(kinds), bool))
+        return [rows.tolist() for rows in outcome.wanted.values()]
+
+    assert wanted(*aggregates) == [rows for aggregate in aggregates for rows in wanted(aggregate)]
+    assert wanted(*aggregates)[1] == [False, True, True, True, True, False, True]

@@ -63,9 +63,15 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
      */
     private static final int MAX_WHOLE_BYTES = 128 << 20;
 
+    /** A batch catches up if it has so many records at its time limit, and Kafka's timestamp of the last is so old. */
+    static final int CATCH_UP_RECORDS = 2_000;
+
+    static final long CATCH_UP_AGE_MS = 10_000;
+
     private final int maxRecords;
     private final int maxBytes;
     private final long maxMs;
+    private long catchUpMs;
     private boolean forwardsWatermarks;
 
     private transient List<byte[]> recordBatches;
@@ -105,6 +111,12 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         return this;
     }
 
+    /** Lets a batch wait up to {@code ms} while the job catches up: full batches cost least. Returns this object. */
+    public Batcher catchingUp(long ms) {
+        catchUpMs = ms;
+        return this;
+    }
+
     @Override
     public void open() throws Exception {
         super.open();
@@ -124,7 +136,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         }
         if (recordBatches.isEmpty()) {
             since = getProcessingTimeService().getCurrentProcessingTime();
-            flushLater();
+            flushAt(since + maxMs);
         }
         recordBatches.add(recordBatch);
         records += count;
@@ -138,21 +150,30 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     /**
      * Registers one timer at a time. A timer for each batch would pile up, as most batches are full before it fires.
      */
-    private void flushLater() {
+    private void flushAt(long time) {
         if (!isTimed) {
             isTimed = true;
-            getProcessingTimeService().registerTimer(since + maxMs, now -> {
+            getProcessingTimeService().registerTimer(time, now -> {
                 isTimed = false;
                 if (recordBatches.isEmpty()) {
                     return;
                 }
-                if (now >= since + maxMs) {
-                    flush(false);
+                if (now < since + maxMs) {
+                    flushAt(since + maxMs);
+                } else if (now < since + catchUpMs && isBehind(now)) {
+                    flushAt(Math.min(now + maxMs, since + catchUpMs));
                 } else {
-                    flushLater();
+                    flush(false);
                 }
             });
         }
+    }
+
+    private boolean isBehind(long now) {
+        ByteBuffer last = RecordBatchLayout.view(recordBatches.get(recordBatches.size() - 1));
+        return records >= CATCH_UP_RECORDS
+                && last.getInt(RecordBatchLayout.RECORDS_AT) > 0
+                && last.getLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES) < now - CATCH_UP_AGE_MS;
     }
 
     private void flush(boolean isFull) {

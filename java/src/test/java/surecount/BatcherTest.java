@@ -134,6 +134,23 @@ class BatcherTest {
     }
 
     @Test
+    void manyOldRecordsWaitLonger() throws Exception {
+        Testing.with(new Batcher(MANY, MANY, 100).catchingUp(250), harness -> {
+            long now = 1L << 42;
+            for (long age : new long[] {0, 2 * Batcher.CATCH_UP_AGE_MS}) {
+                harness.setProcessingTime(now += 1_000);
+                byte[] many = recordBatch(Batcher.CATCH_UP_RECORDS);
+                RecordBatchLayout.view(many).putLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES, now - age);
+                harness.processElement(many, 0);
+                harness.setProcessingTime(now + 100);
+                assertEquals(age == 0 ? 1 : 0, records(harness).size());
+                harness.setProcessingTime(now + 250);
+                assertEquals(age == 0 ? 0 : 1, records(harness).size());
+            }
+        });
+    }
+
+    @Test
     void aBatchEndsAfterItsMaximumTime() throws Exception {
         Testing.with(new Batcher(10, MANY, 100), harness -> {
             harness.setProcessingTime(1000);
