@@ -213,15 +213,15 @@ def load(value: bytes | None, what: str) -> dict[str, Any]:
 def _plain(record: strict_json.Object) -> dict[str, Any]:
     if record.duplicate_names:
         raise MalformedError(f"it has the duplicate fields {sorted(record.duplicate_names)}")
-    plain: dict[str, Any] = {}
-    for name, value in record.items():
-        if isinstance(value, strict_json.Object):
-            plain[name] = _plain(value)
-        elif isinstance(value, strict_json.Number):
-            plain[name] = _number(value)
-        else:
-            plain[name] = value
-    return plain
+    return {name: _plain_value(value) for name, value in record.items()}
+
+
+def _plain_value(value: object) -> object:
+    if isinstance(value, strict_json.Object):
+        return _plain(value)
+    if isinstance(value, list):
+        return [*map(_plain_value, value)]
+    return _number(value) if isinstance(value, strict_json.Number) else value
 
 
 def _number(text: str) -> float | int:

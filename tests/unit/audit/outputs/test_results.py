@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from surecount.audit.outputs.results import MalformedError, OutputReader, UnknownAggregateError, WindowOutput
+from surecount.audit.outputs.results import MalformedError, OutputReader, UnknownAggregateError, WindowOutput, load
 from surecount.audit.records.plans import plan
 from surecount.engine.spec import Aggregate, EventTime, Field, Spec
 
@@ -47,6 +47,13 @@ def read(value: str) -> WindowOutput:
 
 def test_a_result_is_read() -> None:
     assert read(VALUE) == WindowOutput(0, ("ada", -7), START_MS, 3, (42, -50, 0.1), 0)
+
+
+def test_numbers_in_a_list_are_numbers_beside_a_sum_of_over_64_bits() -> None:
+    assert load(b'{"sum":100000000000000000000,"as_of":[10,{"a":1}]}', "value") == {
+        "sum": 10**20,
+        "as_of": [10, {"a": 1}],
+    }
 
 
 def test_a_correction_is_read() -> None:
