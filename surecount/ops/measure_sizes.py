@@ -11,8 +11,8 @@ VALUE_STATE_BYTES = 30
 
 _WIDE_SUM = 140
 """A sum of floats in state: an integer in units of 2**-1074."""
-# Limits of surecount/engine/distinct_sets.py: repeated values are removed when a set has grown so much.
-_REPEATS, _UNMERGED = 4, 1 << 16
+# Limits of surecount/engine/page_tree.py: repeated values are removed when a set has grown so much.
+_REPEATS, _UNMERGED = 4, 1 << 18
 
 
 def row_bytes(aggregate: Aggregate, text_bytes: int) -> int:
@@ -27,8 +27,8 @@ def _value_bytes(field: Field, text_bytes: int) -> int:
 
 def _measure_bytes(measure: Measure, text_bytes: int) -> int:
     total, value = _WIDE_SUM if measure.field.type == "float" else 8, _value_bytes(measure.field, text_bytes)
-    # A set has the hash of each key.
-    return {"sum": total, "avg": total + 8, "latest": value + 8, "distinct": 16}.get(measure.kind, value)
+    # A set has the hash of each key, with its window.
+    return {"sum": total, "avg": total + 8, "latest": value + 8, "distinct": 24}.get(measure.kind, value)
 
 
 def set_bytes(records: float, values: int | None, buckets: int) -> float:

@@ -89,8 +89,12 @@ _RECORD_OVERHEAD = 20
 """Offset, timestamp and lengths of a record in a Kafka batch."""
 _ORIGIN_HEADERS = 170
 """The headers that ingest adds to a record."""
-_COMPACTED = 256 << 10
-"""What the log of a window may grow by in a bucket before it is merged."""
+_LABEL_BYTES = 8
+"""For the aggregate, the window and the position of a row."""
+_NODE_BYTES, _NODE_SEGMENTS = 4 * MIB, 64
+"""A bucket merges the segments of its windows when they reach one of these (surecount/engine/page_tree.py)."""
+_WINDOWS_WORKER_BYTES = 80 * MIB
+"""The most memory for open windows: 48 MiB of recent segments, and 32 MiB to merge and to encode results."""
 _KEPT_CHECKPOINTS = 4
 """Three that Flink keeps, and one that is being written."""
 
@@ -177,9 +181,11 @@ def state_bytes(pipeline: Pipeline, load: Load) -> int:
     """Return the most that the state of open windows takes, without distinct values."""
     total = 0.0
     for aggregate in pipeline.spec().aggregates:
-        # Beside each merged segment of a bucket, as much again is appended before the next merge.
-        rows = 2 * _keys(load, aggregate) * measure_sizes.row_bytes(aggregate, load.key_bytes)
-        total += _windows(aggregate, pipeline.source.out_of_orderness) * (rows + _COMPACTED * pipeline.state.buckets)
+        keys, row = _keys(load, aggregate), measure_sizes.row_bytes(aggregate, load.key_bytes) + _LABEL_BYTES
+        in_batch = min(keys, load.rate * pipeline.performance.batch_time / 1000)
+        unmerged = min(_NODE_BYTES * pipeline.state.buckets, _NODE_SEGMENTS * in_batch * row)
+        # A leaf holds about twice its merged rows.
+        total += _windows(aggregate, pipeline.source.out_of_orderness) * 2 * keys * row + unmerged
     return round(total)
 
 
@@ -222,7 +228,8 @@ def id_state_bytes(within: int, beyond: int) -> int:
 def worker_bytes(pipeline: Pipeline, load: Load, held_ids: float) -> int:
     """Return the memory of a Python worker that holds so many event ids within the horizon."""
     batch = min(_MAX_BATCH, pipeline.performance.batch_records * load.value_bytes)
-    of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else 0
+    of_rows = min(_WINDOWS_WORKER_BYTES, state_bytes(pipeline, load))
+    of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else of_rows
     of_pages = ID_WORKER_BYTES + _ID_TAIL_BYTES * pipeline.state.buckets if pipeline.has_ingest else 0
     # Sets and ids are in different jobs, so in different workers. Filters are allocated exactly, and need no spare.
     parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + max(of_sets, of_pages)

@@ -7,12 +7,16 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+import pyarrow as pa
 import pytest
 
 from surecount import config
 from surecount.config import Pipeline
+from surecount.engine.columns import Columns
 from surecount.ops import sizing
 from surecount.ops.sizing import MIB, Load, estimate
+from tests.support.window_logs import WindowsOperator
 
 SHOP = tomllib.loads(Path("examples/shop.toml").read_text(encoding="utf-8"))
 LOAD = Load(rate=20_000, keys=1_000, value_bytes=60, key_bytes=10)
@@ -55,10 +59,16 @@ def test_the_time_of_ingest_is_as_measured() -> None:
     assert sizing.START_S + 5_500_000 * each == pytest.approx(48.8, rel=0.1)
 
 
-def test_the_state_of_open_windows_is_as_large_as_the_measured_checkpoint() -> None:
-    """4.8 MB at 20,000 records a second over 10,000 keys, in windows of an hour. No factor comes from this run."""
-    one_window = pipeline(window="1 h", out_of_orderness="0 s")
-    assert sizing.state_bytes(one_window, replace(LOAD, keys=10_000)) == pytest.approx(4.8e6, rel=0.1)
+def test_the_state_of_open_windows_is_as_large_as_the_jobs_code_makes_it() -> None:
+    """20,000 records a second over 10,000 keys, in windows of an hour. One bucket stands for all 16."""
+    one_window, chance = pipeline(window="1 h", out_of_orderness="0 s"), np.random.default_rng(1)
+    operator, sizes = WindowsOperator(replace(one_window.spec(), buckets=1)), []
+    for _ in range(200):
+        keys = pa.array([f"{key:010}" for key in chance.integers(0, 625, 125)])
+        fields = {"key": keys, "amount": pa.array(np.ones(125, np.int64))}
+        operator.send_columns(Columns(np.arange(125), np.zeros(125, np.int64), fields))
+        sizes.append(16 * sum(map(len, operator.stores[0].values())))
+    assert max(sizes) <= sizing.state_bytes(one_window, replace(LOAD, keys=10_000)) <= 1.3 * max(sizes)
 
 
 @pytest.mark.parametrize(
@@ -124,7 +134,7 @@ def test_the_suggested_settings_are_valid() -> None:
     settings = estimate(config.parse(SHOP, "shop.toml"), LOAD).settings
     memory = settings["performance.worker_memory"]
     loaded = config.parse({**SHOP, "performance": {"worker_memory": memory}}, "shop.toml")
-    assert loaded.performance.worker_memory == 545 * MIB
+    assert loaded.performance.worker_memory == 556 * MIB
     assert settings["taskmanager.memory.task.off-heap.size"] == "100 mb"
 
 
