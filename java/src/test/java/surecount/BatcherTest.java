@@ -143,9 +143,9 @@ class BatcherTest {
                 RecordBatchLayout.view(many).putLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES, now - age);
                 harness.processElement(many, 0);
                 harness.setProcessingTime(now + 100);
-                assertEquals(age == 0 ? 1 : 0, records(harness).size());
+                assertEquals(age == 0 ? 1 : 0, Testing.sent(harness).size());
                 harness.setProcessingTime(now + 250);
-                assertEquals(age == 0 ? 0 : 1, records(harness).size());
+                assertEquals(age == 0 ? 0 : 1, Testing.sent(harness).size());
             }
         });
     }
