@@ -34,8 +34,8 @@ _METADATA = "_metadata"
 _SOURCE_STATE = "SourceReaderState"
 _MAX_LONG = (1 << 63) - 1
 _COMMITTER_STATE = "streaming_committer_raw_states"
-_KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest"})
-"""The third is of Kafka sinks, the last of ``Decoded.java``."""
+_KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit"})
+"""The third is of Kafka sinks, the others of ``Decoded.java`` and ``WatermarkPace.java``."""
 
 
 def main() -> None:
