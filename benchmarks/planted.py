@@ -67,17 +67,15 @@ PLANTED = {
     ),
     "closed-through-off": Planted(
         "buckets forget which windows they have closed, and use only the watermark",
-        "surecount/engine/window_log.py",
-        "max(manifest.closed.get(aggregate.name, NO_WATERMARK), watermark + 1)", "watermark + 1",
+        "surecount/engine/bucket_windows.py", "max(state.closed, watermark + 1)", "watermark + 1",
     ),
     "late-dropped": Planted(
         "late partials are dropped",
-        "surecount/engine/window_log.py", "late.append(self._correct(", "print(self._correct(",
+        "surecount/engine/bucket_windows.py", "step.emitted.append(self._correct(", "print(self._correct(",
     ),
     "window-kept": Planted(
-        "a closed window stays in the log",
-        "surecount/engine/window_log.py",
-        "            del manifest.windows[window.aggregate, window.start, window.end]\n", "",
+        "a closed window stays in state",
+        "surecount/engine/page_tree.py", "return popped[0]", "return self.add(popped[0]) or popped[0]",
     ),
     "prefix-reused": Planted(
         "all sinks of both jobs share one transactional id prefix",

@@ -94,7 +94,7 @@ def test_repeated_values_and_a_trickle_do_not_pile_up(monkeypatch: pytest.Monkey
     for size in [1] * 100 + [50] * 100:
         operator.send_columns(batch(chance.sample(range(100), size)))
         assert sum(map(len, operator.stores[0].values())) < 20_000
-        assert len(operator.segments()) < 10
+        assert len(operator.segments()) < 2 * 8  # two trees
     operator.advance(999)
     assert [output["distinct"] for output in operator.outputs] == [{"v": 100}]
 
@@ -109,10 +109,10 @@ def test_a_batch_sends_each_value_once_while_values_repeat() -> None:
 
 def test_the_manifest_does_not_grow_with_the_closed_windows_in_the_horizon() -> None:
     operator = WindowsOperator(SPEC)
-    for second in range(100):
+    for second in range(200):
         operator.send_columns(batch([1], time_ms=1_000 * second))
         operator.advance(1_000 * second)
-    assert len(operator.stores[0].manifest) < 1_000
+        assert len(operator.stores[0].manifest) < 2_000  # a root has at most 64 segments
     operator.send_columns(batch([1, 2], time_ms=50_000))
     assert operator.outputs[-1]["distinct"] == {"v": 1}
 
