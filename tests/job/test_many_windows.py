@@ -13,7 +13,7 @@ from surecount.waiting import wait_until
 from tests.support.pipelines import wait_for_checkpoint
 
 HOUR_MS = 3_600_000
-HOURS, CUSTOMERS = 365 * 24, 12
+HOURS, CUSTOMERS = 365 * 24, 3
 PIPELINE = """
 [source]
 topics = ["NAME.in"]
@@ -32,6 +32,9 @@ key = ["customer"]
 distinct = ["amount"]
 window = "1 h"
 
+[state]
+buckets = 64
+
 [checkpoint]
 interval = "500 ms"
 """
@@ -44,8 +47,8 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
     first = (time.time_ns() // 1_000_000 // HOUR_MS - HOURS - 2) * HOUR_MS
 
     def send(partition, hour, customer):
-        # Long keys make much state of few records.
-        value = {"ts": first + hour * HOUR_MS, "customer": f"{customer:x>1000}", "amount": 1}
+        # With long keys, and few of many buckets in use, few records reach a bucket's share of the limit.
+        value = {"ts": first + hour * HOUR_MS, "customer": f"{customer:x>300}", "amount": 1}
         producer.produce(f"{run.pipeline.name}.in", json.dumps(value).encode(), partition=partition)
         producer.poll(0)
 
@@ -73,7 +76,7 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
     assert len(written) == expected
     assert run.failures(job_id) == []
     # The marker of a commit takes an offset.
-    offsets = [message.offset() for message in written if message.partition() == 0]
-    assert any(later - earlier > 1 for earlier, later in pairwise(offsets))
+    places = sorted((message.partition(), message.offset()) for message in written)
+    assert any(earlier[0] == later[0] and later[1] - earlier[1] > 1 for earlier, later in pairwise(places))
     report = audit(run.pipeline, bounded=bounded)
     assert report.balanced, report.summary()

@@ -81,6 +81,7 @@ REST = (
     Group("python", 7, THIRD, "cluster/test_python job/test_own_streams",
           f"{_JOBS} examples/own_job/ {_ours('client pipelines user_modules config/python_files flink/code')}"),
     Group("watermarks", 7, THIRD, "job/test_watermarks job/test_event_times", _JOBS),
+    Group("windows", 2, THIRD, "job/test_many_windows", _JOBS),
     Group("hostile", 6.5, THIRD, "job/test_adversary job/test_large_records job/test_worker_memory", _JOBS),
     Group("channels", 3, HALF, "cluster/test_lost_channels", f"udfs/ java/ {_ours('flink/lost_channels')}"),
     Group("submit", 5, THIRD,
