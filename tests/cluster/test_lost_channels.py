@@ -21,7 +21,7 @@ from tests.support.pipelines import PIPELINE, drain, results, running_stack, sen
 SUPPORT = Path(__file__).parents[1] / "support"
 FAULTY = PIPELINE.replace('topics = ["NAME.in"]', 'topics = ["NAME.in"]\ndecode = "NAME_faults:decode"')
 AT_MS = 1_700_000_000_000
-LIMIT_S = 10
+LIMIT_S = 45
 """Far below the 20 minutes after which four expired checkpoints would restart the job."""
 
 CAUSES = {

@@ -35,6 +35,10 @@ window = "1 h"
 [state]
 buckets = 64
 
+[performance]
+# The limit must be known before the source has read all.
+batch_records = 250
+
 [checkpoint]
 interval = "500 ms"
 """
@@ -48,7 +52,7 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
 
     def send(partition, hour, customer):
         # With long keys, and few of many buckets in use, few records reach a bucket's share of the limit.
-        value = {"ts": first + hour * HOUR_MS, "customer": f"{customer:x>300}", "amount": 1}
+        value = {"ts": first + round(hour * HOUR_MS), "customer": f"{customer:x>300}", "amount": 1}
         producer.produce(f"{run.pipeline.name}.in", json.dumps(value).encode(), partition=partition)
         producer.poll(0)
 
@@ -72,7 +76,7 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
         written[:] = run.read(run.pipeline.topics.results)
         return len(written) >= expected
 
-    wait_until(is_written, 180, "all results", poll_s=3, seen=lambda: len(written))
+    wait_until(is_written, 120, "all results", poll_s=3, seen=lambda: len(written))
     assert len(written) == expected
     assert run.failures(job_id) == []
     # The marker of a commit takes an offset.

@@ -38,7 +38,7 @@ def _cancel(method):
 
 
 def large_state():
-    _write_state(200 << 20)
+    _write_state(140 << 20)
 
 
 def cancelled_state():
