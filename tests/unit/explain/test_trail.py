@@ -236,3 +236,19 @@ def test_clean_records_are_found_although_ingest_has_reordered_them() -> None:
                 world.log.append("p.clean", partition, one.value(), one.timestamp()[1], headers=one.headers())
     for hour in range(2, 8):
         assert world.explain("c1", T0 + hour * HOUR)["accounts"] == {"open": 20}
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_results_are_found_if_many_windows_have_closed_at_once(seed: int) -> None:
+    world, rng, hours = World(False), random.Random(seed), 150
+    step = rng.choice([20, 70, 150])
+    for hour in range(hours):
+        for customer in range(6):
+            world.send(customer % 2, id=f"{hour}-{customer}", customer=f"c{customer}", ts=T0 + hour * HOUR, amount=1)
+        if (hour + 1) % step == 0 or hour + 1 == hours:
+            world.close(T0 + (hour + 1) * HOUR)
+    for _ in range(8):
+        customer, length = rng.choice([None, "c0", "c3", "c5"]), rng.choice([1, 5, 30])
+        answer = world.explain(customer, T0 + rng.randrange(hours - length + 1) * HOUR, length)
+        assert answer["verdict"] == "adds_up"
+        assert [*accounts(answer).values()] == ["result"] * length * (1 if customer else 6)

@@ -169,8 +169,9 @@ class World:
         return record
 
     def close(self, until: int) -> None:
+        """Write the results as the job does: those of one bucket after the other, here one for each customer."""
         self.closed_until = until
-        for group in sorted((group for group in self._open if group[1] + HOUR <= until), key=lambda group: group[1]):
+        for group in sorted(group for group in self._open if group[1] + HOUR <= until):
             records = self._open.pop(group)
             self.write("results", group, measured(records))
             for record in records:
