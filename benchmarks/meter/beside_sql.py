@@ -23,6 +23,7 @@ ROWS = {
 }
 PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap")
 _WARM_UP_EVENTS = 300_000
+"""Of the warm-up with ids. The other one has all events of its row: the JVM compiles for as long as that takes."""
 
 
 @dataclass(frozen=True)
@@ -70,7 +71,7 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
     for name in names:
         # Removing copies runs other code of the JVM than counting does.
         if plan.warm_up and (kind := f"meter, {name}, ids: {work.with_ids}") not in session.warm:
-            small = Records(min(work.records.events, _WARM_UP_EVENTS))
+            small = Records(min(work.records.events, _WARM_UP_EVENTS) if work.with_ids else work.records.events)
             _once(session, plan, "warm-up", name, Workload("hourly", small, with_ids=work.with_ids))
             session.warm.add(kind)
     for number in range(plan.rounds):
