@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 import threading
-import time
 from collections.abc import Callable
 from typing import Literal
 
+from surecount.clock import monotonic, now_ms
 from surecount.engine.times import to_rfc3339
 
 State = Literal["closed", "open", "half-open"]
@@ -28,7 +28,7 @@ class Breaker:
         probe_every_s: float,
         on_change: Callable[[State, str], None] = lambda _state, _reason: None,
         *,
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = monotonic,
         jitter: Callable[[], float] = random.random,
     ) -> None:
         """``jitter`` returns numbers from 0 to 1. They spread the probes of many processes over time."""
@@ -58,7 +58,7 @@ class Breaker:
         """Note a failure, and set the time of the next attempt."""
         with self._lock:
             self._failures, self.reason = self._failures + 1, reason
-            self.since = self.since or to_rfc3339(time.time_ns() // 1_000_000)
+            self.since = self.since or to_rfc3339(now_ms())
             if self._failures >= self._open_after or self.state != "closed":
                 delay = self._probe_every_s
                 self._change("open")

@@ -9,10 +9,11 @@ import fcntl
 import os
 import shutil
 import tempfile
-import time
 import weakref
 from contextlib import suppress
 from pathlib import Path
+
+from surecount import clock
 
 _PREFIX = "surecount-tmp-"
 _ABANDONED_S = 600
@@ -48,7 +49,7 @@ def _remove_abandoned() -> None:
             lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:
                 found = os.fstat(lock)
-                if found.st_uid == os.getuid() and time.time() - found.st_mtime > _ABANDONED_S:
+                if found.st_uid == os.getuid() and clock.now_s() - found.st_mtime > _ABANDONED_S:
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     shutil.rmtree(path)
             finally:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from surecount import clock
 from surecount.errors import SurecountError
 
 T = TypeVar("T")
@@ -34,13 +34,13 @@ def wait_until(
     After ``timeout_s`` seconds, raises :class:`WaitTimeoutError`. The message contains ``what`` and the result of
     ``seen()`` or, without ``seen``, the last result of ``condition``.
     """
-    began = time.monotonic()
+    began = clock.monotonic()
     while True:
-        waited_s = time.monotonic() - began
+        waited_s = clock.monotonic() - began
         value = condition()
         if value:
             return value
         if waited_s >= timeout_s:
             last = seen() if seen is not None else value
             raise WaitTimeoutError(f"waited {timeout_s:g} s for {what}; last seen: {last!r}")
-        time.sleep(min(max(0.1, waited_s / 20), 0.5) if poll_s is None else poll_s)
+        clock.sleep(min(max(0.1, waited_s / 20), 0.5) if poll_s is None else poll_s)

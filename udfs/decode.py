@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 from uuid import uuid4
@@ -12,6 +11,7 @@ import pyarrow as pa
 from pyflink.common import Row
 from pyflink.datastream import ProcessFunction, RuntimeContext
 
+from surecount import clock
 from surecount.engine import clean_rows, combine, event_times, flows, rejected, void_markers
 from surecount.engine.batches import BatchDecoder
 from surecount.engine.batchwise import batchwise as batchwise  # users' modules import it from here
@@ -86,7 +86,7 @@ class Decode(ProcessFunction):
             yield Row(bucket, piece)
         self._untouched_buckets = range(0)
         if decoded.rejected:
-            self._rejected_at = time.monotonic()
+            self._rejected_at = clock.monotonic()
             with LIMIT.lifted():  # a reject may be as large as a record that did not fit, and has to be written
                 yield Row(REJECTS, rejected.block(decoded.rejected, self._job, self.header_names))
         yield Row(END, decoded.times.encode(batch))
@@ -96,7 +96,7 @@ class Decode(ProcessFunction):
 
         The sink of rejects runs in the thread that waits, so it cannot commit, even if its checkpoint is complete.
         """
-        may_have_uncommitted = time.monotonic() - self._rejected_at < self._uncommitted_s
+        may_have_uncommitted = clock.monotonic() - self._rejected_at < self._uncommitted_s
         return self._uncommitted_s / 2 if may_have_uncommitted else math.inf
 
     def _with_found_topics(self, batch: Batch) -> Batch:

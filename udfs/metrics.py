@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
+from surecount import clock
 from surecount.engine.flows import FLOWS, SPANS_S, WINDOWS, Waiting, metric_of
 
 
@@ -38,4 +38,4 @@ def register_waiting(metrics: Any, waiting: Waiting) -> None:
 
 def now_ms() -> int:
     """Return the time in ms since 1970, by this machine's clock."""
-    return time.time_ns() // 1_000_000
+    return clock.now_ms()

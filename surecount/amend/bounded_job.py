@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from surecount import clock
 from surecount.config import Job, Pipeline
 from surecount.config.kept_rules import KeptRules
 from surecount.engine.recount.task import VARIABLE, Task
@@ -90,10 +90,10 @@ class BoundedJob:
                 raise JobFailedError("Flink's command line was killed, or got no answer") from error
 
     def _wait(self, job_id: str, on_read: Callable[[int], object]) -> float:
-        waits_since = reported_at = time.monotonic()
+        waits_since = reported_at = clock.monotonic()
         has_noted = False
         while True:
-            job, now = self._asked(lambda: self.flink.get(f"/jobs/{job_id}")), time.monotonic()
+            job, now = self._asked(lambda: self.flink.get(f"/jobs/{job_id}")), clock.monotonic()
             if job["state"] == "FINISHED":
                 return float(job["duration"]) / 1000
             if job["state"] == "FAILED":
@@ -117,17 +117,17 @@ class BoundedJob:
                     waits_since = now
                 elif now - waits_since > _SLOT_S:
                     raise self._too_few_slots()
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
 
     def _wait_for_slots(self, job_id: str) -> None:
         self.on_note(_WAITS)
-        waits_since = time.monotonic()
+        waits_since = clock.monotonic()
         while self._asked(self.flink.free_slots) < self.parallelism:
             if self._asked(lambda: self._is_behind_another(job_id)):
-                waits_since = time.monotonic()
-            elif time.monotonic() - waits_since > _SLOT_S:
+                waits_since = clock.monotonic()
+            elif clock.monotonic() - waits_since > _SLOT_S:
                 raise self._too_few_slots()
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
 
     def _too_few_slots(self) -> SurecountError:
         return SurecountError(
@@ -143,16 +143,16 @@ class BoundedJob:
 
     def _asked(self, question: Callable[[], Any]) -> Any:
         """Ask Flink, also while a JobManager restarts. Without high availability, it has forgotten the job by then."""
-        deadline = time.monotonic() + _AWAY_S
+        deadline = clock.monotonic() + _AWAY_S
         while True:
             try:
                 return question()
             except NotThereError as error:
                 raise JobFailedError("Flink no longer knows it") from error
             except SurecountError as error:
-                if isinstance(error, DeniedError) or time.monotonic() >= deadline:
+                if isinstance(error, DeniedError) or clock.monotonic() >= deadline:
                     raise
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
 
 
 def _has_slots(vertices: list[dict[str, Any]]) -> bool:

@@ -5,7 +5,6 @@ A window that is open has records in the job's state, and in no output. So it mu
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -14,6 +13,7 @@ from typing import NamedTuple
 import orjson
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.amend.progress import Partitions, finished_run, last_run, read_messages
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -63,11 +63,11 @@ def closed_until(
         return of_all
     if (job := flink.running(pipeline.aggregate_job.name)) is None:
         if finished_run(pipeline.aggregate_job, flink):
-            return max(of_all, _now_ms())
+            return max(of_all, clock.now_ms())
         return _of_ended_run(pipeline, last_run(pipeline.aggregate_job, flink), shown)
     # After a restore the watermark begins again, and an earlier window may get a result. A correction does not show
     # the watermark then: its bucket remembers that it has closed the window, and another bucket may still open it.
-    since_ms = flink.get(f"/jobs/{job.id}")["timestamps"].get("RUNNING") or _now_ms()
+    since_ms = flink.get(f"/jobs/{job.id}")["timestamps"].get("RUNNING") or clock.now_ms()
     of_this_run = max((until for at_ms, until, is_result in shown if is_result and at_ms > since_ms), default=0)
     if wanted_ms is not None and of_this_run >= wanted_ms:
         return of_this_run
@@ -82,7 +82,7 @@ def closed_until(
         watermark = _checkpointed_watermark(flink, job.id, job.name, timeout_s)
         if watermark is None and timeout_s < patience_s:
             return of_this_run
-    return of_all if watermark is None else max(of_this_run, min(watermark + 1, max(of_all, _now_ms())))
+    return of_all if watermark is None else max(of_this_run, min(watermark + 1, max(of_all, clock.now_ms())))
 
 
 def _patience_s(pipeline: Pipeline) -> float:
@@ -93,7 +93,7 @@ def _patience_s(pipeline: Pipeline) -> float:
 
 def _of_ended_run(pipeline: Pipeline, run: Run | None, shown: list[tuple[int, int, bool]]) -> int:
     """A short run that was restored may have opened earlier windows, and ended before it had a watermark."""
-    if run and run.snapshot and (run.stopped_ms or _now_ms()) - run.started_ms < _patience_s(pipeline) * 1000:
+    if run and run.snapshot and (run.stopped_ms or clock.now_ms()) - run.started_ms < _patience_s(pipeline) * 1000:
         shown = [(at_ms, until, True) for at_ms, until, is_result in shown if is_result and at_ms > run.started_ms]
     return max((until for _, until, _ in shown), default=0)
 
@@ -144,7 +144,3 @@ def _watermark(flink: Flink, job_id: str) -> int | None:
         names = [name for name in flink.metric_names(job_id, vertex["id"]) if name == _WATERMARK]
         found += [spread.min for spread in flink.spreads(job_id, vertex["id"], names).values()]
     return int(min(found)) if found and min(found) >= 0 else None
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

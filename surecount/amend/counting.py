@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -12,6 +11,7 @@ from uuid import uuid4
 
 import orjson
 
+from surecount import clock
 from surecount.amend.bounded_job import BoundedJob, JobFailedError
 from surecount.config import Pipeline
 from surecount.engine.recount import task as names
@@ -195,7 +195,7 @@ def _retried(attempt: Callable[[], Counted], on_note: Callable[[str], object]) -
             return attempt()
         except JobFailedError as error:
             on_note(f"the recount's job has failed, and is run again: {error.message}")
-            time.sleep(number)
+            clock.sleep(number)
     try:
         return attempt()
     except JobFailedError as error:

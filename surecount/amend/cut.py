@@ -7,13 +7,13 @@ the numbers wrong. So a cut is taken when nothing moves, or is aligned (:mod:`su
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
 from typing import Any
 
+from surecount import clock
 from surecount.amend.alignment import aligned
 from surecount.amend.closed_until import closed_until
 from surecount.amend.progress import Offsets, Partitions, Progress, Sample, between, read_messages
@@ -117,16 +117,16 @@ def _wait_for_adjustments(pipeline: Pipeline, outputs: Partitions, timeout_s: fl
     """Wait until all outputs so far are readable. End the transaction of a killed command, which would hide them."""
     ends = outputs.ends()
     patience_s = _LEFT_OPEN_S + 2 * pipeline.checkpoint.interval / 1000
-    since = [time.monotonic(), sum(ends.values())]
+    since = [clock.monotonic(), sum(ends.values())]
 
     def are_readable() -> bool:
-        if time.monotonic() - since[0] > patience_s:
+        if clock.monotonic() - since[0] > patience_s:
             written = sum(outputs.ends().values())
             if written - since[1] < _BUSY_OFFSETS:
                 on_note("a transaction stays open; ending it, if a killed command has left it")
                 with suppress(SurecountError):  # a dry run may lack the right. Kafka ends it within a minute
                     take_over(pipeline)
-            since[:] = time.monotonic(), written
+            since[:] = clock.monotonic(), written
         return not _before(outputs.stable(), ends)
 
     what = "the open transactions of results and corrections to end"
@@ -190,7 +190,7 @@ def _consistent(progress: Progress, weigh: Callable[[Sample], Weights], timeout_
         return aligned(so_far, progress.has_read, weights().of_records, weights().of_outputs)
 
     def sample() -> None:
-        while not ended.wait(_SAMPLE_S):
+        while not clock.wait(ended, _SAMPLE_S):
             samples.append(progress.sample())
 
     # Weighing reads records. Meanwhile, no commit may be missed.

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from surecount import config
+from surecount import clock, config
 from surecount.amend.merging import parse
 from surecount.amend.totals import read_totals
 from surecount.config import Pipeline
@@ -93,9 +92,9 @@ def _caught_up(pipeline: Pipeline, period: Period, cut: Cut, setting: config.Sto
         with opened(pipeline.name, setting) as source:
             pass
         if not seen or _behind(cut, source) != _behind(cut, seen[0][0]):
-            seen[:] = [(source, time.monotonic())]
+            seen[:] = [(source, clock.monotonic())]
             return not _is_behind(pipeline, period, cut, source)
-        return time.monotonic() - seen[0][1] > _STILL_S
+        return clock.monotonic() - seen[0][1] > _STILL_S
 
     with suppress(WaitTimeoutError):
         wait_until(has_ended, timeout_s, "the view to catch up", 0.5)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from surecount import clock
 from surecount.amend import counting, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
 from surecount.amend.cut import check_no_replay, take_cut
@@ -293,7 +293,7 @@ class _Attempt:
             try:
                 return append(pipeline, seen, entry, adjustments, check=check, on_produced=self._to.produced)
             except OvertakenError:
-                time.sleep(random.uniform(0, attempt))
+                clock.sleep(random.uniform(0, attempt))
                 newer = read_journal(pipeline).entries[len(seen.entries) :]
                 if newer and encode(newer[0]) == encode(entry):
                     return None

@@ -6,7 +6,6 @@ A void is one transaction: its entry in the journal, its adjustments, and a mark
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -14,6 +13,7 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
+from surecount import clock
 from surecount.amend.adjustments import Adjustments, differences
 from surecount.amend.closed_until import closed_until
 from surecount.amend.cut import check_no_replay, take_cut
@@ -242,7 +242,7 @@ class Voiding:
 
     def _wait_for_windows(self, journal: Journal, wait_s: float) -> None:
         """Wait for the unsettled windows that should close within ``wait_s`` by the clock. The watermark may stand."""
-        pipeline, now_s = self.pipeline, time.time()
+        pipeline, now_s = self.pipeline, clock.now_s()
         known = journal.entries[-1].cut.closed_until
         due_s = {span.end: (span.end + pipeline.source.out_of_orderness) / 1000 for _, span in journal.unsettled()}
         end = max((end for end, at_s in due_s.items() if end > known and at_s <= now_s + wait_s), default=None)
@@ -253,7 +253,7 @@ class Voiding:
         patience_s = max(wait_s, due_s[end] - now_s + wait_s / 2)
 
         def are_closed() -> bool:
-            if time.time() * 1000 < end:
+            if clock.now_ms() < end:
                 return False
             is_stopped = not self._runs(pipeline.aggregate_job.name)
             return is_stopped or closed_until(pipeline, self.flink, end, self.timeout_s, _nothing) >= end

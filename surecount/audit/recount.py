@@ -6,7 +6,6 @@ windows that differ are then recounted alone and in full, to confirm and name th
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow as pa
 
+from surecount import clock
 from surecount.audit.adjustments.context import between
 from surecount.audit.adjustments.records import within
 from surecount.audit.books.accounts import Accounts
@@ -114,7 +114,7 @@ class Recount:
 
         A fault that a recount has ``put_right`` is a note. It stays in the books, where the adjustments make up for it.
         """
-        began = time.monotonic()
+        began = clock.monotonic()
         topics, since = self._pipeline.topics, first_appended(cut, self._open_reader)
         outputs_since = max(since.get(topic, NEVER) for topic in (topics.results, topics.corrections))
         rejects_deleted = self._evidence.latest(since.get(topics.rejects, NEVER))
@@ -128,7 +128,7 @@ class Recount:
             given_up = details[0].rejects.given_up()
             read_given_up(given_up, self._open_reader, first, *details)
             failed = given_up.keys() - details[0].rejects.given_up().keys()
-        seconds = time.monotonic() - began
+        seconds = clock.monotonic() - began
         input_ms, outputs_ms = self._reach_of_input(accounts, outputs_since), self._evidence.latest(outputs_since)
         self.reach = Reach(input_ms, outputs_ms)
 

@@ -7,7 +7,6 @@ spool still commits, or has marked its stop.
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
@@ -16,6 +15,7 @@ import numpy as np
 import numpy.typing as npt
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
@@ -44,7 +44,7 @@ def audit_spools(pipeline: Pipeline, *, timeout_s: float, open_reader: OpenReade
 
     Raises SurecountError if a cluster does not answer.
     """
-    began = time.monotonic()
+    began = clock.monotonic()
     spools, silent = current_positions(lambda: positions(pipeline))
     if not spools:
         return None
@@ -61,7 +61,7 @@ def audit_spools(pipeline: Pipeline, *, timeout_s: float, open_reader: OpenReade
     books, differences = recount.books(), recount.differences
     notes = tuple(note for spool in spools.values() for note in notes_on(spool))
     return Report(
-        pipeline.name, (), differences.named, differences.count, {}, notes, time.monotonic() - began, spools=books
+        pipeline.name, (), differences.named, differences.count, {}, notes, clock.monotonic() - began, spools=books
     )
 
 
@@ -71,7 +71,7 @@ def current_positions(read: Callable[[], dict[str, SpoolPosition]]) -> tuple[dic
     A spool that was killed a moment ago looks like one that runs, until its heartbeat is missed.
     """
     first = spools = read()
-    began_s, now_ms = time.monotonic(), time.time_ns() // 1_000_000
+    began_s, now_ms = clock.monotonic(), clock.now_ms()
     patience_ms = {
         name: min(SILENT_MS, max(_LEAST_WAIT_MS, spool.at_ms + SILENT_MS - now_ms))
         for name, spool in first.items()
@@ -79,9 +79,9 @@ def current_positions(read: Callable[[], dict[str, SpoolPosition]]) -> tuple[dic
     }
     while True:
         silent = {name for name in patience_ms if spools.get(name) == first[name]}
-        if all(time.monotonic() - began_s >= patience_ms[name] / 1000 for name in silent):
+        if all(clock.monotonic() - began_s >= patience_ms[name] / 1000 for name in silent):
             return spools, silent
-        time.sleep(_POLL_S)
+        clock.sleep(_POLL_S)
         spools = read()
 
 

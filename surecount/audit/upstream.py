@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
 from surecount.audit.held_ids import earlier_horizons, held_from
@@ -93,7 +93,7 @@ class Upstream:
 
     def ingest(self, cut: Cut, clean_read: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES) -> Report:
         """Judge ingest. ``clean_read`` tells when the aggregate job had read the clean topic's deleted records."""
-        began = time.monotonic()
+        began = clock.monotonic()
         self._pipeline = self._pipeline.with_found(topic for topic, _ in cut.sources)
         pipeline, differences, pathway_partitions = self._pipeline, Differences(), PathwayPartitions()
         raw, beginnings = RawRecords(pathway_partitions), self._beginnings(cut, pathway_partitions)
@@ -147,7 +147,7 @@ class Upstream:
             difference_count=differences.count + len(unread),
             rejected_by_reason=+by_reason,
             notes=tuple(notes),
-            seconds=time.monotonic() - began,
+            seconds=clock.monotonic() - began,
             ingest=books,
         )
 
@@ -203,7 +203,7 @@ class Upstream:
 
     def relay(self, pathway: Pathway, cut: Cut) -> Report:
         """Judge a pathway's relay."""
-        began = time.monotonic()
+        began = clock.monotonic()
         pipeline, differences, pathway_partitions = self._pipeline, Differences(), PathwayPartitions()
         progress = self._progress(cut)
         raw = Columns(origin="Q", content="Q")
@@ -250,7 +250,7 @@ class Upstream:
             difference_count=differences.count + len(unread),
             rejected_by_reason={},
             notes=(*cut.notes, *notes),
-            seconds=time.monotonic() - began,
+            seconds=clock.monotonic() - began,
         )
 
     def _read(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -16,6 +15,7 @@ from typing import Any, TypeVar
 
 import psutil
 
+from surecount import clock
 from surecount.chaos.load import Load
 from surecount.chaos.schedule import Moment, Step, Target
 from surecount.chaos.seen import KILLS, EventKind
@@ -75,7 +75,7 @@ class Injector:
     def _freeze(self, victims: Sequence[Victim], seconds: float) -> None:
         self.add_event("fault", f"SIGSTOP for {seconds:g} s: {', '.join(name for name, _ in victims)}")
         with frozen(victims):
-            time.sleep(seconds)
+            clock.sleep(seconds)
 
     def _disturb(self, step: Step) -> None:
         """Disturb the load, the disk or the checkpoint folder for some time."""
@@ -94,14 +94,14 @@ class Injector:
                 names = ", ".join(name for name, _ in of_flink)
                 self.add_event("fault", f"{names} cannot write files for {step.hold_s:g} s")
                 with _unable_to_write(of_flink):
-                    time.sleep(step.hold_s)
+                    clock.sleep(step.hold_s)
             case _:
                 self._without_checkpoints(step.hold_s)
 
     def _without_checkpoints(self, seconds: float) -> None:
         self.add_event("fault", f"the checkpoint folder is missing for {seconds:g} s")
         with missing(self.stack.checkpoints_dir):
-            time.sleep(seconds)
+            clock.sleep(seconds)
 
     def _kill_at(self, moment: Moment, step: Step) -> None:
         """Kill a process of a job at a moment, such as a commit; without such a moment, after a deadline."""
@@ -195,7 +195,7 @@ class Injector:
             self.add_event("note", f"{what} did not begin within {_MOMENT_S:g} s")
         brokers = self._candidates("broker") if step.fault.loses else []
         with frozen(leader):
-            time.sleep(_PRE_COMMIT_S)
+            clock.sleep(_PRE_COMMIT_S)
             self._signal([*victims, *brokers], signal.SIGKILL)
         if brokers:
             self._delay_restart(brokers, step.hold_s)
@@ -213,7 +213,7 @@ class Injector:
 
         with frozen(wait_until(successors, _MOMENT_S, "the brokers to be restarted", poll_s=_MOMENT_POLL_S)):
             self.add_event("note", f"{', '.join(sorted(names))}: unavailable for {seconds:g} s")
-            time.sleep(seconds)
+            clock.sleep(seconds)
 
     def _during(self, work: Callable[[], object], fault: Callable[[Callable[[], bool]], None]) -> None:
         """Inject a fault while an operation runs; the fault can ask whether the operation is over.

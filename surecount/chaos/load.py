@@ -5,7 +5,6 @@ from __future__ import annotations
 import multiprocessing
 import os
 import signal
-import time
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import suppress
 from types import TracebackType
@@ -13,6 +12,7 @@ from typing import Self
 
 import psutil
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.generator.generate import Summary, generate
 from surecount.generator.options import Options
@@ -48,7 +48,7 @@ class Load:
         """Pause for some seconds; afterwards the backlog is sent at once."""
         os.kill(self._pid, signal.SIGSTOP)
         try:
-            time.sleep(seconds)
+            clock.sleep(seconds)
         finally:
             os.kill(self._pid, signal.SIGCONT)
 

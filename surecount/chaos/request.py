@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import shlex
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from surecount import clock
 from surecount.chaos.schedule import Fault
 from surecount.chaos.seen import TimelineEvent
 from surecount.config import Pipeline
@@ -93,7 +93,7 @@ def check(pipeline: Pipeline, request: Request) -> None:
             "--spool: the event times of this pipeline are Kafka's timestamps, and the spool sets those",
             "leave --spool out, or set a field as source.event_time",
         )
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     options = load_options(pipeline, request, now_ms)
     planned = plan_of(of_load(pipeline, request), replace(options, spool="" if request.spool else None), now_ms)
     expected(planned)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -12,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from surecount import config
+from surecount import clock, config
 from surecount.audit import Difference, Report, audit
 from surecount.audit.books.report import joined
 from surecount.chaos.inject import Injector
@@ -159,7 +158,7 @@ class _Run:
         topics.ensure_outputs(pipeline)
         self._listener.step("starting the jobs")
         self._life.start(pipeline.jobs, parallelism=1)
-        began_ms = _now_ms()
+        began_ms = clock.now_ms()
         options = load_options(pipeline, self._request, began_ms)
         planned = plan_of(of_load(pipeline, self._request), options, began_ms)
         with Watcher(pipeline, self._flink, self._listener.happened) as watcher:
@@ -205,16 +204,16 @@ class _Run:
     def _inject_faults(self, watcher: Watcher, load: Load, spool: SpoolProcess | None, max_age_ms: int) -> None:
         """Inject faults until the time is over; after each one, wait until the jobs have recovered."""
         injector = Injector(self._stack, self._pipeline, self._flink, self._life, load, watcher.add_event, spool)
-        self._wait_for_recovery(_now_ms())
+        self._wait_for_recovery(clock.now_ms())
         self._wait_for_backlog(watcher, load, max_age_ms)
         for number, step in enumerate(schedule(self._request.seed, self._request.faults), start=1):
-            if time.monotonic() - watcher.began + step.pause_s > self._request.minutes * 60:
+            if clock.monotonic() - watcher.began + step.pause_s > self._request.minutes * 60:
                 return
-            time.sleep(step.pause_s)
+            clock.sleep(step.pause_s)
             self._listener.step(f"fault {number}: {step.fault.what}")
             injector.inject(step)
             self._listener.step(f"fault {number}: {step.fault.what}; waiting for the recovery")
-            self._wait_for_recovery(_now_ms(), may_have_ended=step.fault.moment == "rescale")
+            self._wait_for_recovery(clock.now_ms(), may_have_ended=step.fault.moment == "rescale")
             watcher.add_event("recovered", step.fault.name)
             if step.fault.loses:
                 self._keep_lost_commits(watcher)
@@ -281,7 +280,7 @@ class _Run:
         def age_ms() -> int:
             watcher.check()
             load.check()
-            return _now_ms() - watcher.newest_end_ms
+            return clock.now_ms() - watcher.newest_end_ms
 
         self._listener.step("waiting until the backlog is processed")
         what = f"results younger than {max_age_ms / 1000:g} s (a lower --rate needs less time)"
@@ -302,7 +301,7 @@ class _Run:
             seed=self._request.seed,
             command=self._request.command(self._file),
             began=datetime.fromtimestamp(began_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-            seconds=round(sent.elapsed_s if sent else time.monotonic() - watcher.began, 1),
+            seconds=round(sent.elapsed_s if sent else clock.monotonic() - watcher.began, 1),
             records=sent.records if sent else watcher.sent.total(),
             happened=tuple(watcher.happened),
             sent=tuple(sorted(watcher.sent.items())),
@@ -322,7 +321,3 @@ def with_clients(books: Report, acknowledged: int) -> Report:
     if acknowledged == accepted:
         return joined([books], notes=[message])
     return joined([books], [Difference("spool_missing", f"{message}, and the spool has accepted {accepted:,}")])
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Self
 
 import orjson
-from confluent_kafka import Consumer, KafkaError, Message
+from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.chaos.seen import EventKind, Output, Record, TimelineEvent
 from surecount.config import Kafka, Pipeline
 from surecount.engine import times
@@ -45,7 +45,7 @@ class Watcher:
         self.happened: list[TimelineEvent] = []
         self.results: Counter[int] = Counter()
         self.sent: Counter[int] = Counter()
-        self.began = time.monotonic()
+        self.began = clock.monotonic()
         self._pipeline = pipeline
         self._flink = flink
         self._on_event = on_event
@@ -62,7 +62,7 @@ class Watcher:
             "auto.offset.reset": "error",
             "error_cb": lambda _: None,  # ignore lost connections; fatal errors also come with a message
         }
-        self._consumer = Consumer(config, logger=clients.log)
+        self._consumer = clients.consumer(config)
         topic_partitions = topics.offsets(pipeline.kafka, self._outputs)
         self._consumer.assign(
             [ClientPartition(*topic_partition, low) for topic_partition, (low, _) in topic_partitions.items()]
@@ -107,7 +107,7 @@ class Watcher:
         wait_until(lambda: self._failures or not behind(), _CATCH_UP_S, what, seen=behind)
 
     def _now(self) -> float:
-        return time.monotonic() - self.began
+        return clock.monotonic() - self.began
 
     def _guarded(self, work: Callable[[], None]) -> None:
         try:
@@ -119,7 +119,7 @@ class Watcher:
         while not self._ended.is_set():
             for message in self._consumer.consume(10_000, 0.1):
                 if (error := message.error()) is None:
-                    record = _record(self._outputs, message, time.time_ns() // 1_000_000)
+                    record = _record(self._outputs, message, clock.now_ms())
                     self.live.append(record)
                     self._last[record.topic_partition] = record.offset
                     if record.output == "results":

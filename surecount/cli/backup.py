@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from surecount import config
+from surecount import clock, config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, print_note
@@ -39,7 +38,7 @@ def backup(
     loaded = config.load(pipeline)
     cluster, environment = find_cluster(directory, flink)
     target = folder_at(folder)
-    began = time.monotonic()
+    began = clock.monotonic()
     with err.status("asking Flink") as status:
         made = backups.BackupRun(loaded, pipeline, cluster, environment, target, status.update, print_note).run()
     if as_json:
@@ -47,7 +46,7 @@ def backup(
         return
     out.print(
         f"{target.uri}: {len(made.jobs)} jobs, {len(made.topics)} topics, "
-        f"{len(made.groups) + len(made.sendings)} other consumer groups, in {time.monotonic() - began:.0f} s",
+        f"{len(made.groups) + len(made.sendings)} other consumer groups, in {clock.monotonic() - began:.0f} s",
         soft_wrap=True,
     )
     if made.journal is not None:

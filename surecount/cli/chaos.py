@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from surecount import config
+from surecount import clock, config
 from surecount.chaos import report
 from surecount.chaos.request import Listener, Request
 from surecount.chaos.run import run
@@ -68,7 +68,7 @@ def chaos(
             spool=spool,
             partitions=partitions,
         )
-        began = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
+        began = datetime.fromtimestamp(clock.now_s(), UTC).strftime("%Y%m%dT%H%M%SZ")
         folder = to / f"{loaded.name}-{began}-seed{number}"
         err.print(f"seed {number}; to repeat this run: {request.command(pipeline)}", soft_wrap=True)
         with err.status("starting a stack") as status:

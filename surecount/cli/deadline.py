@@ -11,11 +11,12 @@ import os
 import signal
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from typing import NoReturn
+
+from surecount import clock
 
 _SIGNALS = (signal.SIGINT, signal.SIGTERM)
 _STDERR = 2
@@ -33,7 +34,7 @@ def ending_within(limit_s: float) -> Iterator[None]:
             number = next((one[0] for one in iter(lambda: reader.recv(1), b"") if one[0] in _SIGNALS), None)
             heard.set_result(number)
             if number is not None:
-                time.sleep(limit_s)
+                clock.sleep(limit_s)
                 faulthandler.dump_traceback(_STDERR)
                 _end(number, f"interrupted, and ended by force after {limit_s:g} s")
 

@@ -6,11 +6,11 @@ import json
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from surecount import clock
 from surecount.cli.audit import run_audit
 from surecount.cli.console import err, marked, out
 from surecount.cli.watch import Watch, show
@@ -72,7 +72,7 @@ def _without_broker(stack: Stack) -> Iterator[None]:
 
 def _send(address: str, number: int) -> None:
     """Send a request with curl, and print it."""
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     events = [
         {"ts": now_ms, "customer": f"customer-{one % 100}", "country": "GB", "amount": one, "tax": one / 100}
         for one in range(_EVENTS)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Mapping
 from typing import Any
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.doctor import CHECKS, gather
 from surecount.doctor.facts import Facts, Flow, JobFacts, Split, Unknown
@@ -33,7 +33,7 @@ class Health:
         """Return the last answer, unless it is outdated."""
         self._is_wanted.set()
         at_s, health = self._last
-        return {"health": health if time.monotonic() - at_s < _OUTDATED_S else {"error": "The checks are running."}}
+        return {"health": health if clock.monotonic() - at_s < _OUTDATED_S else {"error": "The checks are running."}}
 
     def _run(self) -> None:
         while True:
@@ -49,7 +49,7 @@ class Health:
             health = {"error": error.message}
         except Exception as error:  # noqa: BLE001  # the next round may work; its text may hold anything
             health = {"error": f"The checks failed with {type(error).__name__}; run `surecount doctor`."}
-        self._last = time.monotonic(), health
+        self._last = clock.monotonic(), health
 
 
 def summary(facts: Facts) -> dict[str, Any]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import time
 from collections.abc import Sequence
 from typing import Annotated
 
@@ -11,6 +10,7 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from surecount import clock
 from surecount.cli.console import AsJson, Directory, err, indented, out, print_json, table
 from surecount.doctor import health
 from surecount.doctor.ask_kafka import or_unknown
@@ -52,7 +52,7 @@ def status(
     else:
         if problems:
             err.print(complaint(problems), "", sep="\n")
-        out.print(view(found, jobs, views, time.time_ns() // 1_000_000, show_all=show_all))
+        out.print(view(found, jobs, views, clock.now_ms(), show_all=show_all))
     if problems:
         raise typer.Exit(1)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,13 +9,13 @@ from types import TracebackType
 from typing import Annotated, Any, Self
 
 import typer
-from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka import KafkaError, TopicPartition
 from rich.console import Group, RenderableType
 from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
-from surecount import config
+from surecount import clock, config
 from surecount.cli.closed_windows import ClosedWindows as ClosedWindows
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
@@ -52,15 +51,15 @@ def watch(
 
 def show(watched: Watch, go_on: Callable[[float], bool]) -> None:
     """Show a watch until ``go_on(elapsed seconds)`` is false: a live table on a terminal, else a line per event."""
-    began = time.monotonic()
+    began = clock.monotonic()
     if not out.is_terminal:
-        while go_on(time.monotonic() - began):
+        while go_on(clock.monotonic() - began):
             watched.poll(_SETTLED_S)
             for line in watched.news():
                 out.print(line, soft_wrap=True)
         return
     with Live(watched.view(), console=out, auto_refresh=False) as live:
-        while go_on(time.monotonic() - began):
+        while go_on(clock.monotonic() - began):
             watched.poll(0.5)
             live.update(watched.view(), refresh=True)
 
@@ -88,7 +87,7 @@ class Watch:
         self._counts = {"corrections": 0, "adjustments": 0, "rejects": 0}
         self._progress: dict[str, deque[tuple[float, int]]] = {}
         self._reported: dict[str, str] = {}
-        self._consumer = Consumer(
+        self._consumer = clients.consumer(
             {
                 **clients.properties(pipeline.kafka),
                 "group.id": f"surecount.{pipeline.name}.watch",
@@ -110,8 +109,8 @@ class Watch:
 
     def poll(self, seconds: float) -> None:
         """Read committed records for this time."""
-        deadline = time.monotonic() + seconds
-        while (left := deadline - time.monotonic()) > 0:
+        deadline = clock.monotonic() + seconds
+        while (left := deadline - clock.monotonic()) > 0:
             for message in self._consumer.consume(5000, min(left, 0.2)):
                 if error := message.error():
                     if error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
@@ -166,14 +165,14 @@ class Watch:
             running.state,
             read,
             self._rate(job.short_name, read),
-            checkpoint_age_s=time.time() - last["latest_ack_timestamp"] / 1000 if last else None,
+            checkpoint_age_s=clock.now_s() - last["latest_ack_timestamp"] / 1000 if last else None,
             state_bytes=last["state_size"] if last else None,
             restarts=found["counts"]["restored"],
         )
 
     def _rate(self, name: str, read: int) -> float:
         progress = self._progress.setdefault(name, deque(maxlen=6))
-        progress.append((time.monotonic(), read))
+        progress.append((clock.monotonic(), read))
         (t0, n0), (t1, n1) = progress[0], progress[-1]
         return max(0, n1 - n0) / (t1 - t0) if t1 > t0 else 0
 
@@ -200,7 +199,7 @@ def _open_windows(closed: ClosedWindows) -> dict[str, str]:
     found = {}
     for name, aggregate in closed.aggregates.items():
         if aggregate.window_ms >= _LONG_MS:
-            end = times.to_rfc3339(window_bounds.end(aggregate.window, time.time_ns() // 1_000_000))
+            end = times.to_rfc3339(window_bounds.end(aggregate.window, clock.now_ms()))
             found[name] = f"the present window of {window_text(aggregate.window)} ends {closed.local_start(name, end)}"
     return found
 

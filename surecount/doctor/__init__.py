@@ -5,10 +5,10 @@ Rules are pure functions of facts. The ``ask_*`` modules gather the facts.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
+from surecount import clock
 from surecount.config import Job, Kafka, Pipeline
 from surecount.doctor import ask_flink, ask_journal, ask_kafka, topic_ids
 from surecount.doctor.ask_rights import lacking, transactional_ids
@@ -75,7 +75,7 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
     runs = away or ask_flink.runs(pipeline, flink)
     return Facts(
         pipeline=pipeline,
-        now_ms=_now_ms(),
+        now_ms=clock.now_ms(),
         kafka=own,
         remote={name: found for name, found in clusters.items() if name is not None},
         settings=away or ask_flink.settings(flink, environment),
@@ -139,7 +139,7 @@ def refuse_to_start(
     runs = ask_flink.runs(pipeline, flink)
     facts = Facts(
         pipeline=pipeline,
-        now_ms=_now_ms(),
+        now_ms=clock.now_ms(),
         kafka=clusters.pop(None),
         remote={name: found for name, found in clusters.items() if name is not None},
         settings=ask_flink.settings(flink, environment),
@@ -160,7 +160,3 @@ def refuse_to_start(
             exit_code=1,
         )
     return rows
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
@@ -10,6 +9,7 @@ from typing import TypeVar
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
+from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.doctor.facts import Broken, KafkaFacts, Offsets, PartitionState, Unknown
 from surecount.doctor.kafka_rules import INTERNAL
@@ -98,7 +98,7 @@ def _expiring(
     high: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, int]:
     """Find the first offset of each partition that does not expire soon. Topics that are kept forever are left out."""
-    now_ms = time.time() * 1000
+    now_ms = clock.now_ms()
     found: dict[TopicPartition, int] = {}
     for name, topic in known.items():
         of_topic = [topic_partition for topic_partition in topic_partitions if topic_partition.topic == name]

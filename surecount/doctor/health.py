@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.doctor import flow_rules, topic_ids
 from surecount.doctor.ask_flink import job_facts, with_lost_commits
@@ -85,7 +85,7 @@ class ViewHealth:
 
 def of_views(kafka: Kafka) -> list[ViewHealth]:
     """Check the databases of all views that fill them from a cluster. Raises SurecountError."""
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     found = []
     for pipeline, reports in sorted(read_all(kafka).items()):
         for report, finding in zip(reports.values(), check_stores(reports, pipeline, now_ms), strict=True):
@@ -153,7 +153,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
 
     A job that the ledger does not know is another program's, so only the general rules apply.
     """
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     run = ledger if isinstance(ledger, Unknown) else or_unknown(lambda: _run(ledger, job))
     pipeline = or_unknown(run.pipeline) if isinstance(run, Run) else run
     if pipeline is None:

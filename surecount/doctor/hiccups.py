@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import TypeVar
+
+from surecount import clock
 
 T = TypeVar("T")
 
@@ -17,5 +18,5 @@ def confirmed(look: Callable[[], T], is_in_doubt: Callable[[T], bool]) -> T:
     for _ in range(LOOKS - 1):
         if not is_in_doubt(result := look()):
             return result
-        time.sleep(PAUSE_S)
+        clock.sleep(PAUSE_S)
     return look()

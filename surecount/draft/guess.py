@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import difflib
 import re
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
+from surecount import clock
 from surecount.config import format_duration
 from surecount.config.aggregate import Aggregate
 from surecount.config.fields import EventTimeField
@@ -171,7 +171,7 @@ class _Guess:
 
     def _order(self, times: Times) -> int:
         """Set how far times may be behind and ahead. Return how far one is behind its partition's newest, in ms."""
-        sample, source, now_ms = self._sample, self._source, time.time_ns() // 1_000_000
+        sample, source, now_ms = self._sample, self._source, clock.now_ms()
         newest: dict[int, int] = {}
         behind_ms = ahead_ms = 0
         for row, value in zip(times.column.rows, times.column.values, strict=True):

@@ -5,12 +5,12 @@ from __future__ import annotations
 import logging
 import math
 import os
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
+from surecount import clock
 from surecount.engine import failures
 from surecount.errors import Retry, SurecountError
 
@@ -32,21 +32,21 @@ class WaitedTooLongError(RuntimeError):
 
 
 def patiently(
-    attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = time.sleep, limit_s: float = math.inf
+    attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = clock.sleep, limit_s: float = math.inf
 ) -> T:
     """Call ``attempt`` until it does not raise Retry, and return its result. Meanwhile the file ``note`` says why.
 
     Raises WaitedTooLongError after ``limit_s``.
     """
-    since_ms, pause_s, noted = time.time_ns() // 1_000_000, FIRST_PAUSE_S, ""
-    deadline = time.monotonic() + limit_s
+    since_ms, pause_s, noted = clock.now_ms(), FIRST_PAUSE_S, ""
+    deadline = clock.monotonic() + limit_s
     try:
         while True:
             try:
                 return attempt()
             except Retry as error:
                 why = _reason(error)
-            if time.monotonic() >= deadline:
+            if clock.monotonic() >= deadline:
                 raise WaitedTooLongError(f"the job restarts to commit its rejects before Kafka aborts them: {why}")
             if why != noted:
                 _LOG.warning("decoding waits: %s", noted := why)

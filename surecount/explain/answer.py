@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import time
 from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
@@ -12,6 +11,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, get_args
 
+from surecount import clock
 from surecount.audit.offsets.config_versions import Past
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.records.times import format_rfc3339
@@ -58,10 +58,10 @@ def explain(
 
     Raises SurecountError, and TooSlowError after ``timeout_s`` seconds.
     """
-    deadline = time.monotonic() + (math.inf if timeout_s is None else timeout_s)
+    deadline = clock.monotonic() + (math.inf if timeout_s is None else timeout_s)
 
     def report(done: int, planned: int) -> None:
-        if time.monotonic() > deadline:
+        if clock.monotonic() > deadline:
             raise TooSlowError(f"no answer within {timeout_s:g} s", "ask for less, or run `surecount explain`")
         if on_progress is not None:
             on_progress(done, planned)

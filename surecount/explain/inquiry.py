@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -11,6 +10,7 @@ from typing import Literal
 
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.windows import windows_of
@@ -79,7 +79,7 @@ class Inquiry:
         self._unreadable = 0
         self._sources = Search(lambda at: self._reading.probe(self._now, self._collector.clock)(at), self._steps)
         self._results = Search(lambda at: self._reading.probe(self._now, _usual_end)(at), self._steps)
-        last = min(question.end, time.time_ns() // 1_000_000 + 100 * 365 * DAY_MS) - 1
+        last = min(question.end, clock.now_ms() + 100 * 365 * DAY_MS) - 1
         windows = [windows_of(plan) for plan in self._plans]
         self._end = max((one.end_of(one.start_of(max(0, last))) for one in windows), default=question.end)
 
@@ -259,7 +259,7 @@ class Inquiry:
         if self._reading.cut is not None:
             return False
         entries = self._now.journal.entries
-        waits = not self._notes and (patient or (entries and entries[-1].at > time.time() * 1_000 - _RECENT_MS))
+        waits = not self._notes and (patient or (entries and entries[-1].at > clock.now_ms() - _RECENT_MS))
         if waits and not self._reading.await_commits(self._now, self._names.all[:2], _PATIENCE_S):
             self._notes.append("an open transaction hides the newest results or corrections")
         now = self._reading.look()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Protocol
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message
+from confluent_kafka import KafkaError, KafkaException, Message
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
@@ -15,6 +15,7 @@ from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka.admin import Admin
 from surecount.kafka.alignment import Run
+from surecount.kafka.clients import Consumer
 from surecount.kafka.consumer_groups import committed
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.ranges import read_ranges

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.explain.collecting import Topics
@@ -108,12 +108,12 @@ class Reading:
 
     def await_commits(self, now: Moment, topics: Collection[str], timeout_s: float) -> bool:
         """Wait for the end of the open transactions in some topics, which hide later records. Whether they ended."""
-        ends, deadline = self.log.ends(now.of(topics)), time.monotonic() + timeout_s
+        ends, deadline = self.log.ends(now.of(topics)), clock.monotonic() + timeout_s
         while any(stable < ends[partition] for partition, (_, stable) in self.log.bounds(ends).items()):
-            if time.monotonic() > deadline:
+            if clock.monotonic() > deadline:
                 return False
             self._report()
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
         return True
 
     def read(

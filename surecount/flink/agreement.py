@@ -14,10 +14,11 @@ from __future__ import annotations
 import hashlib
 import random
 import re
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol
+
+from surecount import clock
 
 _MAX_STEPS = 100
 _MAX_PAUSE_S = 2.0
@@ -33,7 +34,7 @@ class Objects(Protocol):
     def delete(self, name: str) -> None: ...
 
 
-def create(objects: Objects, name: str, content: bytes, pause: Callable[[float], None] = time.sleep) -> bool:
+def create(objects: Objects, name: str, content: bytes, pause: Callable[[float], None] = clock.sleep) -> bool:
     """Create the object ``name`` unless it exists. Returns whether it was missing, and now has this ``content``.
 
     Of several writers with different contents, at most one gets True, and the object never changes. Raises OSError.

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
+from surecount import clock
 from surecount.config import Job
 from surecount.errors import SurecountError
 from surecount.flink.lost_channels import fix_of
@@ -28,7 +28,7 @@ def wait_until_running(flink: Flink, job_id: str) -> float:
 
     Raises SurecountError with the Java cause if the job fails, TakenError if it is cancelled.
     """
-    began = time.monotonic()
+    began = clock.monotonic()
 
     def running() -> bool:
         state = flink.state(job_id)
@@ -41,7 +41,7 @@ def wait_until_running(flink: Flink, job_id: str) -> float:
         return bool(vertices) and all(vertex["status"] in ("RUNNING", "FINISHED") for vertex in vertices)
 
     wait_until(running, _START_TIMEOUT_S, "all operators of the job to run")
-    return time.monotonic() - began
+    return clock.monotonic() - began
 
 
 def wait_for_end(
@@ -62,7 +62,7 @@ def wait_for_end(
     has the cause, and says whether the job still runs. The job is never cancelled here: it may have transactions
     to commit, and it continues by itself once the cause is gone.
     """
-    began = time.monotonic()
+    began = clock.monotonic()
     name = job.name if job else "the job"
     restarts = _Restarts(partial(_committed, job) if job else partial(_completed_checkpoints, flink, job_id))
     try:
@@ -77,11 +77,11 @@ def wait_for_end(
             for failure in restarts.add(failures):
                 on_note(f"{name} restarts: {failure.cause}")
             if state == "FINISHED":
-                return time.monotonic() - began
+                return clock.monotonic() - began
             if restarts.without_progress >= MAX_RESTARTS:
                 raise _stuck(name, job_id, failures[-1].cause, job)
             on_progress(read)
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
     except KeyboardInterrupt:
         on_note(f"{name} was not cancelled; `surecount jobs` shows the state of job {job_id}")
         raise

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import isnan
@@ -11,6 +10,7 @@ from urllib.parse import quote
 
 import requests
 
+from surecount import clock
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink.lost_channels import plain_cause
 from surecount.flink.rest_tls import RestTls
@@ -148,7 +148,7 @@ class Flink:
     def _get(self, path: str, *, stream: bool = False) -> requests.Response | requests.RequestException:
         """The answer of the first JobManager without a server error. If there are several JobManagers, retry while they
         elect a leader."""
-        deadline = time.monotonic() + _ELECTION_S
+        deadline = clock.monotonic() + _ELECTION_S
         while True:
             answers = []
             for url in sorted(self._urls, key=lambda url: url != self.url):
@@ -157,9 +157,9 @@ class Flink:
                     self.url = url
                     return answer
             unreachable = all(isinstance(answer, requests.RequestException) for answer in answers)
-            if len(self._urls) == 1 or unreachable or time.monotonic() >= deadline:
+            if len(self._urls) == 1 or unreachable or clock.monotonic() >= deadline:
                 return answers[0]
-            time.sleep(_POLL_S)
+            clock.sleep(_POLL_S)
 
     def jobs(self) -> list[FlinkJob]:
         """All jobs that the cluster lists, ended ones included, the newest first."""

@@ -23,13 +23,13 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any
 from uuid import uuid4
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.config.kept_rules import KeptRules
 from surecount.config.stored import config_of as config_of  # a released name
@@ -382,4 +382,4 @@ def hash_of(content: Any) -> str:
 
 def now_ms() -> int:
     """The time now in ms since 1970."""
-    return time.time_ns() // 1_000_000
+    return clock.now_ms()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -14,8 +13,9 @@ from types import FrameType
 from typing import Any
 
 import numpy as np
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from confluent_kafka import KafkaError, KafkaException, Message
 
+from surecount import clock
 from surecount.config import Kafka, Pathway, Pipeline, format_duration
 from surecount.errors import SurecountError
 from surecount.generator import bad, schemas
@@ -118,7 +118,7 @@ def generate(
     """
     pipeline.check_lists_topics("generate")
     stop = stop or threading.Event()
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     pathways = _chosen(pipeline, options.pathway)
     encoder = schemas.encoder_for(pipeline, options)
     run = schemas.plan_for(pipeline, options, now_ms, encoder)
@@ -136,7 +136,7 @@ def generate(
     late_at_end = 0
     ways = _Pathways(pipeline, raw) if options.spool is None else ToSpool(options.spool)
     batches = Batches(pipeline, layout, kinds, options, encoder)
-    began = time.monotonic()
+    began = clock.monotonic()
     with _interrupts_set(stop):
         for records in _paced(run, options, ways.poll):
             if stop.is_set():
@@ -164,7 +164,7 @@ def generate(
         bad={kind_.name: counts[index] for index, kind_ in enumerate(kinds) if counts[index]},
         sent={pathway.name: counts.total() for pathway in pathways},
         rejected={reason: count for reason, count in reasons.items() if count},
-        elapsed_s=time.monotonic() - began,
+        elapsed_s=clock.monotonic() - began,
         expected=None if counts[ON_TIME] + counts[LATE] < run.events else expected(run, tally),
         notes=run.notes,
         filtered={name: count + tombstones for name, count in filtered.counts.items()},
@@ -240,7 +240,7 @@ class _Pathways:
 def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterator[Records]:
     """Yield slices of the records: at once, or with a rate those whose send times are in the last ``pace_ms``."""
     chances = Chances.of(options)
-    began = time.monotonic()
+    began = clock.monotonic()
     for records in stream(run, chances):
         if options.rate is None:
             yield from (records.cut(slice(i, i + _SLICE)) for i in range(0, len(records), _SLICE))
@@ -250,7 +250,7 @@ def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterat
         due = np.ceil(due_ms / options.pace_ms) * options.pace_ms / 1_000
         first = 0
         while first < len(records):
-            elapsed = time.monotonic() - began
+            elapsed = clock.monotonic() - began
             last = min(first + _SLICE, int(np.searchsorted(due, elapsed, side="right")))
             if last > first:
                 yield records.cut(slice(first, last))
@@ -280,7 +280,7 @@ class _Sender:
             "error_cb": self._on_error,
         }
         try:
-            self._producer = Producer(config, logger=clients.log)
+            self._producer = clients.producer(config)
         except KafkaException as error:
             raise SurecountError(
                 f"an idempotent producer does not accept kafka.properties: {clients.reason(error)}",

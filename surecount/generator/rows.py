@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.encoders.encoder import Encoder
 from surecount.engine.spec import Place
@@ -110,7 +110,7 @@ class Batches:
         if not self._skew_ms:
             return 0
         off = (records.event % self._layout.plan.keys % 3 - 1) * self._skew_ms
-        return time.time_ns() // 1_000_000 + off
+        return clock.now_ms() + off
 
 
 class PathwayTopics:

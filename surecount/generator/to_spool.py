@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
 from uuid import uuid4
 
 import requests
 
+from surecount import clock
 from surecount.errors import SurecountError
 from surecount.generator.rows import Batch
 
@@ -35,8 +35,8 @@ class ToSpool:
 
     def _request(self, body: bytes, parameters: dict[str, int]) -> None:
         headers = {"Content-Type": "application/x-ndjson", "Idempotency-Key": str(uuid4())}
-        deadline, problem = time.monotonic() + _ACCEPTED_S, ""
-        while time.monotonic() < deadline:
+        deadline, problem = clock.monotonic() + _ACCEPTED_S, ""
+        while clock.monotonic() < deadline:
             try:
                 answer = self._session.post(self._address, body, params=parameters, headers=headers, timeout=_ANSWER_S)
             except requests.RequestException as error:
@@ -47,12 +47,12 @@ class ToSpool:
                 problem = answer.text.strip()
                 if answer.status_code not in _NOT_NOW:
                     break
-            time.sleep(_PAUSE_S)
+            clock.sleep(_PAUSE_S)
         raise SurecountError(f"the spool at {self._address} has not accepted events: {problem}", exit_code=1)
 
     def poll(self, timeout_s: float) -> None:
         """Wait."""
-        time.sleep(timeout_s)
+        clock.sleep(timeout_s)
 
     def flush(self) -> None:
         """Do nothing: the spool has accepted all events."""

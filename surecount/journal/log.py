@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import getpass
-import time
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TypedDict
 
+from surecount import clock
 from surecount.journal.entries import Close, Entry, EventId, Origin, Recount, Span, Void
 
 
@@ -32,7 +32,7 @@ class Journal:
             by = getpass.getuser()
         except (KeyError, OSError):  # in a container, a user may have no name
             by = ""
-        return Head(number=len(self.entries) + 1, at=time.time_ns() // 1_000_000, by=by)
+        return Head(number=len(self.entries) + 1, at=clock.now_ms(), by=by)
 
     def before(self, number: int) -> Journal:
         """The journal as the entry with this number has found it."""

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from typing import IO, Any
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from confluent_kafka import KafkaError, KafkaException, Message
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -52,7 +52,7 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
     settings = {"enable.idempotence": True, "acks": "all", "delivery.timeout.ms": _TIMEOUT_S * 1000}
     count = size = 0
     try:
-        producer = Producer({**clients.properties(pipeline.kafka), **settings}, logger=clients.log)
+        producer = clients.producer({**clients.properties(pipeline.kafka), **settings})
         while not errors and (part := text.read(PART_BYTES)):
             producer.produce(topic, gzip.compress(part, 6, mtime=0), _key(digest, count), 0, on_delivery=delivered)
             count, size = count + 1, size + len(part)

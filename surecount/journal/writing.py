@@ -7,13 +7,13 @@ transaction of the others. So what a command finds after it has connected still 
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import TypeVar
 
 from confluent_kafka import KafkaException
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.journal import topics
@@ -112,7 +112,7 @@ def retried(attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:
             return attempt()
         except OvertakenError as error:
             on_note(f"{error.message}; planning again")
-            time.sleep(random.uniform(0, number))
+            clock.sleep(random.uniform(0, number))
     return attempt()
 
 
@@ -120,7 +120,7 @@ class _Transaction:
     """A producer that gives up when it has made no progress for a while."""
 
     def __init__(self, pipeline: Pipeline, on_produced: Callable[[], object]) -> None:
-        self._deadline = time.monotonic() + _PATIENCE_S
+        self._deadline = clock.monotonic() + _PATIENCE_S
         # No limit of the client: the topics have one.
         settings = {"message.max.bytes": 256 << 20, "transaction.timeout.ms": _timeout_ms(pipeline)}
         self.producer = TransactionalProducer(
@@ -132,20 +132,20 @@ class _Transaction:
         try:
             self.producer.transact(self._paced(records, last), [])
         except BaseException:
-            self._deadline = time.monotonic() + _GRACE_S
+            self._deadline = clock.monotonic() + _GRACE_S
             with suppress(SurecountError):
                 self.producer.abort()
             raise
 
     def _paced(self, records: Iterable[Record], last: Record) -> Iterator[Record]:
         for record in records:
-            self._deadline = time.monotonic() + _PATIENCE_S
+            self._deadline = clock.monotonic() + _PATIENCE_S
             yield record
-        self._deadline = time.monotonic() + _PATIENCE_S
+        self._deadline = clock.monotonic() + _PATIENCE_S
         yield last
 
     def _check_deadline(self, why: str) -> None:
-        if time.monotonic() >= self._deadline:
+        if clock.monotonic() >= self._deadline:
             raise SurecountError(f"gave up after {_PATIENCE_S:g} s: {why or 'no answer'}", _AGAIN, exit_code=1)
 
 

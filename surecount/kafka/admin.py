@@ -12,7 +12,6 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
-    AdminClient,
     AlterConfigOpType,
     ConfigEntry,
     ConfigResource,
@@ -91,7 +90,7 @@ class Admin:
                 reported.append(error)
 
         config: dict[str, Any] = {**clients.properties(self._kafka), "error_cb": note}
-        self._client, self._timeout_s = AdminClient(config, logger=clients.log), timeout_s
+        self._client, self._timeout_s = clients.admin(config), timeout_s
 
     @_retried
     def metadata(self, names: Iterable[str] = ()) -> Any:

@@ -1,11 +1,15 @@
-"""What all Kafka clients share: properties, log and error texts."""
+"""Kafka's clients, their properties and their error texts. No other module makes one, so a simulation can."""
 
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import lru_cache
+from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import Consumer as Consumer  # other modules name the type
+from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
 from surecount.config import Kafka
@@ -13,13 +17,37 @@ from surecount.errors import SurecountError
 from surecount.kafka.security import for_librdkafka
 
 log = logging.getLogger("surecount.kafka")
-"""Pass this to every confluent client (``logger=log``); otherwise librdkafka writes to stderr."""
+"""The log of all clients. Without it, librdkafka writes to stderr."""
 # Without a handler, Python prints warnings to stderr.
 log.addHandler(logging.NullHandler())
 
 # Enough for a broker to restart, or for its partitions to get new leaders.
 TIMEOUT_S = 8.0
 _PROPERTIES = "https://github.com/confluentinc/librdkafka/blob/master/CONFIGURATION.md"
+
+
+@dataclass(frozen=True)
+class Makers:
+    """What makes each kind of client, from librdkafka's properties and a ``logger``."""
+
+    consumer: Callable[..., Consumer]
+    producer: Callable[..., Producer]
+    admin: Callable[..., AdminClient]
+
+
+in_use = Makers(Consumer, Producer, AdminClient)
+
+
+def consumer(config: Mapping[str, Any]) -> Consumer:
+    return in_use.consumer(dict(config), logger=log)
+
+
+def producer(config: Mapping[str, Any]) -> Producer:
+    return in_use.producer(dict(config), logger=log)
+
+
+def admin(config: Mapping[str, Any]) -> AdminClient:
+    return in_use.admin(dict(config), logger=log)
 
 
 def properties(kafka: Kafka) -> dict[str, str]:
@@ -55,7 +83,7 @@ def _check_properties(items: tuple[tuple[str, str], ...]) -> None:
 
 def _config_error(config: dict[str, str]) -> str | None:
     try:
-        AdminClient(dict(config), logger=log)
+        admin(config)
     except KafkaException as error:
         return reason(error)
     return None

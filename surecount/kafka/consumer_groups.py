@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 
-from confluent_kafka import Consumer, KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients
+from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import lacks_right, unauthorized
 from surecount.kafka.rights import Right
 from surecount.waiting import wait_until
@@ -25,7 +26,7 @@ def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], met
     if not offsets:
         return
     config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
-    consumer = Consumer(config, logger=clients.log)
+    consumer = clients.consumer(config)
     try:
         wanted = [ClientPartition(*topic_partition, offset, metadata) for topic_partition, offset in offsets.items()]
         found = consumer.commit(offsets=wanted, asynchronous=False)
@@ -76,7 +77,7 @@ def asking(
     """
     wanted = [ClientPartition(*topic_partition) for topic_partition in topic_partitions]
     config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
-    consumer = Consumer(config, logger=clients.log)
+    consumer = clients.consumer(config)
     try:
         yield partial(_ask, kafka, group, consumer, wanted)
     finally:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator
 
 from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import topics
@@ -27,15 +27,15 @@ def first_records(kafka: Kafka, names: Iterable[str], *, most_bytes: int, patien
     consumer = open_consumer(kafka, error_cb=lambda _: None, **settings)
     try:
         consumer.assign([ClientPartition(*partition, low) for partition, low in starts.items()])
-        unfinished, last_s = {*starts}, time.monotonic()
-        while unfinished and most_bytes > 0 and time.monotonic() - last_s < patience_s:
+        unfinished, last_s = {*starts}, clock.monotonic()
+        while unfinished and most_bytes > 0 and clock.monotonic() - last_s < patience_s:
             if (message := consumer.poll(0.1)) is None:
                 continue
             if (error := message.error()) is None:
                 headers = dict(message.headers() or ()).values()
                 most_bytes -= sum(len(part or b"") for part in (message.key(), message.value(), *headers))
                 yield message
-                last_s = time.monotonic()
+                last_s = clock.monotonic()
             elif error.code() == KafkaError._PARTITION_EOF:
                 unfinished -= {(message.topic(), message.partition())}
             elif not error.retriable():

@@ -10,13 +10,13 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclBinding,
     AclOperation,
     AclPermissionType,
-    AdminClient,
     ResourcePatternType,
     ResourceType,
 )
 
 from surecount.config import Kafka
 from surecount.errors import SurecountError
+from surecount.kafka import clients
 from surecount.kafka.rights import Kind, Right
 from surecount.kafka.security import for_librdkafka
 
@@ -53,7 +53,7 @@ def grant(as_admin: Kafka, rights: Iterable[Right], principal: str) -> None:
     """
     wanted = list({binding: None for right in rights for binding in bindings(right, principal)})
     config: dict[str, Any] = for_librdkafka(as_admin)
-    admin = AdminClient(config)
+    admin = clients.admin(config)
     for binding, future in admin.create_acls(wanted, request_timeout=_TIMEOUT_S).items():
         try:
             future.result(timeout=2 * _TIMEOUT_S)

@@ -6,18 +6,19 @@ and the position, or neither. `surecount send` and `surecount spool` send in thi
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from confluent_kafka import Consumer, KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients, consumer_groups
 from surecount.kafka.admin import NoBrokerError
+from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
 from surecount.kafka.topic_rules import Topic
@@ -111,7 +112,7 @@ def _consumer(kafka: Kafka, group: str, isolation: str) -> Iterator[Consumer]:
         "enable.auto.commit": False,
         "isolation.level": isolation,
     }
-    consumer = Consumer(config, logger=clients.log)
+    consumer = clients.consumer(config)
     try:
         yield consumer
     finally:
@@ -168,7 +169,7 @@ class PositionedProducer:
 
     def start(self) -> OffsetAndMetadata | None:
         """Fence earlier producers of this name, abort their open transaction, and return the committed position."""
-        self._deadline = time.monotonic() + self._give_up_s
+        self._deadline = clock.monotonic() + self._give_up_s
         try:
             self._committed = self._connect()
         except (KafkaException, EndedError) as error:
@@ -184,14 +185,14 @@ class PositionedProducer:
 
     def send(self, records: Sequence[Record], end: OffsetAndMetadata) -> None:
         """Commit records and the position after them, or raise EndedError."""
-        self._deadline = time.monotonic() + self._give_up_s
+        self._deadline = clock.monotonic() + self._give_up_s
         try:
             while not self._try_transaction(records, end):
                 self._producer.pause()
         except RecordRefusedError:
             raise
         except EndedError:
-            self._deadline = time.monotonic() + _GRACE_S
+            self._deadline = clock.monotonic() + _GRACE_S
             with suppress(EndedError):
                 self._producer.abort()
             raise
@@ -241,7 +242,7 @@ class PositionedProducer:
 
     def _check_deadline(self, reason: str) -> None:
         """Raise EndedError when the deadline has passed; ``reason`` is the last error."""
-        now = time.monotonic()
+        now = clock.monotonic()
         if self._stopped():
             self._deadline = min(self._deadline, now + _GRACE_S)
         if now >= self._deadline:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import groupby
 
-from confluent_kafka import Consumer, KafkaError, Message
+from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.kafka.alignment import Run
+from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition
 
 _BATCH_BYTES = 8 << 20
@@ -31,10 +32,10 @@ def read_ranges(
     the errors that do not pass, and has to raise.
     """
     left = {partition: end for partition, (begin, end) in ranges.items() if begin < end}
-    most, heard = _MAX_BATCH, time.monotonic()
+    most, heard = _MAX_BATCH, clock.monotonic()
     consumer.assign([ClientPartition(*partition, ranges[partition][0]) for partition in left])
     while left:
-        on_poll(time.monotonic() - heard, left)
+        on_poll(clock.monotonic() - heard, left)
         before = {*left}
         batch = consumer.consume(most, 0.002 if is_sample else 0.02)
         for partition, messages in _by_partition(batch):
@@ -47,7 +48,7 @@ def read_ranges(
             if records:
                 most = most if is_sample else max(1, min(_MAX_BATCH, _BATCH_BYTES // (len(records[0]) + 1)))
                 yield Run(partition, records)
-        heard = time.monotonic() if batch else heard
+        heard = clock.monotonic() if batch else heard
         if done := before - left.keys():
             consumer.incremental_unassign([ClientPartition(*partition) for partition in done])
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from itertools import groupby
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
 
 from confluent_kafka import (
-    Consumer,
     KafkaError,
     KafkaException,
     Message,
@@ -18,8 +16,11 @@ from confluent_kafka import (
     TopicPartition as ClientPartition,
 )
 
+from surecount import clock
 from surecount.errors import SurecountError
+from surecount.kafka import clients
 from surecount.kafka.alignment import Pacer, Run
+from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import AUDIT_GROUP, Right
@@ -105,7 +106,7 @@ def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
     ``settings`` are further properties of librdkafka. Raises SurecountError for invalid ones in the pipeline file.
     """
     try:
-        return Consumer(consumer_config(kafka, **settings))
+        return clients.consumer(consumer_config(kafka, **settings))
     except KafkaException as error:
         raise SurecountError(
             f"kafka.properties: {error.args[0].str()}", "use property names and values of librdkafka"
@@ -176,12 +177,12 @@ class TopicReader:
         """
         if (run := self._pacer.release()) is not None:
             return [run]
-        began, before = time.monotonic(), len(self._unfinished)
+        began, before = clock.monotonic(), len(self._unfinished)
         runs = self._runs(self._consumer.consume(self._max_records, wait_s))
         if runs or len(self._unfinished) < before:
             self._idle_s = 0.0
         else:
-            self._idle_s += time.monotonic() - began
+            self._idle_s += clock.monotonic() - began
             if self._idle_s > self._timeout_s and self._unfinished:
                 raise self._stalled()
         admitted = self._pacer.admit(runs)

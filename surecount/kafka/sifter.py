@@ -12,14 +12,16 @@ import pickle
 import select
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import IO, Any, NoReturn, cast
 
-from confluent_kafka import Consumer, Message
+from confluent_kafka import Message
 
+from surecount import clock
+from surecount.kafka import clients
 from surecount.kafka.alignment import Run
+from surecount.kafka.clients import Consumer
 from surecount.kafka.needles import sift
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.ranges import read_ranges
@@ -56,8 +58,8 @@ class Sifter:
 
     def answer(self, on_poll: Callable[[], object]) -> list[Run] | None:
         """Wait for the records that have a needle. None if the process has ended, or takes too long."""
-        deadline = time.monotonic() + _PATIENCE_S
-        while self.process and (answers := self.process.stdout) and time.monotonic() < deadline:
+        deadline = clock.monotonic() + _PATIENCE_S
+        while self.process and (answers := self.process.stdout) and clock.monotonic() < deadline:
             if _is_readable(answers, _POLL_S):
                 try:
                     found = pickle.load(answers)
@@ -149,7 +151,7 @@ def main() -> None:
     gc.disable()  # records make no cycles
     questions, answers = sys.stdin.buffer, sys.stdout.buffer
     try:
-        consumer = Consumer(pickle.load(questions))
+        consumer = clients.consumer(pickle.load(questions))
         while True:
             pickle.dump(_sifted(consumer, *pickle.load(questions)), answers)
             answers.flush()

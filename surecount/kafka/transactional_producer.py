@@ -9,7 +9,6 @@ Two bugs of librdkafka could block a caller forever:
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -17,9 +16,10 @@ from queue import Empty, SimpleQueue
 from threading import Thread
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from confluent_kafka import KafkaError, KafkaException, Message
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients
@@ -124,7 +124,7 @@ class TransactionalProducer:
         """
         while True:
             try:
-                self._producer = Producer(self._config, logger=clients.log)
+                self._producer = clients.producer(self._config)
             except KafkaException as error:
                 raise SurecountError(
                     f"a transactional producer cannot use these kafka.properties: {clients.reason(error)}"
@@ -225,13 +225,13 @@ class TransactionalProducer:
                 outcome.put(error)
 
         Thread(target=call, daemon=True).start()
-        stuck = time.monotonic() + self._stuck_s
+        stuck = clock.monotonic() + self._stuck_s
         while True:
             try:
                 error = outcome.get(timeout=_STEP_S)
             except Empty:
                 self._check_patience(self._reason)
-                if time.monotonic() >= stuck:
+                if clock.monotonic() >= stuck:
                     raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "Kafka's client is stuck")) from None
             else:
                 if error is not None:

@@ -13,9 +13,9 @@ from pathlib import Path
 from types import MappingProxyType
 
 from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
 
 from surecount.errors import SurecountError
+from surecount.kafka import clients
 from surecount.local import jvm
 from surecount.local.layout import BROKER_JARS, BROKER_LOGGING, Layout
 from surecount.local.ports import HOST, answers
@@ -203,7 +203,7 @@ def in_service(
     if not answers(port, host):
         return False  # faster than the client's own attempts
     # At log level 2 (critical), the client does not report brokers that are not up yet.
-    admin = AdminClient({**client, "bootstrap.servers": f"{host}:{port}", "log_level": 2})
+    admin = clients.admin({**client, "bootstrap.servers": f"{host}:{port}", "log_level": 2})
     try:
         return number in admin.list_topics(timeout=timeout_s).brokers
     except KafkaException:

@@ -13,12 +13,12 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from types import MappingProxyType
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.local import processes, python_workers
@@ -177,7 +177,7 @@ class Stack:
         Data of an earlier ``up`` in the folder is used again. Raises StackRunsError if a supervisor runs here. Raises
         SurecountError for problems that the user can mend; then, as after Ctrl-C, nothing runs.
         """
-        started = time.monotonic()
+        started = clock.monotonic()
         _check_counts(brokers, taskmanagers, slots)
         if ha and not flink:
             raise SurecountError("--ha needs Flink, but --no-flink is given", "leave one of them out")
@@ -293,7 +293,7 @@ class Stack:
             self._check_nothing_died()
             for name in sorted(waiting & ready_names(self._layout, stack, timeout_s=1.0)):
                 waiting.discard(name)
-                on_ready(name, time.monotonic() - started)
+                on_ready(name, clock.monotonic() - started)
             return not waiting
 
         wait_until(

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
 import psutil
 
+from surecount import clock
 from surecount.kafka.security import for_librdkafka
 from surecount.local import flink, kafka, monitoring, processes, secure, zookeeper
 from surecount.local.layout import Layout
@@ -156,7 +156,7 @@ def _process_status(
 
 def _uptime_s(process: psutil.Process) -> float | None:
     try:
-        return max(0.0, time.time() - process.create_time())
+        return max(0.0, clock.now_s() - process.create_time())
     except psutil.NoSuchProcess:
         return None
 

@@ -14,13 +14,13 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from types import FrameType
 
 import psutil
 
+from surecount import clock
 from surecount.errors import SurecountError
 from surecount.local import processes
 from surecount.local.layout import Layout
@@ -109,7 +109,7 @@ class Supervisor:
     def _check(self, child: Child) -> bool:
         """Start a process, or handle its exit. Returns whether something changed."""
         if child.process is None:
-            if time.monotonic() < child.start_at:
+            if clock.monotonic() < child.start_at:
                 return False
             self._start(child)
             return True
@@ -128,7 +128,7 @@ class Supervisor:
             shutil.rmtree(scratch)
         scratch.mkdir(parents=True)
         environ = {**processes.stack_environment(self._layout.root, spec.name), **spec.env}
-        child.started, child.since = time.monotonic(), time.time()
+        child.started, child.since = clock.monotonic(), clock.now_s()
         try:
             with Path(spec.output).open("ab") as output:
                 child.process = subprocess.Popen(
@@ -171,10 +171,10 @@ class Supervisor:
         self._plan_restart(child)
 
     def _plan_restart(self, child: Child) -> None:
-        now = time.monotonic()
+        now = clock.monotonic()
         child.deaths = 1 if now - child.started > HEALTHY_AFTER_S else child.deaths + 1
         delay_s = restart_delay_s(child.deaths)
-        child.start_at, child.since = now + delay_s, time.time()
+        child.start_at, child.since = now + delay_s, clock.now_s()
         child.restarts += 1
         log.info("%s will be restarted in %g s", child.spec.name, delay_s)
 

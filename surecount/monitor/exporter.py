@@ -10,7 +10,6 @@ import gc
 import socket
 import sys
 import threading
-import time
 import traceback
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -21,7 +20,7 @@ from typing import Any, Self
 from prometheus_client import CollectorRegistry, MetricsHandler
 from prometheus_client.core import GaugeMetricFamily
 
-from surecount import config
+from surecount import clock, config
 from surecount.audit.follow.state import Status, status_of
 from surecount.doctor import gather
 from surecount.doctor.facts import Facts
@@ -70,20 +69,20 @@ class Watch:
         self._backup_ms: int | None = None
         self._problems: Collection[str] = ()
         # One attribute, so that readers in other threads see samples and their time together.
-        self._last: tuple[float, Samples] = (time.monotonic(), {COLLECTED: {(self.pipeline.name,): 0.0}})
+        self._last: tuple[float, Samples] = (clock.monotonic(), {COLLECTED: {(self.pipeline.name,): 0.0}})
 
     def samples(self, fresh_s: float) -> Samples:
         """The samples of the last collection. If it ended more than ``fresh_s`` seconds ago, only its time."""
         at_s, samples = self._last
-        return samples if time.monotonic() - at_s <= fresh_s else {COLLECTED: samples[COLLECTED]}
+        return samples if clock.monotonic() - at_s <= fresh_s else {COLLECTED: samples[COLLECTED]}
 
     def is_fresh(self, fresh_s: float) -> bool:
         """Whether the last collection, or the start, was at most ``fresh_s`` seconds ago."""
-        return time.monotonic() - self._last[0] <= fresh_s
+        return clock.monotonic() - self._last[0] <= fresh_s
 
     def collect(self, *, wait: bool = False) -> None:
         """Collect once. Costly facts are left out while another pipeline gathers them, unless ``wait``."""
-        began = time.monotonic()
+        began = clock.monotonic()
         problems = self._read_file()
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
         try:
@@ -98,7 +97,7 @@ class Watch:
             self._snapshots[job] = max(at_ms, self._snapshots.get(job, 0))
         kept_for = headrooms(facts)
         audit = self._look_for_audit(problems)
-        now = time.monotonic()
+        now = clock.monotonic()
         found = Collected(facts, self._costly, kept_for, self._snapshots, self._backup_ms, audit, now - began)
         self._last = (now, collect(found))
         blind = (broken(self._costly) if self._costly else {}) | broken(facts)
@@ -115,7 +114,7 @@ class Watch:
                 self._tell({"collection": traceback.format_exc()})
             # Kafka's admin clients are in reference cycles. Without this, their threads and connections pile up.
             gc.collect()
-            ended.wait(every_s)
+            clock.wait(ended, every_s)
 
     def _read_file(self) -> dict[str, str]:
         """Read the pipeline file again. Returns a problem if it is not usable, and keeps the last version."""

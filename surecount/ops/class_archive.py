@@ -10,12 +10,9 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
-from confluent_kafka import Producer
-
-from surecount import config
+from surecount import clock, config
 from surecount.flink.bounded import wait_for_end
 from surecount.flink.rest import Flink
 from surecount.kafka import clients, topics
@@ -69,8 +66,8 @@ def _run_a_job(stack: Stack, file: Path) -> None:
     pipeline = config.load(file)
     topics.ensure_source(pipeline, 1)
     topics.ensure_outputs(pipeline)
-    producer = Producer(clients.properties(pipeline.kafka))
-    for value in (json.dumps({"ts": time.time_ns() // 1_000_000, "k": "a"}), "rejected"):
+    producer = clients.producer(clients.properties(pipeline.kafka))
+    for value in (json.dumps({"ts": clock.now_ms(), "k": "a"}), "rejected"):
         producer.produce("archive.in", value)
     producer.flush()
     environment = stack.flink_env()

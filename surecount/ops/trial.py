@@ -11,7 +11,6 @@ import pickle
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
@@ -20,6 +19,7 @@ from typing import NamedTuple
 import numpy as np
 import pyarrow as pa
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.engine import failures
 from surecount.engine.decode import Batch, Decoder
@@ -84,7 +84,7 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
 
 
 def _batch(samples: Sequence[Sample], first_topic: str) -> Batch:
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     headers = [[header for header in sample.headers if not header[0].startswith(PREFIX)] for sample in samples]
     envelopes = Envelopes(
         pa.array([sample.key for sample in samples], pa.binary()),

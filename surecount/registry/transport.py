@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import ssl
-import time
 from base64 import b64encode
 from functools import cached_property
 from http.client import HTTPException, HTTPResponse
@@ -12,7 +11,7 @@ from typing import Any, NamedTuple
 from urllib import request
 from urllib.error import URLError
 
-from surecount import credentials
+from surecount import clock, credentials
 from surecount.errors import SurecountError
 from surecount.foreign_text import visible
 from surecount.registry.schemas import Registry, UnavailableError
@@ -98,7 +97,7 @@ class Transport:
         if body is not None:
             headers["Content-Type"] = _MEDIA_TYPE
         asked = request.Request(url, None if body is None else json.dumps(body).encode(), headers)
-        deadline = time.monotonic() + timeout_s
+        deadline = clock.monotonic() + timeout_s
         with self._opener.open(asked, timeout=timeout_s) as response:
             answer = Answer(response.status, _json(_body(response, deadline)))
         if answer.error_code:  # a server may repeat what it was sent
@@ -127,7 +126,7 @@ def _body(response: HTTPResponse, deadline: float) -> bytes:
         body += chunk
         if len(body) > _MAX_ANSWER_BYTES:
             return b""
-        if time.monotonic() > deadline:
+        if clock.monotonic() > deadline:
             raise TimeoutError
     return bytes(body)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
@@ -13,6 +12,7 @@ import orjson
 import pyarrow as pa
 from confluent_kafka import Message
 
+from surecount import clock
 from surecount.engine import arrow_columns, failures, reasons
 from surecount.engine.decode import Batch, Columns, Decoder
 from surecount.engine.envelopes import Envelopes
@@ -51,10 +51,10 @@ class EventIds:
         """Return the id of each record, or None if it has none that can be read."""
         if not self._fields:
             return [*_split(of_origins(record.stated_origin for record in records))]
-        ids = self._decoded(self._only_ids, records, [_now_ms()] * len(records))
+        ids = self._decoded(self._only_ids, records, [clock.now_ms()] * len(records))
         # Filtered events may have another id than the events of their record that count, or none.
         if self._has_events and (rows := [row for row, found in enumerate(ids) if found is None]):
-            again = self._decoded(self._all_rules, [records[row] for row in rows], [_now_ms()] * len(rows))
+            again = self._decoded(self._all_rules, [records[row] for row in rows], [clock.now_ms()] * len(rows))
             for row, found in zip(rows, again, strict=True):
                 ids[row] = found
         return ids
@@ -133,14 +133,10 @@ def _plain_columns(messages: Sequence[Message], fields: Sequence[Field]) -> list
     return columns
 
 
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
-
-
 def replayed_ms(record: Reject) -> int:
     """Return the Kafka timestamp that ingest sees after a replay."""
     if record.reason == reasons.KAFKA_TIMESTAMP or not record.header("timestamp"):
-        return _now_ms()
+        return clock.now_ms()
     return stated_ms(record)
 
 

@@ -9,16 +9,16 @@ count are left out (:mod:`surecount.rejects.duplicates`), and so are void and re
 from __future__ import annotations
 
 import json
-import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.errors import SurecountError
 from surecount.journal.log import Journal
@@ -125,7 +125,7 @@ def replay(
         # From here on, a recount or void can commit only by ending this replay: they share the transactional id.
         journal = read_journal(pipeline, if_allowed=True) if dry_run else read_decided(pipeline)
         ranges = committed_ranges(pipeline)
-        evidence = Evidence(pipeline, time.time_ns() // 1_000_000, forgotten)
+        evidence = Evidence(pipeline, clock.now_ms(), forgotten)
         positions = _Positions(pipeline, ranges, evidence, settled=not dry_run)
 
         def record_of(reject: Reject) -> Record:
@@ -273,7 +273,7 @@ class _Positions:
             "enable.auto.commit": False,
             "isolation.level": self._isolation,
         }
-        consumer = Consumer(config, logger=clients.log)
+        consumer = clients.consumer(config)
         failure: list[str] = []
 
         def committed() -> list[ClientPartition]:
@@ -323,16 +323,16 @@ class _Transactions:
             try:
                 self._producer.transact(records, offsets)
             except BaseException:
-                self._deadline = time.monotonic() + _GRACE_S
+                self._deadline = clock.monotonic() + _GRACE_S
                 with suppress(SurecountError):
                     self._producer.abort()
                 raise
 
     def _begin(self) -> None:
-        self._deadline = time.monotonic() + _TIMEOUT_S
+        self._deadline = clock.monotonic() + _TIMEOUT_S
 
     def _check_deadline(self, why: str) -> None:
-        if time.monotonic() >= self._deadline:
+        if clock.monotonic() >= self._deadline:
             raise SurecountError(f"gave up after {_TIMEOUT_S:g} s: {why or 'no answer'}")
 
     @contextmanager

@@ -10,7 +10,6 @@ import os
 import select
 import stat
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -18,6 +17,7 @@ from hashlib import blake2b
 from itertools import islice
 from pathlib import Path
 
+from surecount import clock
 from surecount.encoders.values import MisfitError
 from surecount.errors import SurecountError
 from surecount.kafka.line_records import BLANK, key_of, value_of
@@ -319,10 +319,10 @@ def chunks(
             else:
                 chunk.blank += 1
             if not chunk.lines:
-                due = time.monotonic() + _CHUNK_S
+                due = clock.monotonic() + _CHUNK_S
             chunk.lines.append(line)
             chunk.size += len(line)
-        if chunk.lines and (chunk.is_full or stopped() or time.monotonic() >= due):
+        if chunk.lines and (chunk.is_full or stopped() or clock.monotonic() >= due):
             yield chunk
             chunk = Chunk(chunk.end)
         if stopped():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import secrets
-import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field
@@ -15,6 +14,7 @@ from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
 
+from surecount import clock
 from surecount.config import Pathway, Pipeline, format_duration
 from surecount.config.names import FieldPath
 from surecount.encoders.encoder import Encoder, Writing, encoder_of
@@ -179,10 +179,10 @@ def send(
             size = None if options.file is None else source.input.size
             on_progress(summary.records if size is None else summary.position - options.starts_at, size)
 
-        began = time.monotonic()
+        began = clock.monotonic()
         with stop.deferred():
             unsent = _send_all(producer, source.input, start, topic, options, stop, sent, encoder)
-        summary.elapsed_s = time.monotonic() - began
+        summary.elapsed_s = clock.monotonic() - began
         summary.stopped_by = stop.number
         if unsent is not None and not stop():
             raise _failure(unsent, options, run_id)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka.positioned_producer import EndedError
@@ -21,7 +21,7 @@ def abandon(pipeline: Pipeline, spool: str) -> SpoolPosition:
     known = positions(pipeline)
     if (last := known.get(spool)) is None:
         raise SurecountError(f"no spool {spool!r} has sent to {pipeline.name}", f"known: {', '.join(known) or 'none'}")
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = clock.now_ms()
     if last.state in ("running", None) and not last.is_silent(now_ms):
         raise SurecountError(f"spool {spool} has just sent to Kafka", "stop it, or try again in half a minute")
     for pathway in pipeline.pathways:

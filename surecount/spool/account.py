@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from surecount import clock
 from surecount.errors import SurecountError
 from surecount.spool.aside import Aside
 from surecount.spool.folder import Folder, Identity
@@ -45,7 +45,7 @@ def account(reader: Reader, end: int, size: int, aside: Aside) -> Account:
         lost=aside.lost,
         waiting=max(0, end - position),
         bytes=size,
-        oldest_s=max(0.0, time.time() - found.at_ms / 1000) if isinstance(found, Chunk) else 0.0,
+        oldest_s=max(0.0, clock.now_s() - found.at_ms / 1000) if isinstance(found, Chunk) else 0.0,
     )
 
 

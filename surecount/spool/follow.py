@@ -5,13 +5,13 @@ from __future__ import annotations
 import errno
 import os
 import re
-import time
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections import deque
 from collections.abc import Callable, Iterator
 from hashlib import blake2b
 from pathlib import Path
 
+from surecount.clock import monotonic
 from surecount.kafka.line_records import BLANK
 from surecount.spool.events import FilePosition
 
@@ -38,7 +38,7 @@ class Follower:
         path: Path,
         position: FilePosition | None,
         on_problem: Callable[[str], object],
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = monotonic,
     ) -> None:
         self._path, self._position, self._tell, self._clock = path, position, on_problem, clock
         self._file = -1

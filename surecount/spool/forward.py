@@ -7,7 +7,6 @@ Transactions without events are heartbeats, and mark a clean stop. By them, othe
 from __future__ import annotations
 
 import threading
-import time
 import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -15,6 +14,7 @@ from dataclasses import replace
 
 from confluent_kafka import KafkaError
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka.positioned_producer import EndedError, OffsetAndMetadata, RecordRefusedError
@@ -111,11 +111,11 @@ class Forwarder:
 
         It also waits for the first attempt to connect, so that a short run can mark its stop.
         """
-        deadline = time.monotonic() + timeout_s
-        while time.monotonic() < deadline and self._thread.is_alive():
+        deadline = clock.monotonic() + timeout_s
+        while clock.monotonic() < deadline and self._thread.is_alive():
             if self._has_tried and self.position >= self._log.end:
                 break
-            time.sleep(0.05)
+            clock.sleep(0.05)
         return self.position >= self._log.end
 
     def _forward(self) -> None:
@@ -172,10 +172,10 @@ class Forwarder:
         self._route, self._has_tried = route, True
         better = self.routes[: self.routes.index(route)]
         reader = self._log.reader(self.position)
-        pace = Pace(time.monotonic(), self._log.requests, self._log.end)
+        pace = Pace(clock.monotonic(), self._log.requests, self._log.end)
         try:
             while not self._stopping.is_set() and all(other.breaker.wait_s() for other in better):
-                began = time.monotonic()
+                began = clock.monotonic()
                 found = reader.read(pace.most_events(began, self._log.requests, self._log.end))
                 if isinstance(found, Chunk):
                     self._send_chunk(route, found)
@@ -190,7 +190,7 @@ class Forwarder:
                 self.problem = ""
                 route.breaker.succeeded()
                 if not isinstance(found, Chunk) or len(found.events) < MOST_EVENTS:
-                    self._stopping.wait(began + _GATHER_S - time.monotonic())
+                    self._stopping.wait(began + _GATHER_S - clock.monotonic())
         finally:
             reader.close()
 
@@ -230,7 +230,7 @@ class Forwarder:
     def _commit(self, route: Route, records: Sequence[Record], position: int) -> None:
         assert route.producer is not None
         route.producer.send(records, self._offset_and_metadata(position, "running"))
-        self._committed_s = time.monotonic()
+        self._committed_s = clock.monotonic()
 
     def _put_aside(self, number: int, event: Event, reason: str) -> None:
         if number not in self.aside:
@@ -275,7 +275,7 @@ class Forwarder:
 
     def _offset_and_metadata(self, position: int, state: State) -> OffsetAndMetadata:
         """A position with the spool's account at this time, for the audit and the doctor."""
-        now_ms, aside = time.time_ns() // 1_000_000, self.aside
+        now_ms, aside = clock.now_ms(), self.aside
         reached = SpoolPosition(
             self._spool, self._run, position, self._log.end, aside.refused, aside.lost, now_ms, state,
             dismissed(self._log.folder) if aside.refused else 0,
@@ -283,13 +283,13 @@ class Forwarder:
         return reached.offset_and_metadata
 
     def _save_if_due(self, *, is_exact: bool) -> None:
-        if time.monotonic() - self._saved_s >= _SAVE_S and (not is_exact or not self._known.is_exact):
+        if clock.monotonic() - self._saved_s >= _SAVE_S and (not is_exact or not self._known.is_exact):
             self._save(is_exact=is_exact)
 
     def _save(self, *, is_exact: bool) -> None:
         """Save the position, and delete the segments before it."""
         self._known = replace(self._known, position=self.position, is_exact=is_exact)
-        self._saved_s = time.monotonic()
+        self._saved_s = clock.monotonic()
         try:
             self._known.save(self._log.folder)
         except OSError as error:

@@ -6,7 +6,6 @@ It is a plain ASGI application, because a framework would take more time than al
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +15,7 @@ from typing import Any
 
 import orjson
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.hosts import is_this_machine
@@ -155,7 +155,7 @@ class Application:
         done: Callable[[Answer], object],
     ) -> int:
         """Append the events of a body. Returns their number; without any, ``done`` is not called."""
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = clock.now_ms()
         given = parse_query(query)
         if given.topic is not None and given.topic not in self._topics:
             raise RequestError(f"topic {given.topic!r} is none of {', '.join(self._topics)}", "name one of them", 404)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hmac
 import math
 import os
-import time
 from codecs import BOM_UTF8
 from collections import OrderedDict
 from collections.abc import Callable
@@ -13,6 +12,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from surecount.clock import monotonic
 from surecount.errors import SurecountError
 
 _READ_AGAIN_S = 1.0
@@ -34,7 +34,7 @@ class Tokens:
     if the file has no token at the start.
     """
 
-    def __init__(self, file: str | None, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, file: str | None, clock: Callable[[], float] = monotonic) -> None:
         self._file, self._clock = Path(os.path.expandvars(file)) if file else None, clock
         self._read_s = -math.inf
         self._tokens: list[bytes] = []
@@ -74,7 +74,7 @@ def _tokens(file: Path) -> list[bytes]:
 class Rates:
     """The events that each client address may send in a second; None for no limit."""
 
-    def __init__(self, most: int | None, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, most: int | None, clock: Callable[[], float] = monotonic) -> None:
         self._most, self._clock = most, clock
         self._clients: OrderedDict[str, tuple[float, float]] = OrderedDict()
 

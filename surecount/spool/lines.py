@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import select
 import threading
-import time
 from codecs import BOM_UTF8
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from queue import SimpleQueue
 
+from surecount import clock
 from surecount.errors import SurecountError
 from surecount.kafka.line_records import BLANK
 from surecount.spool.events import Entry, Event, FilePosition
@@ -76,7 +76,7 @@ class Lines:
     def _follow(self, path: Path) -> None:
         """Read a file, and what replaces it."""
         follower = Follower(path, self._log.file_position(str(path)), self._on_problem)
-        unfinished, since_s = follower.unfinished, time.monotonic()
+        unfinished, since_s = follower.unfinished, clock.monotonic()
         while not self._stopping.is_set():
             try:
                 found = follower.read()
@@ -85,8 +85,8 @@ class Lines:
                 self._report(f"{path}: {error.strerror}; the spool keeps trying")
             else:
                 if follower.unfinished != unfinished:
-                    unfinished, since_s = follower.unfinished, time.monotonic()
-                self._report(_unfinished(path, unfinished) if time.monotonic() - since_s >= UNFINISHED_S else "")
+                    unfinished, since_s = follower.unfinished, clock.monotonic()
+                self._report(_unfinished(path, unfinished) if clock.monotonic() - since_s >= UNFINISHED_S else "")
             if found is None:
                 self._stopping.wait(_POLL_S)
             elif not self._accept(*found):
@@ -111,7 +111,7 @@ class Lines:
         answers: SimpleQueue[Answer] = SimpleQueue()
         while True:
             try:
-                self._log.append(Entry(events, time.time_ns() // 1_000_000, file=position), answers.put)
+                self._log.append(Entry(events, clock.now_ms(), file=position), answers.put)
                 answer = answers.get()
             except SurecountError as error:
                 answer = error

@@ -8,12 +8,12 @@ from __future__ import annotations
 import os
 import shutil
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from errno import EDQUOT, EFBIG, EMFILE, ENFILE, ENOSPC
 from typing import Literal
 
+from surecount import clock
 from surecount.errors import SurecountError
 from surecount.spool.events import Entry, FilePosition, encode
 from surecount.spool.folder import HEAD, HEAD_BYTES, VERSION, Folder, moved, sync_folder
@@ -110,7 +110,7 @@ class Log:
                 raise SurecountError("the spool stops")
             if self._unsent_bytes + self._waiting_bytes + len(payload) > self._max_bytes:
                 raise FullError(f"the spool has reached its limit of {self._max_bytes:,} bytes")
-            if time.monotonic() < self._full_until_s:
+            if clock.monotonic() < self._full_until_s:
                 raise FullError("the disk is full")
             self._waiting.append(_Waiting(len(entry.events), entry.request, entry.file, payload, done))
             self._waiting_bytes += len(payload)
@@ -194,7 +194,7 @@ class Log:
                 self._write_new(new)
         except FullError as full:
             # A copy of a request in this group is not on disk either.
-            self._full_until_s = time.monotonic() + _LOOK_AGAIN_S
+            self._full_until_s = clock.monotonic() + _LOOK_AGAIN_S
             lost = {one.request for one in new}
             return [full if one.request in lost else "known" for one in waiting]
         return answers

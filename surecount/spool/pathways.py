@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import gc
-import time
 from collections.abc import Callable, Mapping
 
 from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
 
+from surecount import clock
 from surecount.breaker import Breaker
 from surecount.config import Pathway, Pipeline
 from surecount.errors import SurecountError
@@ -69,7 +68,7 @@ class Route:
     def answers(self) -> bool:
         """Whether the cluster answers soon."""
         try:
-            AdminClient({**clients.properties(self.kafka)}, logger=clients.log).list_topics(timeout=_ANSWER_S)
+            clients.admin({**clients.properties(self.kafka)}).list_topics(timeout=_ANSWER_S)
         except KafkaException:
             return False
         return True
@@ -116,7 +115,7 @@ class Route:
     def refusal(self, record: Record) -> str:
         """Why Kafka will refuse a record, by the topic's settings; empty if it will not."""
         topic, value, key = self._topics[record.topic], record.value or b"", record.key or b""
-        ahead_ms = record.timestamp_ms - time.time_ns() // 1_000_000
+        ahead_ms = record.timestamp_ms - clock.now_ms()
         for setting, off_ms in (("after", ahead_ms), ("before", -ahead_ms)):
             if topic.timestamp_type == "CreateTime" and off_ms > int(
                 topic.config.get(f"message.timestamp.{setting}.max.ms", off_ms)

@@ -15,7 +15,6 @@ jobs on a real cluster.
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -24,7 +23,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount import config, pipelines
+from surecount import clock, config, pipelines
 from surecount.config import Pipeline
 from surecount.encoders.encoder import Writing, with_schema_file
 from surecount.engine import result_blocks, times
@@ -76,7 +75,7 @@ class Record:
         of_time = replace(spec, aggregates=(), event_id=(), checks=(), where=(), decode=None)
         columns, _ = Decoder(of_time)(_batch(self, -1, ""))
         ms = int(columns.filtered_ms.max(initial=-1))
-        return ms if times.is_time(ms) else time.time_ns() // 1_000_000
+        return ms if times.is_time(ms) else clock.now_ms()
 
 
 def _encoded(content: bytes | str | None) -> bytes | None:

@@ -10,7 +10,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import KafkaError, Message, Producer
+from confluent_kafka import KafkaError, Message
 
 from surecount import config
 from surecount.audit import Report, audit
@@ -92,7 +92,7 @@ def _send(pipeline: Pipeline, sent: Sequence[Record]) -> None:
         if error is not None:
             refused.append(error.str())
 
-    producer = Producer(clients.properties(pipeline.kafka), logger=clients.log)
+    producer = clients.producer(clients.properties(pipeline.kafka))
     spec, topic = pipeline.spec(), pipeline.pathways[0].topics[0]
     for record in sent:
         headers = [*record.headers.items()]

@@ -7,7 +7,6 @@ import select
 import socket
 import sqlite3
 import threading
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -18,7 +17,7 @@ import psycopg
 from sqlalchemy import Connection, Engine, NullPool, create_engine, event
 from sqlalchemy.exc import DisconnectionError, SQLAlchemyError
 
-from surecount import config
+from surecount import clock, config
 from surecount.errors import SurecountError
 from surecount.view.places import url_of
 from surecount.view.sqlite_functions import register
@@ -211,15 +210,15 @@ def _set(scope: str, settings: Mapping[str, object]) -> str:
 
 def _switch_to_wal(connection: sqlite3.Connection) -> None:
     """If several views do this at once to a new file, SQLite refuses some without waiting for the lock."""
-    until_s = time.monotonic() + _CONNECT_S
+    until_s = clock.monotonic() + _CONNECT_S
     while True:
         try:
             connection.execute("PRAGMA journal_mode = WAL")
             return
         except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > until_s:
+            if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or clock.monotonic() > until_s:
                 raise
-        time.sleep(0.01)
+        clock.sleep(0.01)
 
 
 def _limit(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: float) -> threading.Timer:

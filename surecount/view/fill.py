@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -16,10 +15,11 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Self
 
-from confluent_kafka import Consumer, KafkaError, Message
+from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
+from surecount import clock
 from surecount.breaker import Breaker
 from surecount.config import Pipeline
 from surecount.engine.headers import PREFIX
@@ -27,6 +27,7 @@ from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin, MissingError, NoBrokerError
+from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import TopicReader, offset_of, open_consumer, partition_of
 from surecount.kafka.refusals import check_allowed
@@ -126,7 +127,7 @@ class Session:
             return False
         # Only when the last ends are reached. A view that stays a little behind would never reach the newest ones.
         has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
-        if has_reached and time.monotonic() - self._looked_s >= _LOOK_EVERY_S:
+        if has_reached and clock.monotonic() - self._looked_s >= _LOOK_EVERY_S:
             self._look()
         with rare_garbage_collection():
             is_written = self._write(messages)
@@ -176,9 +177,9 @@ class Session:
 
     def _read(self) -> list[Message]:
         found: list[Message] = []
-        size, until = 0, time.monotonic() + _BATCH_S
+        size, until = 0, clock.monotonic() + _BATCH_S
         while self._assigned is None and len(found) < _BATCH_RECORDS and size < _BATCH_BYTES:
-            if (left := until - time.monotonic()) <= 0:
+            if (left := until - clock.monotonic()) <= 0:
                 break
             for message in self._consumer.consume(1_000, min(left, 0.1)):
                 if (error := message.error()) is None:
@@ -204,7 +205,7 @@ class Session:
 
     def _look(self) -> None:
         """Note where the topics end at present, by the database's clock."""
-        self._looked_s = time.monotonic()
+        self._looked_s = clock.monotonic()
         now_ms = self.store.clock_ms()
         partitions = [ClientPartition(*one) for one in self.positions]
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
@@ -272,13 +273,13 @@ class Session:
         """Delete old windows, once a minute, or at once if there are more."""
         keep_ms = self._pipeline.view.keep
         closed = max((one.closed_until or "" for one in self.positions.values()), default="")
-        if keep_ms is None or not closed or time.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
+        if keep_ms is None or not closed or clock.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
             return
         # A drained job closes windows that end in the future.
         newest = min(closed, format_ms(self.store.clock_ms()))
         before = moment_of(datetime.fromisoformat(newest) - timedelta(milliseconds=keep_ms))
         if not self.store.expire(before):
-            self._expired_s = time.monotonic()
+            self._expired_s = clock.monotonic()
 
 
 def _read_results(
@@ -326,7 +327,7 @@ def fill(
             reported.add(type(error))
             tell(f"{error.message}; {then}")
 
-    while not ended.wait(breaker.wait_s()):
+    while not clock.wait(ended, breaker.wait_s()):
         if breaker.wait_s():
             continue
         try:
@@ -343,7 +344,7 @@ def fill(
             tell_once(error, "reading the positions again")
         except (NoBrokerError, MissingError, WaitTimeoutError) as error:
             tell_once(error, "trying again")
-            ended.wait(_KAFKA_RETRY_S)
+            clock.wait(ended, _KAFKA_RETRY_S)
 
 
 def fill_once(pipeline: Pipeline, database: Database) -> list[Missing]:

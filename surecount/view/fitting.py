@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-
+from surecount import clock
 from surecount.engine import window_bounds
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, Aggregate
 from surecount.errors import SurecountError
@@ -30,7 +29,7 @@ def check_span(aggregate: Aggregate, unit: str, zone: str, since: str | None, un
                 f"group by {' or '.join(windows.spans)}, or add an aggregate with shorter windows",
             )
         return
-    last = ms_of(until) - 1 if until else ms_of(since) + _YEAR_MS if since else time.time_ns() // 1_000_000
+    last = ms_of(until) - 1 if until else ms_of(since) + _YEAR_MS if since else clock.now_ms()
     check_range(aggregate, unit, zone, ms_of(since) if since else last - _YEAR_MS, last)
 
 

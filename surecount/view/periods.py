@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.journal.entries import Close
 from surecount.journal.log import Journal
@@ -54,7 +54,7 @@ class Periods:
 
     def listed(self) -> list[dict[str, Any]]:
         """The periods as JSON, the oldest first. Empty if this user may not read the journal. Raises SurecountError."""
-        if time.monotonic() - self._read_s > _FRESH_S:
+        if clock.monotonic() - self._read_s > _FRESH_S:
             self._read(if_allowed=True)
         return [summary(close) | {"aggregates": [*close.aggregates]} for close in self._journal.periods.values()]
 
@@ -99,7 +99,7 @@ class Periods:
 
     def _read(self, *, if_allowed: bool = False) -> Journal:
         with _from_kafka():
-            self._journal, self._read_s = read_journal(self._pipeline, if_allowed=if_allowed), time.monotonic()
+            self._journal, self._read_s = read_journal(self._pipeline, if_allowed=if_allowed), clock.monotonic()
         return self._journal
 
     def _kept(self, close: Close, query: Query) -> Loaded:

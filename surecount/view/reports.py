@@ -11,12 +11,12 @@ import os
 import re
 import socket
 import threading
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, Self
 
+from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka import consumer_groups
@@ -152,7 +152,7 @@ class Reporter:
 
     def __init__(self, pipeline: Pipeline, store: str, database: str) -> None:
         self._pipeline, self._group = pipeline, group_of(pipeline.name, store)
-        now_ms = _now_ms()
+        now_ms = clock.now_ms()
         self._report = Report(store, database, "running", now_ms, now_ms, view=f"{socket.gethostname()}:{os.getpid()}")
         self._positions: Positions = {}
         self._missing: Sequence[Missing] | None = None
@@ -188,14 +188,14 @@ class Reporter:
         self._set("down", reason)
 
     def _set(self, state: State, reason: str) -> None:
-        since_ms = self._report.since_ms if state == self._report.state else _now_ms()
+        since_ms = self._report.since_ms if state == self._report.state else clock.now_ms()
         self._report = replace(self._report, state=state, since_ms=since_ms, reason=reason)
         self._due.set()
 
     def _run(self) -> None:
         is_last = False
         while not is_last:
-            self._due.wait(EVERY_S)
+            clock.wait(self._due, EVERY_S)
             self._due.clear()
             is_last = self._is_ended
             with suppress(SurecountError):  # nobody can read reports without Kafka, and the next one has it all
@@ -204,7 +204,7 @@ class Reporter:
     def _send(self) -> None:
         positions, missing = self._positions, self._missing  # in this order: no gap before a position is left out
         report = replace(
-            self._report, at_ms=_now_ms(), missing=sum(one.lost for one in missing or ()),
+            self._report, at_ms=clock.now_ms(), missing=sum(one.lost for one in missing or ()),
             began_late=any(one.is_before_start for one in missing or ()),
         )  # fmt: skip
         if report.state == "running":
@@ -231,7 +231,3 @@ class Reporter:
 def _oldest(times: Sequence[int | None]) -> int | None:
     """The first of some times; None if one is unknown."""
     return None if None in times else min((at for at in times if at is not None), default=None)
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

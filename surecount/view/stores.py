@@ -6,12 +6,12 @@ The alternate one gets the same records as the primary one, so nothing has to be
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Self
 
+from surecount import clock
 from surecount.breaker import Breaker, State
 from surecount.config import Pipeline
 from surecount.view.database import Database
@@ -83,10 +83,10 @@ class Filling:
 
     def __exit__(self, *_: object) -> None:
         self.ended.set()
-        until_s = time.monotonic() + _END_S
+        until_s = clock.monotonic() + _END_S
         for thread in self._threads:
             # A thread that is cut off leaves an open transaction, which the database rolls back.
-            thread.join(max(0, until_s - time.monotonic()))
+            thread.join(max(0, until_s - clock.monotonic()))
 
     def wait(self) -> None:
         """Wait until a database cannot be filled any more, and raise the reason."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from surecount import clock
 from surecount.audit.adjustments.log import Log
 from surecount.audit.adjustments.proof import HIDDEN, Proof, prove
 from surecount.audit.books.differences import Difference, Kind
@@ -66,14 +66,14 @@ class Entries:
     def _prove(
         self, versions: Mapping[str, Sequence[ConfigVersion]], again: Mapping[str, int], now_ms: int
     ) -> list[str]:
-        state, began, read = self._recount().journal, time.monotonic(), self._outputs_read()
+        state, began, read = self._recount().journal, clock.monotonic(), self._outputs_read()
         proof = prove(
             self._pipeline, self._log, versions, has_adjustments=False, proven=state.proven, is_part=True, again=again
         )
         self._recount().report_all(proof.found.differences)
         if proof.books is None:
             return []
-        took_ms = round((time.monotonic() - began) * 1000)
+        took_ms = round((clock.monotonic() - began) * 1000)
         state.paused_until = now_ms + took_ms + max(_PAUSE_MS, _PAUSE_FACTOR * took_ms)
         self._watch(proof, again, has_read_more=self._outputs_read() != read)
         new = proof.journal.entries[state.proven :]

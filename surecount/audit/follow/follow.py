@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import gc
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from surecount import clock
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.differences import Difference
 from surecount.audit.follow.entries import Entries
@@ -98,7 +98,7 @@ class Follower:
         self._problem = ""
         self._notes: list[str] = []
         self._saved: object = None
-        self._saved_at = time.monotonic()
+        self._saved_at = clock.monotonic()
         self.pause_s = 0.0
         """How long to wait before the next step, so that saving does not take most of the time."""
 
@@ -107,25 +107,25 @@ class Follower:
 
         If Kafka does not answer or the job commits nothing, tries again. Raises SurecountError for other problems.
         """
-        followed_at = time.monotonic()
+        followed_at = clock.monotonic()
 
         def follow() -> None:
             nonlocal followed_at
             self._attempt(self._follow, on_problem)
             # Kafka's admin clients are in reference cycles. Without this, their threads and connections pile up.
             gc.collect()
-            followed_at = time.monotonic()
+            followed_at = clock.monotonic()
 
         def follow_at_times() -> None:
-            if time.monotonic() - followed_at > max(_TURN_S, self.pause_s):
+            if clock.monotonic() - followed_at > max(_TURN_S, self.pause_s):
                 follow()
 
         self._log.on_batch = follow_at_times
         while True:
             follow()
             if not self._problem:
-                self._attempt(lambda: self.check_journal(time.time_ns() // 1_000_000), on_problem)
-            time.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
+                self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
+            clock.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
 
     def _attempt(self, work: Callable[[], None], on_problem: Callable[[str], None]) -> None:
         try:
@@ -252,7 +252,7 @@ class Follower:
         read_given_up(given_up, self._open_reader, recount)
 
     def _save_at_times(self, done: int, total: int) -> None:
-        if time.monotonic() - self._saved_at > _SAVE_EVERY_S:
+        if clock.monotonic() - self._saved_at > _SAVE_EVERY_S:
             self._save(behind=total - done)
 
     def _save(self, behind: int) -> None:
@@ -264,13 +264,13 @@ class Follower:
         of_journal = journal.voided, sum(journal.adjustments.values()), journal.proven, journal.unproven
         status = Status(*of_job, state.filtered, *of_journal)
         self._on_progress(Progress(status, replace(found, notes=tuple(notes))))
-        began = time.monotonic()
+        began = clock.monotonic()
         content = dict(state.positions), state.windows, state.differences, state.unjudged, asdict(journal)
         if content != self._saved:
             self._store.save(state)
             self._saved = content
         self._store.save_status(status)
-        self._saved_at = time.monotonic()
+        self._saved_at = clock.monotonic()
         self.pause_s = _PAUSE_PER_SAVE * (self._saved_at - began)
 
     def _open_topics(self, ranges: Ranges) -> Reader:

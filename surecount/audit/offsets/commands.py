@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import open_consumer, partition_of
@@ -24,10 +24,10 @@ def held_by_commands(kafka: Kafka, stable: Mapping[TopicPartition, int], timeout
 
     The record at such an offset is the first one of the oldest open transaction.
     """
-    unseen, deadline = set(stable), time.monotonic() + timeout_s
+    unseen, deadline = set(stable), clock.monotonic() + timeout_s
     with closing(open_consumer(kafka, **_UNCOMMITTED)) as consumer:
         consumer.assign([ClientPartition(*topic_partition, offset) for topic_partition, offset in stable.items()])
-        while unseen and time.monotonic() < deadline:
+        while unseen and clock.monotonic() < deadline:
             if (message := consumer.poll(0.1)) is None or message.topic() is None:
                 continue
             if (topic_partition := (message.topic() or "", partition_of(message))) in unseen:

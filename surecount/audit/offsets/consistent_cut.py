@@ -7,7 +7,6 @@ Or unless the open transaction of a command holds an LSO back, and hides what th
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
+from surecount import clock
 from surecount.audit.offsets.commands import held_by_commands
 from surecount.errors import SurecountError
 from surecount.kafka.admin import Admin, NoBrokerError
@@ -168,7 +168,7 @@ def _bounded_cut(job: _Job, timeout_s: float) -> Cut:
 def _running_cut(job: _Job, stage: Stage, timeout_s: float) -> Cut:
     first = job.sample()
     samples: list[Sample] = []
-    unchanged_since = time.monotonic()
+    unchanged_since = clock.monotonic()
     # The offsets of a job with a checkpoint every second never stay the same for a whole second.
     poll_s = min(_STABLE_S, max(0.1, stage.checkpoint_ms / 3_000))
 
@@ -181,11 +181,11 @@ def _running_cut(job: _Job, stage: Stage, timeout_s: float) -> Cut:
         samples.append(now)
         last = samples[-2] if len(samples) > 1 else None
         if last is None or (now.committed, now.outputs.stable) != (last.committed, last.outputs.stable):
-            unchanged_since = time.monotonic()
+            unchanged_since = clock.monotonic()
             return None
         if now.unread():
             # The offsets no longer move: the job is not running, or has nothing to read.
-            is_stopped = time.monotonic() - unchanged_since > patience_s and not now.outputs.undecided()
+            is_stopped = clock.monotonic() - unchanged_since > patience_s and not now.outputs.undecided()
             return _cut(now, now.read_through(), quiet=True, notes=[]) if is_stopped else None
         if not now.committed:
             # Without offsets and outputs, the job has not completed its first checkpoint yet.
@@ -235,7 +235,7 @@ def _cut(sample: Sample, source_end: Offsets, *, quiet: bool, notes: list[str]) 
         quiet,
         tuple(notes),
         sample.unread(),
-        time.time_ns() // 1_000_000,
+        clock.now_ms(),
     )
 
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import importlib
-import time
 from collections.abc import Callable
 from threading import current_thread, main_thread
 from typing import Any, TypeVar
 
+from surecount import clock
 from surecount.audit.records import reasons
 from surecount.audit.records.reasons import RejectedError
 from surecount.errors import Retry, SurecountError
@@ -22,14 +22,14 @@ _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 2.0
 
 def retried(call: Callable[[], _T]) -> _T:
     """Call until it does not raise Retry. After ``PATIENCE_S``, raises NoAnswerError: an outage is no verdict."""
-    deadline, pause_s = time.monotonic() + PATIENCE_S, _FIRST_PAUSE_S
+    deadline, pause_s = clock.monotonic() + PATIENCE_S, _FIRST_PAUSE_S
     while True:
         try:
             return call()
         except Retry as error:
-            if time.monotonic() >= deadline:
+            if clock.monotonic() >= deadline:
                 raise _gave_up(error) from error
-        time.sleep(pause_s)
+        clock.sleep(pause_s)
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
 
 

@@ -5,7 +5,6 @@ The audit of the jobs holds results and corrections against the input. So both t
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -14,6 +13,7 @@ from itertools import islice
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Any
 
+from surecount import clock
 from surecount.audit.books.differences import NAMED, Difference
 from surecount.audit.books.report import Report, ViewBooks
 from surecount.audit.offsets.consistent_cut import Cut
@@ -124,7 +124,7 @@ class TableAudit:
 
     def report(self, opened: Open) -> Report:
         """Compare a database with the records up to its own positions. Raises SurecountError."""
-        began = time.monotonic()
+        began = clock.monotonic()
         merged = {one.name for one in self._pipeline.spec().aggregates if one.others}
         while True:
             with TemporaryFile() as file:
@@ -145,7 +145,7 @@ class TableAudit:
         books = ViewBooks(contents.store, contents.database, compared.rows_found, reading.since, count)
         return Report(
             pipeline=self._pipeline.name, books=(), differences=(*listed[:NAMED], *others[:NAMED]),
-            difference_count=count, rejected_by_reason={}, notes=(), seconds=time.monotonic() - began, views=(books,),
+            difference_count=count, rejected_by_reason={}, notes=(), seconds=clock.monotonic() - began, views=(books,),
         )  # fmt: skip
 
     def _look_at(self, opened: Open, parts: frozenset[int], merged: Collection[str]) -> list[Difference]:
@@ -209,7 +209,7 @@ class TableAudit:
         """The first offset of each partition, and up to which end windows may have lost records to retention."""
         names = [self._pipeline.topics.results, self._pipeline.topics.corrections]
         ranges = topics.offsets(self._pipeline.kafka, names)
-        cut = Cut({}, ranges, quiet=True, notes=(), at_ms=time.time_ns() // 1_000_000)
+        cut = Cut({}, ranges, quiet=True, notes=(), at_ms=clock.now_ms())
         deleted_ms = max(first_appended(cut, self._open).values(), default=NEVER)
         return {at: begin for at, (begin, _) in ranges.items()}, stored_time(self._evidence.latest(deleted_ms))
 

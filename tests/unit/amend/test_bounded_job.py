@@ -50,8 +50,8 @@ class Cluster:
 def _no_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each look at the clock takes 10 s."""
     clock = SimpleNamespace(monotonic=count(0, 10).__next__, sleep=lambda _: None)
-    monkeypatch.setattr(bounded_job, "time", clock)
-    monkeypatch.setattr(counting, "time", clock)
+    monkeypatch.setattr(bounded_job, "clock", clock)
+    monkeypatch.setattr(counting, "clock", clock)
     monkeypatch.setattr(BoundedJob, "_submit", lambda *_: None)
 
 

@@ -92,7 +92,7 @@ def test_measures_are_shown_over_all_keys_on_the_local_clock_and_distinct_counts
 def test_adjustments_are_not_counted_as_corrections(monkeypatch: pytest.MonkeyPatch) -> None:
     values = [b'{"count":1,"late_by_ms":4}', *[b'{"count":-1,"late_by_ms":0,"adjustment":{"id":"void-1"}}'] * 2]
     batches = iter([[Message(topic="shop.corrections", value=value) for value in values]])
-    monkeypatch.setattr(watch, "Consumer", lambda _: Mock(consume=lambda *_: next(batches, [])))
+    monkeypatch.setattr(watch.clients, "consumer", lambda _: Mock(consume=lambda *_: next(batches, [])))
     watched = watch.Watch(SHOP, Mock(running=lambda _: None))
     wait_until(lambda: watched.poll(0.01) or "2 adjustments" in printed(watched.view())[-1], 120, "the records")
     assert printed(watched.view())[-1].endswith("1 corrections, 0 rejects, 2 adjustments")

@@ -146,7 +146,7 @@ def test_status_has_a_problem_if_a_job_cannot_be_checked(bad_ledger):
 
 def test_status_has_no_problem_after_a_hiccup(bad_ledger, monkeypatch):
     flink, file = bad_ledger
-    monkeypatch.setattr(hiccups, "time", SimpleNamespace(sleep=lambda _: file.unlink()))
+    monkeypatch.setattr(hiccups, "clock", SimpleNamespace(sleep=lambda _: file.unlink()))
     assert [found.problems for found in health.of_jobs(flink)] == [()]
 
 

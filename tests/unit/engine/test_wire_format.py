@@ -252,7 +252,7 @@ def test_only_a_subtask_with_recent_rejects_ends_a_long_wait(registry, monkeypat
         now[0] += seconds
         registry.fault = registry.fault if now[0] < 400 else None
 
-    monkeypatch.setattr(patience.time, "monotonic", lambda: now[0])
+    monkeypatch.setattr(patience.clock, "monotonic", lambda: now[0])
     monkeypatch.setattr(patience.patiently, "__defaults__", (sleep, None))
     function = DecodeAndCombine("job", spec_of(registry), (SourceTopic("", "in"),), event_times.OfRecords())
     record_batches.opened(function)._uncommitted_s = 600

@@ -89,7 +89,7 @@ def test_the_client_waits_for_a_new_leader(pair: Pair, monkeypatch: pytest.Monke
     def elected(_seconds: float) -> None:
         second.status = 200
 
-    monkeypatch.setattr(rest.time, "sleep", elected)
+    monkeypatch.setattr(rest.clock, "sleep", elected)
     assert Flink(f"{first.url},{second.url}").state("j") == "RUNNING"
     assert len(second.requests) == 2
 
@@ -124,7 +124,7 @@ def none_running(first: JobManager, second: JobManager) -> str:
 def test_the_client_does_not_wait_if_no_leader_can_be_expected(
     pair: Pair, monkeypatch: pytest.MonkeyPatch, urls: Callable[[JobManager, JobManager], str], message: str
 ) -> None:
-    monkeypatch.setattr(rest.time, "sleep", no_waiting)
+    monkeypatch.setattr(rest.clock, "sleep", no_waiting)
     with pytest.raises(SurecountError, match=message):
         Flink(urls(*pair)).state("j")
 
