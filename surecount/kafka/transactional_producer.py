@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from queue import Empty, SimpleQueue
 from threading import Thread
 from typing import Any
 
@@ -215,28 +214,25 @@ class TransactionalProducer:
 
     def _call_in_thread(self, step: Callable[[float], object]) -> None:
         """Call ``step`` in a thread, and abandon the thread if it is stuck."""
-        outcome: SimpleQueue[Exception | None] = SimpleQueue()
+        errors: list[Exception] = []
 
         def call() -> None:
             try:
                 step(_STEP_S)
-                outcome.put(None)
             except Exception as error:  # noqa: BLE001 - raised below
-                outcome.put(error)
+                errors.append(error)
 
-        Thread(target=call, daemon=True).start()
+        thread = Thread(target=call, daemon=True)
+        thread.start()
         stuck = clock.monotonic() + self._stuck_s
-        while True:
-            try:
-                error = outcome.get(timeout=_STEP_S)
-            except Empty:
-                self._check_patience(self._reason)
-                if clock.monotonic() >= stuck:
-                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "Kafka's client is stuck")) from None
-            else:
-                if error is not None:
-                    raise _unwrapped(error)
-                return
+        thread.join(_STEP_S)
+        while thread.is_alive():
+            self._check_patience(self._reason)
+            if clock.monotonic() >= stuck:
+                raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "Kafka's client is stuck"))
+            thread.join(_STEP_S)
+        if errors:
+            raise _unwrapped(errors[0])
 
 
 def _unwrapped(error: Exception) -> Exception:
