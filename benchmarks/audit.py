@@ -18,10 +18,10 @@ from surecount import config
 from surecount.audit import audit
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Store
-from surecount.audit.offsets.consistent_cut import find_cut
-from surecount.audit.offsets.stages import aggregate_stage
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
+from surecount.history.cuts.consistent_cut import find_cut
+from surecount.history.cuts.stages import aggregate_stage
 
 CASES = {
     "usage": [Events(count, keys=1_000, per_window=1_000, shape="usage") for count in (1_000_000, 10_000_000)],

@@ -28,9 +28,9 @@ from surecount.config import Pipeline
 from surecount.engine import times
 from surecount.errors import SurecountError
 from surecount.generator.options import Options
+from surecount.history.ledger import history
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
-from surecount.ops.history import history
 from surecount.ops.life import Life
 from surecount.ops.upgrade import Upgrade
 from surecount.waiting import wait_until

@@ -6,7 +6,7 @@ Workers import this package, so all that needs other libraries is imported when 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from surecount import released_names
+from surecount import _released, released_names
 from surecount.engine.batchwise import batchwise as batchwise
 from surecount.errors import Retry as Retry
 from surecount.errors import SurecountError as SurecountError
@@ -15,6 +15,7 @@ from surecount.settings import *  # noqa: F403  # generated: a type for each tab
 
 __version__ = "0.3.0"
 
+_released.install()
 released_names.install()
 
 if TYPE_CHECKING:

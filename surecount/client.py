@@ -161,8 +161,8 @@ class Client:
         """
         from surecount.audit import audit
         from surecount.flink.rest import Flink
+        from surecount.history.ledger import assumed_history, history
         from surecount.ops.clusters import flink_url
-        from surecount.ops.history import assumed_history, history
 
         try:
             past = history(self._pipeline, Flink(flink_url(self._directory, self._flink)))
@@ -405,8 +405,8 @@ class Client:
         from surecount.amend.void import Voiding
         from surecount.amend.void_request import request
         from surecount.flink.rest import Flink
+        from surecount.history.ledger import history
         from surecount.ops.clusters import flink_url
-        from surecount.ops.history import history
 
         if isinstance(ids, str) or isinstance(origins, str):
             raise SurecountError("ids and origins are lists", 'write void(["e-1"], reason=…)')

@@ -6,8 +6,8 @@ When code is superseded, it moves to a module here, and its old module passes th
 
     __getattr__ = _released.names(window_log="Appended Merged WindowLog")
 
-A module that is superseded as a whole stays at its old place, as a docstring and these two lines. Any layer may import
-this package, but none may import its modules. It travels with the code of a job, for users' functions.
+A module that moves, or is superseded as a whole, needs no file at its old place, but a line in :data:`MOVED`. Any layer
+may import this package, but none may import its modules. It travels with the code of a job, for users' functions.
 """
 
 from __future__ import annotations
@@ -16,7 +16,43 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
+from importlib.abc import Loader
+from importlib.machinery import ModuleSpec
+from types import ModuleType
 from typing import Any
+
+MOVED = {
+    "surecount.amend.alignment": "surecount.history.cuts.alignment",
+    "surecount.amend.closed_until": "surecount.history.cuts.closed_until",
+    "surecount.amend.cut": "surecount._released.amend_cut",
+    "surecount.amend.deleted_outputs": "surecount._released.amend_deleted_outputs",
+    "surecount.amend.progress": "surecount._released.amend_progress",
+    "surecount.amend.recount_runs": "surecount.history.runs",
+    "surecount.audit.offsets.commands": "surecount.history.cuts.consistent_cut",
+    "surecount.audit.offsets.consistent_cut": "surecount.history.cuts.consistent_cut",
+    "surecount.audit.offsets.event_time_limits": "surecount.history.deletions.event_time_limits",
+    "surecount.audit.offsets.stages": "surecount.history.cuts.stages",
+    "surecount.audit.offsets.topic_identity": "surecount.history.deletions.topic_identity",
+    "surecount.explain.log": "surecount.history.log",
+    "surecount.kafka.first_records": "surecount.history.log",
+    "surecount.ops.history": "surecount.history.ledger",
+}
+"""Each released module that has no file any more, and the module that has all its names."""
+
+
+class _MovedModules(Loader):
+    """Makes each old name in :data:`MOVED` a second name of the new module."""
+
+    def find_spec(self, name: str, *_: object, **__: object) -> ModuleSpec | None:
+        return ModuleSpec(name, self) if name in MOVED else None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(MOVED[module.__name__])
+
+
+def install() -> None:
+    """Let programs import moved modules. It comes first, since an upgrade in place may leave an old file behind."""
+    sys.meta_path.insert(0, _MovedModules())
 
 
 def names(**homes: str) -> Callable[[str], Any]:

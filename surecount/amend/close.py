@@ -7,23 +7,25 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from surecount.amend.cut import take_cut
-from surecount.amend.deleted_outputs import deleted_outputs
 from surecount.amend.period_rows import FromView, from_kafka, from_view
-from surecount.amend.progress import finished_run
+from surecount.amend.recount_range import kept_from
 from surecount.amend.void import settle
+from surecount.amend.weights import Weights
 from surecount.audit import audit
 from surecount.audit.view.tables import Contents, Open
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.ledger import finished_run
+from surecount.history.versions import History
 from surecount.journal.entries import Close, Cut
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_parts, write_statement
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.journal.writing import append, retried
 from surecount.kafka.reader import DeletedError
-from surecount.ops.history import History
 from surecount.periods.bounds import Period, RefusedError, check_closed, check_fits, check_same, shown
 from surecount.periods.shapes import shape_of
 from surecount.periods.statement import Draft, summary
@@ -87,7 +89,7 @@ class Closer:
             return Closed(known, False)
         self.on_step("waiting for the jobs")
         cut = take_cut(
-            pipeline, flink=self.flink, history=self.history, spans=period.spans, timeout_s=self.timeout_s,
+            pipeline, Weights, flink=self.flink, history=self.history, spans=period.spans, timeout_s=self.timeout_s,
             on_note=self.on_note, on_wait=self.on_step,
         )  # fmt: skip
         check_closed(pipeline, period, cut.closed_until)
@@ -109,7 +111,7 @@ class Closer:
         def has_all() -> bool:
             deleted = deleted_outputs(self.pipeline, cut, journal, self.history)
             windows = zip(period.spans, period.aggregates, strict=True)
-            return not any(deleted.touches(span, aggregate.window) for span, aggregate in windows)
+            return all(kept_from(deleted, span, aggregate.window) == span.begin for span, aggregate in windows)
 
         self.on_step("reading results")
         with closing(Draft(period.aggregates)) as draft:

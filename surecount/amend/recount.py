@@ -12,26 +12,29 @@ from typing import Any
 from surecount import clock
 from surecount.amend import counting, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
-from surecount.amend.cut import check_no_replay, take_cut
 from surecount.amend.recount_differences import Comparison, Row, compare
-from surecount.amend.recount_input import Input, Offsets
+from surecount.amend.recount_input import Input
 from surecount.amend.recount_plan import Plan
 from surecount.amend.recount_range import ranges
-from surecount.amend.recount_runs import read_runs
+from surecount.amend.replays import check_no_replay
 from surecount.amend.sorting import Sorted
 from surecount.amend.totals import cell_of, read_totals
+from surecount.amend.weights import Weights
 from surecount.config import Pipeline
 from surecount.config.kept_rules import following
 from surecount.config.stored import config_of
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.ledger import history
+from surecount.history.log import Offsets
+from surecount.history.runs import read_runs
 from surecount.journal.entries import Cut, Origin, Recount, encode, positions
 from surecount.journal.log import Journal, without
 from surecount.journal.reading import read_journal
 from surecount.journal.writing import OvertakenError, append, retried
 from surecount.kafka import topics
 from surecount.kafka.patterns import resolved
-from surecount.ops.history import history
 
 _MAX_REASON = 500
 _COMMITS = 4
@@ -179,7 +182,7 @@ class _Attempt:
         asked = ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
         self._to.step("waiting for a checkpoint")
         cut = take_cut(
-            pipeline, flink=self._flink, history=self._history, spans=[one.span for one in asked],
+            pipeline, Weights, flink=self._flink, history=self._history, spans=[one.span for one in asked],
             timeout_s=options.timeout_s, on_note=self._to.note, on_wait=self._to.step,
         )  # fmt: skip
         self._to.step("looking for the input")

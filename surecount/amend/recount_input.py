@@ -1,38 +1,24 @@
-"""Which raw records a recount has to read, and whether Kafka still has them.
-
-The event times of deleted records are unknown. There are two limits for them:
-
-- *Likely:* they are not much later than the Kafka timestamp of the first record that remains. Earlier windows are
-  refused. That record may be of a backfill, though, with an old timestamp.
-- *Certain:* a time by which they had been appended, plus how far an event time may be ahead of that. Up to there, a
-  recount may add to what was counted, but take nothing away.
-"""
+"""Which raw records a recount has to read."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
-from surecount.amend.deleted_outputs import first_records
-from surecount.amend.recount_runs import Gap, Runs
-from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
+from surecount import _released
 from surecount.config import Pipeline
-from surecount.engine import times
-from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, MIN_KAFKA_MS
-from surecount.flink.run_ledger import now_ms
-from surecount.journal.entries import Cut, Span, offsets
+from surecount.engine.spec import MIN_KAFKA_MS
+from surecount.history.deletions.inputs import deleted_input, raw_ends
+from surecount.history.log import Offsets
+from surecount.history.runs import Gap, Runs
+from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
-from surecount.kafka.partition import TopicPartition, named
-from surecount.kafka.topic_rules import AHEAD_MS
-from surecount.ops.history import moments
-
-Offsets = Mapping[TopicPartition, int]
+from surecount.kafka.partition import TopicPartition
 
 
 @dataclass(frozen=True)
@@ -51,38 +37,6 @@ class Input:
     doubts: tuple[Gap, ...]
 
 
-@dataclass(frozen=True)
-class Trimmed:
-    """A partition that has lost its beginning. All times are in ms since 1970.
-
-    - ``first``: the Kafka timestamp of its first record, if it has one that is valid.
-    - ``read``: by then the deleted records had been appended.
-    - ``expired``: retention deletes records up to this Kafka timestamp, if the pipeline is old enough to have any.
-    """
-
-    first: int | None
-    read: int
-    expired: int | None = None
-    is_append_time: bool = False
-
-    def limits(self, max_ahead: int, disorder: int, ahead_of_append: int | None) -> tuple[int, int]:
-        """The likely and the certain limit of the event times of its deleted records."""
-        certain = MAX_EVENT_TIME_MS if ahead_of_append is None else self.read + ahead_of_append + MAX_CLOCK_SKEW_MS
-        if self.is_append_time and self.first is not None:
-            certain = min(certain, self.first + max_ahead + MAX_CLOCK_SKEW_MS)
-        # Retention explains what is missing, unless the first record is far younger than it would leave.
-        if self.expired is not None and (self.first is None or self.first <= self.expired + DAY_MS):
-            certain = min(certain, max(self.expired, self.first or 0) + max_ahead + MAX_CLOCK_SKEW_MS)
-        likely = self.read + AHEAD_MS if self.first is None else self.first + disorder
-        return min(likely + max_ahead, certain), certain
-
-
-def raw_ends(pipeline: Pipeline, cut: Cut) -> dict[TopicPartition, int]:
-    """Up to where a recount reads the raw topics."""
-    ends = offsets(cut.raw if pipeline.has_ingest else cut.inputs)
-    return {at: end for at, end in ends.items() if not (pipeline.has_ingest and at[0] == pipeline.topics.replay)}
-
-
 def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int]:
     """The first offset that Kafka has of each of these partitions."""
     known = topics.offsets(pipeline.kafka, {topic for topic, _ in ends})
@@ -92,23 +46,10 @@ def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int
 def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, journal: Journal) -> Input:
     """Ask Kafka for the input of some windows. Raises SurecountError."""
     admin, ends = Admin(pipeline.kafka), raw_ends(pipeline, cut)
-    lows, configs = first_offsets(pipeline, ends), admin.configs({topic for topic, _ in ends})
-    sources = [pipeline.source, *(run.pipeline().source for run in runs.reading)]
+    lows = first_offsets(pipeline, ends)
+    sources = runs.sources(pipeline)
     max_ahead = max(source.max_ahead for source in sources)
-    gaps = [
-        Gap(MAX_EVENT_TIME_MS, f"{topic} is compacted, so any of its records may be deleted")
-        for topic, config in sorted(configs.items())
-        if "compact" in config.get("cleanup.policy", "")
-    ]
-    doubts = []
-    if trimmed := _trimmed(pipeline, cut, lows, configs, runs, journal):
-        ahead = max_ahead_of_append_ms(pipeline, ())
-        ahead = None if ahead is None else ahead + max_ahead - pipeline.source.max_ahead
-        for at, one in trimmed.items():
-            likely, certain = one.limits(max_ahead, pipeline.source.out_of_orderness, ahead)
-            why = f"Kafka has deleted the records of {named(at)} before offset {lows[at]:,}"
-            gaps.append(Gap(likely, why))
-            doubts.append(Gap(certain, why))
+    gaps, doubts = deleted_input(pipeline, cut, lows, runs, journal)
     # An event is at most max_ahead after its Kafka timestamp, and ingest knows its copies for one horizon: that of
     # the run which read them. Beyond it, a copy has the event time of its event.
     horizon = max(source.horizon for source in sources) if pipeline.has_ingest else 0
@@ -120,30 +61,7 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
         # Records that the index lacks show as a lower count, but only if the jobs have counted them by these rules.
         if not runs.had_other_rules(pipeline, spans):
             begins = {at: first if found[at] >= 0 else lows[at] for at, first in indexed.items()}
-    return Input(lows, begins, indexed, ends, tuple(gaps), tuple(doubts))
+    return Input(lows, begins, indexed, ends, gaps, doubts)
 
 
-def _trimmed(
-    pipeline: Pipeline, cut: Cut, lows: Offsets, configs: Mapping[str, Mapping[str, str]], runs: Runs, journal: Journal
-) -> dict[TopicPartition, Trimmed]:
-    if not any(lows.values()):
-        return {}
-    ranges = topics.offsets(pipeline.kafka, {topic for (topic, _), low in lows.items() if low})
-    ranges = {at: both for at, both in ranges.items() if lows.get(at)}
-    firsts = {at: first[0].timestamp()[1] for at, first in first_records(pipeline.kafka, ranges, 1)}
-    now = now_ms()
-    seen = [(moment.at_ms, moment.offsets) for moment in moments(runs.reading)]
-    seen += [(one.at, raw_ends(pipeline, one.cut)) for one in journal.entries if one.cut.topic_ids == cut.topic_ids]
-    found = {}
-    for at in ranges:
-        config = configs[at[0]]
-        kept_ms = int(config.get("retention.ms", -1))
-        is_expiring = config.get("retention.bytes", "-1") == "-1" and 0 <= kept_ms < now - runs.reading[0].started_ms
-        found[at] = Trimmed(
-            firsts[at] if times.is_time(firsts.get(at, -1)) else None,
-            min([now, *(at_ms for at_ms, read in seen if read.get(at, 0) >= lows[at])]),
-            # A first record with an invalid timestamp does not make a partition an empty one.
-            now - kept_ms if is_expiring and times.is_time(firsts.get(at, now)) else None,
-            config.get("message.timestamp.type") == "LogAppendTime",
-        )
-    return found
+__getattr__ = _released.names(history_names="Trimmed")

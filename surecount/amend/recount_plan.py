@@ -6,10 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from surecount.amend.deleted_outputs import deleted_outputs
-from surecount.amend.recount_input import Input, Offsets, find_input, first_offsets
-from surecount.amend.recount_range import Earlier, Range, divide
-from surecount.amend.recount_runs import Gap, Runs
+from surecount.amend.recount_input import Input, find_input, first_offsets
+from surecount.amend.recount_range import Range, divide, kept_from
 from surecount.amend.totals import read_totals
 from surecount.config import Pipeline
 from surecount.config.describe import window_text
@@ -18,12 +16,15 @@ from surecount.engine.spec import MAX_EVENT_TIME_MS
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import now_ms
+from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.log import Offsets
+from surecount.history.runs import Earlier, Gap, Runs
+from surecount.history.versions import History
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import named
-from surecount.ops.history import History
 
 
 @dataclass(frozen=True)
@@ -100,7 +101,7 @@ def _later(first: int, hit: Sequence[Span], spans: Sequence[Span]) -> str:
 def check_outputs(pipeline: Pipeline, spans: Sequence[Span], cut: Cut, journal: Journal, history: History) -> None:
     """Raise SurecountError if Kafka may have deleted results or corrections of a span."""
     deleted, aggregates = deleted_outputs(pipeline, cut, journal, history), pipeline.spec().by_name
-    kept = {span: deleted.kept_from(span, aggregates[span.aggregate].window) for span in spans}
+    kept = {span: kept_from(deleted, span, aggregates[span.aggregate].window) for span in spans}
     if hit := [span for span in spans if kept[span] > span.begin]:
         raise SurecountError(
             f"what was written for {advice.named(hit[0])} may be incomplete, and a recount would add it again: "

@@ -12,16 +12,9 @@ from surecount.config.zones import check_zone
 from surecount.engine import window_bounds
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
 from surecount.errors import SurecountError
+from surecount.history.deletions.outputs import DeletedOutputs
+from surecount.history.runs import Earlier
 from surecount.journal.entries import Span
-
-
-@dataclass(frozen=True)
-class Earlier:
-    """Other windows that an aggregate has had. They have no records with an event time after ``until``."""
-
-    aggregate: str
-    window: Window
-    until: int
 
 
 @dataclass(frozen=True)
@@ -86,3 +79,12 @@ def divide(
     end = min(span.end, window_bounds.end(window, newest))
     closed, still_open = span._replace(end=middle), span._replace(begin=middle, end=end)
     return [closed] if span.begin < middle else [], [still_open] if middle < end else []
+
+
+def kept_from(deleted: DeletedOutputs, span: Span, window: Window) -> int:
+    """The start from which on the windows of a span have all their outputs. It may be after the span."""
+    if not deleted.partitions:
+        return span.begin
+    first = (window_bounds.end if deleted.is_early else window_bounds.start)(window, deleted.until)
+    voided = (at for at in deleted.voided if span.begin <= window_bounds.start(window, at) < span.end)
+    return max(span.begin, first, *(window_bounds.end(window, at) for at in voided))

@@ -76,7 +76,7 @@ def read_totals(
 ) -> Iterator[Written]:
     """Yield the cells of ``spans`` that have outputs before the cut, sorted. ``keys`` selects some by ``Cell.key``.
 
-    All is read before the first is yielded. Deleted outputs are missing: ask :mod:`surecount.amend.deleted_outputs`
+    All is read before the first is yielded. Deleted outputs are missing: ask :mod:`surecount.history.deletions.outputs`
     afterwards. ``on_progress`` gets numbers of offsets. Raises SurecountError.
     """
     if not spans:

@@ -15,26 +15,28 @@ from typing import Any
 
 from surecount import clock
 from surecount.amend.adjustments import Adjustments, differences
-from surecount.amend.closed_until import closed_until
-from surecount.amend.cut import check_no_replay, take_cut
 from surecount.amend.merging import by_kind, parse
+from surecount.amend.replays import check_no_replay
 from surecount.amend.totals import Cell
 from surecount.amend.void_measures import Change
 from surecount.amend.void_request import MOST_REASON, Request, id_text, origin_text
 from surecount.amend.void_search import Targets, may_slip, search
 from surecount.amend.void_windows import Windows, replaced, span_of
+from surecount.amend.weights import Weights
 from surecount.config import Pipeline
 from surecount.engine.headers import ENTRY_HEADER, VOID_HEADER
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.explain.trail import Trail
 from surecount.flink.rest import Flink
+from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.cuts.closed_until import closed_until
+from surecount.history.versions import History
 from surecount.journal.entries import Span, Taken, Void
 from surecount.journal.log import Journal
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.journal.writing import append, retried
 from surecount.kafka.transactional_producer import Record
-from surecount.ops.history import History
 from surecount.waiting import WaitTimeoutError, wait_until
 
 DEFAULT_WAIT_S = 60.0
@@ -192,6 +194,7 @@ class Voiding:
         pipeline, journal = self.pipeline, self._journal(written)
         cut = take_cut(
             pipeline,
+            Weights,
             flink=self.flink,
             history=self.history,
             timeout_s=self.timeout_s,

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from surecount.amend.progress import read_messages
 from surecount.config import Pipeline
 from surecount.engine.headers import ORIGIN_HEADERS, RELAYED_HEADER
 from surecount.engine.spec import Field
 from surecount.errors import SurecountError
 from surecount.explain import records
+from surecount.history.cuts.progress import read_messages
 from surecount.journal.entries import EventId, Origin
 from surecount.kafka import topics
 from surecount.send.unpack import encoding_of

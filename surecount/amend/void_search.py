@@ -7,12 +7,13 @@ from dataclasses import dataclass
 
 import pyarrow as pa
 
-from surecount.amend.progress import Partitions, between, read_runs
 from surecount.amend.void_request import NOT_FOUND, Request, id_text, origin_text
 from surecount.config import Pipeline
 from surecount.engine.ids import of_fields
 from surecount.errors import SurecountError
 from surecount.explain.trail import Traced, Trail
+from surecount.history.cuts.progress import read_runs
+from surecount.history.log import Partitions, between
 from surecount.journal.entries import Cut, EventId, Origin, offsets
 from surecount.journal.log import Journal
 from surecount.rejects.event_ids import EventIds

@@ -8,18 +8,17 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from surecount.amend import void_measures
-from surecount.amend.deleted_outputs import deleted_outputs
 from surecount.amend.merging import Total, parse
 from surecount.amend.totals import Cell, read_totals
 from surecount.amend.void_measures import Change
 from surecount.config import Pipeline
-from surecount.engine.spec import Window
 from surecount.errors import SurecountError
 from surecount.explain.collecting import TooManyError
 from surecount.explain.trail import Event, Traced, Trail
+from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.versions import History
 from surecount.journal.entries import Close, Cut, Recount, Span
 from surecount.journal.log import Journal
-from surecount.ops.history import History
 
 _NEAR_MS = 3_600_000
 """Windows that are no further apart are traced in one pass."""
@@ -75,7 +74,7 @@ class Windows:
         is_whole = self._whole() if closed else None
         written = {}
         for cell in closed:
-            if is_whole and is_whole(span_of(cell), void[cell][0].plan.window):
+            if is_whole and is_whole(cell.start, cell.end):
                 written[cell] = totals.get(cell) or Total()
                 if written[cell].count < len(void[cell]):
                     what = f"{cell} has a count of {written[cell].count:,}, but {len(void[cell]):,} events to void"
@@ -96,27 +95,20 @@ class Windows:
             and (total := one.merged().total).unsettled
         }
         is_whole = self._whole()
-        written = {cell: total for cell, total in written.items() if is_whole(span_of(cell), None)}
+        written = {cell: total for cell, total in written.items() if is_whole(cell.start, cell.end)}
         events = self._events(written)
         changes = {cell: void_measures.change((), events[cell], total) for cell, total in written.items()}
         stuck = [cell for cell, change in changes.items() if change.unsettled]
         done = [
             span
             for span in due
-            if is_whole(span, None) and not any(span.has(cell.aggregate, cell.start) for cell in stuck)
+            if is_whole(span.begin, span.end) and not any(span.has(cell.aggregate, cell.start) for cell in stuck)
         ]
         return {cell: change for cell, change in changes.items() if not change.unsettled}, done
 
-    def _whole(self) -> Callable[[Span, Window | None], bool]:
+    def _whole(self) -> Callable[[int, int], bool]:
         """Make a function that tells whether Kafka has all outputs of a window. Call it after they are read."""
-        deleted = deleted_outputs(self.pipeline, self.cut, self.journal, self.history)
-
-        def is_whole(span: Span, window: Window | None) -> bool:
-            # Only this window matters, and its aggregate may have left the pipeline file.
-            length = span.end - span.begin
-            return not deleted.touches(span, window or Window(length, anchor_ms=span.begin % length))
-
-        return is_whole
+        return deleted_outputs(self.pipeline, self.cut, self.journal, self.history).is_whole
 
     def _events(self, cells: Iterable[Cell], void: Collection[object] = ()) -> dict[Cell, list[Event]]:
         """The events that count in some cells, without those of the records with these origins and positions."""

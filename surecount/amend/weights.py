@@ -1,4 +1,4 @@
-"""Weigh the records and the outputs of closed windows from a sample on, for :mod:`surecount.amend.alignment`."""
+"""Weigh the records and the outputs of closed windows from a sample on, for :mod:`surecount.history.cuts.alignment`."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from hashlib import blake2b
 
 import numpy as np
 
-from surecount.amend.closed_until import Output, output_of
-from surecount.amend.progress import Offsets, Sample, between, read_messages, read_runs
 from surecount.audit.follow.inputs import Inputs
-from surecount.audit.offsets.config_versions import ConfigVersion, Plans
+from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.windows import windows_of
 from surecount.config import Kafka
+from surecount.history.cuts.alignment import Weight
+from surecount.history.cuts.closed_until import Output, output_of
+from surecount.history.cuts.progress import Sample, read_messages, read_runs
+from surecount.history.log import Offsets, between
+from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Span
 from surecount.kafka.reader import Ranges
 
@@ -30,8 +33,8 @@ class Weights:
         self._kafka, self._spans, self._until = kafka, spans, until
         self._plans = Plans(versions)
         self._inputs = Inputs(versions, self._plans)
-        self.of_records = _Running(first.read, lambda ranges: self._weight(self._expected(ranges)))
-        self.of_outputs = _Running(first.written_stable, lambda ranges: self._weight(self._written(ranges)))
+        self.of_records: Weight = _Running(first.read, lambda ranges: self._weight(self._expected(ranges)))
+        self.of_outputs: Weight = _Running(first.written_stable, lambda ranges: self._weight(self._written(ranges)))
 
     def _weight(self, outputs: Iterable[Output]) -> int:
         return sum(

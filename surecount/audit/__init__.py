@@ -12,16 +12,16 @@ from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.differences import Amount, Difference
 from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
-from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, LostAtStart, Past
-from surecount.audit.offsets.consistent_cut import Cut, find_cut
-from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms
-from surecount.audit.offsets.retention import Evidence, Moment
-from surecount.audit.offsets.stages import Stage, aggregate_stage, ingest_stage, relay_stage
-from surecount.audit.offsets.topic_identity import recreated_or_deleted
 from surecount.audit.recount import Recount
 from surecount.audit.spools import audit_spools
 from surecount.audit.upstream import Upstream
 from surecount.audit.view.tables import Open, TableAudit
+from surecount.history.cuts.consistent_cut import Cut, find_cut
+from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage, relay_stage
+from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
+from surecount.history.deletions.retention import Evidence
+from surecount.history.deletions.topic_identity import recreated_or_deleted
+from surecount.history.versions import NO_PAST, ConfigVersion, LostAtStart, Moment, Past
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.patterns import reads
 from surecount.kafka.reader import DeletedError, NoAnswerError

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
 from surecount.audit.records.times import FOREVER
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.versions import ConfigVersion
 
 
 def held_from(versions: Sequence[ConfigVersion], now_ms: int) -> int | None:

@@ -23,25 +23,28 @@ from surecount.audit.follow.reading import OpenReader, read, read_given_up
 from surecount.audit.follow.residual_table import Forget, Verdict, window_hashes
 from surecount.audit.follow.running_recount import Findings, RunningRecount, identity
 from surecount.audit.follow.state import State
-from surecount.audit.offsets.config_versions import ConfigVersion, Plans, spread_ms
-from surecount.audit.offsets.consistent_cut import Cut
-from surecount.audit.offsets.read_ranges import Progress, Reader, first_appended
-from surecount.audit.offsets.retention import (
-    NO_EVIDENCE,
-    NO_READ_TIMES,
-    Evidence,
-    Reach,
-    ReadTime,
-    judge_unread,
-    read_times,
-    trimmed,
-)
+from surecount.audit.offsets.config_versions import Plans, spread_ms
+from surecount.audit.offsets.read_ranges import Progress
+from surecount.audit.offsets.retention import judge_unread
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.put_right import PutRight
 from surecount.audit.outputs.rejects import CHUNK, ChunkId, Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import (
+    NO_EVIDENCE,
+    NO_READ_TIMES,
+    Evidence,
+    Reach,
+    ReadTime,
+    first_appended,
+    read_times,
+    trimmed,
+)
+from surecount.history.log import Reader
+from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Span
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges, TopicReader

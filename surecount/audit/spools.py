@@ -19,8 +19,8 @@ from surecount import clock
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
-from surecount.audit.offsets.read_ranges import Reader
 from surecount.garbage import rare_garbage_collection
+from surecount.history.log import Reader
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import Ranges, TopicReader

@@ -18,21 +18,10 @@ from surecount.audit.held_ids import earlier_horizons, held_from
 from surecount.audit.ingest import BEYOND_HORIZON, IngestJudge, RawRecords
 from surecount.audit.markers import Markers, id_digest
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
-from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.offsets.matching import Columns
 from surecount.audit.offsets.origins import PathwayPartitions
-from surecount.audit.offsets.read_ranges import Progress, Reader, first_appended
-from surecount.audit.offsets.retention import (
-    NO_EVIDENCE,
-    NO_READ_TIMES,
-    UNKNOWN_READ_TIME,
-    Evidence,
-    ReadTime,
-    deletion_notes,
-    judge_unread,
-    trimmed,
-)
+from surecount.audit.offsets.read_ranges import Progress
+from surecount.audit.offsets.retention import deletion_notes, judge_unread
 from surecount.audit.outputs.contents import (
     PREFIX,
     Headers,
@@ -52,6 +41,18 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.relay import RelayJudge, is_replayed
 from surecount.config import format_duration
 from surecount.garbage import rare_garbage_collection
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import (
+    NO_EVIDENCE,
+    NO_READ_TIMES,
+    UNKNOWN_READ_TIME,
+    Evidence,
+    ReadTime,
+    first_appended,
+    trimmed,
+)
+from surecount.history.log import Reader
+from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
 from surecount.kafka import topics as kafka_topics

@@ -31,12 +31,12 @@ from surecount.generator.generate import Summary
 from surecount.generator.options import Options
 from surecount.generator.plan import Plan
 from surecount.generator.schemas import plan_of
+from surecount.history.ledger import history
 from surecount.kafka import topics
 from surecount.kafka.grants import grant
 from surecount.kafka.rights import needed, principal
 from surecount.local.flink import quickly_compiled
 from surecount.local.stack import Stack
-from surecount.ops.history import history
 from surecount.ops.life import Life
 from surecount.waiting import WaitTimeoutError, wait_until
 

@@ -15,7 +15,6 @@ from surecount import config
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import Store
-from surecount.audit.offsets.config_versions import NO_PAST, Past
 from surecount.audit.view.tables import Open
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
@@ -23,9 +22,10 @@ from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
+from surecount.history.ledger import assumed_history, history
+from surecount.history.versions import NO_PAST, History, Past
 from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.history import History, assumed_history, history
 
 
 def audit(

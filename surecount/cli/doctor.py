@@ -17,9 +17,9 @@ from surecount.doctor.findings import ALARMS
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders
+from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.control import note_of
-from surecount.ops.history import history
 
 _LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}

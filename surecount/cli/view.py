@@ -129,7 +129,7 @@ def serving(pipeline: Pipeline, listen: str, flink: Flink | None) -> Iterator[st
 
 def _history(pipeline: Pipeline, flink: Flink | None) -> Mapping[str, Any]:
     """The run ledger, if it can be read. Without it, a list of records that does not add up says so."""
-    from surecount.ops.history import history
+    from surecount.history.ledger import history
 
     with suppress(SurecountError):
         if flink is not None:

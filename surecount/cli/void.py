@@ -20,9 +20,9 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
+from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import flink_url
-from surecount.ops.history import history
 
 _ROWS = 10
 _ADD_YES = "add --yes, or --dry-run to see the plan only"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from surecount.audit.offsets.topic_identity import recreated_or_deleted
 from surecount.config import Job, Pipeline
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Facts, Unknown, require
@@ -13,6 +12,7 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders
+from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.kafka import patterns, topics
 
 

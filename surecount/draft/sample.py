@@ -14,7 +14,7 @@ from surecount.config.schemas import Registry
 from surecount.draft import schemas
 from surecount.draft.columns import NULL_WORDS, Column, columns_of
 from surecount.errors import SurecountError
-from surecount.kafka.first_records import first_records
+from surecount.history.log import first_records
 from surecount.kafka.reader import partition_of
 from surecount.send.forms import Expected, Form
 from surecount.send.lines import opened

@@ -35,6 +35,9 @@ RECORD_COLUMN = "_record"
 
 MAX_EVENT_TIME_MS = 253_370_764_799_999
 """The last millisecond of the year 9998, UTC. So the end of a window still has a four-digit year."""
+FOREVER = 1 << 62
+NEVER = -FOREVER
+"""Later and earlier than any event time, in ms since 1970."""
 MIN_KAFKA_MS = 31_536_000_000
 """The start of 1971, UTC. An earlier Kafka timestamp is -1 (missing), 0, or in seconds."""
 

@@ -12,7 +12,6 @@ from itertools import islice
 from typing import Any, get_args
 
 from surecount import clock
-from surecount.audit.offsets.config_versions import Past
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.records.truth import Truth
@@ -24,6 +23,7 @@ from surecount.explain.records import Account, Event, Question, Traced
 from surecount.explain.search import size
 from surecount.explain.totals import Totals, shown
 from surecount.explain.trail import Trail
+from surecount.history.versions import Past
 from surecount.kafka.reader import DeletedError
 
 _NAMED = 20

@@ -9,7 +9,6 @@ from typing import Any
 
 from confluent_kafka import Message
 
-from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.audit.outputs.contents import PREFIX, Headers, envelope_size, header, headers_of
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.plans import AggregatePlan
@@ -22,6 +21,7 @@ from surecount.errors import SurecountError
 from surecount.explain import prefilter
 from surecount.explain.judging import Batch, Judge
 from surecount.explain.records import Position, Question, Seen, Story
+from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.journal.entries import EventId, Origin, Recount
 from surecount.kafka.alignment import Run
 from surecount.kafka.needles import Needles, sift

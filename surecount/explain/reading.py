@@ -12,8 +12,8 @@ from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.explain.collecting import Topics
-from surecount.explain.log import KafkaLog, Log, Offsets
 from surecount.explain.search import Interval, Intervals, Probe, merged, size, split, turns, within, without
+from surecount.history.log import KafkaLog, Log, Offsets
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal

@@ -6,18 +6,18 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Self
 
-from surecount.audit.offsets.config_versions import Past
 from surecount.audit.records.plans import Key
 from surecount.audit.records.times import NEVER
 from surecount.config import Pipeline
 from surecount.explain.accounts import Accountant
 from surecount.explain.collecting import Choice, Collector, Judges
 from surecount.explain.inquiry import Inquiry, Proof
-from surecount.explain.log import Log
 from surecount.explain.reading import Reading
 from surecount.explain.records import Event, Gap, Question, Traced
 from surecount.explain.search import Intervals, Search, Steps
 from surecount.garbage import rare_garbage_collection
+from surecount.history.log import Log
+from surecount.history.versions import Past
 from surecount.journal.entries import Cut, EventId, Origin, Positions, offsets
 from surecount.journal.log import Journal
 

@@ -7,9 +7,14 @@ import json
 import os
 import shutil
 import sys
+from contextlib import suppress
+from pathlib import Path
 
+from surecount.errors import SurecountError
 from surecount.flink import keystores
-from surecount.flink.client import client_settings
+from surecount.flink.client import check_client_tls, client_environment, client_settings
+from surecount.flink.job_jars import SURECOUNT_JAR
+from surecount.flink.rest import Flink
 from surecount.flink.rest_tls import RestTls
 from surecount.local import flink
 from surecount.local.layout import FLINK_CONF, Layout
@@ -42,3 +47,19 @@ def environment(url: str) -> dict[str, str]:
     flink.link_own_jars(layout)
     kept = {name: os.environ[name] for name in ("FLINK_PLUGINS_DIR", "FLINK_LOG_DIR") if os.environ.get(name)}
     return flink.client_env(layout, java) | kept
+
+
+def environment_for(flink: Flink) -> dict[str, str]:
+    """Return the environment variables for Flink's command line, for any cluster."""
+    return _prepared_client(flink.url) or environment(flink.url)
+
+
+def _prepared_client(url: str) -> dict[str, str] | None:
+    """The environment of the installation in FLINK_HOME, if it has this version's jars, and keys for TLS if needed."""
+    if os.environ.get("FLINK_HOME"):
+        with suppress(SurecountError):
+            environment = client_environment()
+            check_client_tls(url, environment)
+            if Path(environment["FLINK_LIB_DIR"], SURECOUNT_JAR).exists():
+                return environment
+    return None

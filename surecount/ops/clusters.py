@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import os
-from contextlib import suppress
 from pathlib import Path
 
-from surecount.errors import SurecountError
-from surecount.flink.client import check_client_tls, client_environment
-from surecount.flink.job_jars import SURECOUNT_JAR
 from surecount.flink.rest import Flink
-from surecount.local import own_client
+from surecount.local.own_client import environment_for as environment_for
 from surecount.local.stack import Stack
 
 
@@ -26,19 +21,3 @@ def find_cluster(directory: Path, flink: str | None) -> tuple[Flink, dict[str, s
         return client, environment_for(client)
     stack = Stack(directory)
     return Flink(stack.flink_url), stack.flink_env()
-
-
-def environment_for(flink: Flink) -> dict[str, str]:
-    """Return the environment variables for Flink's command line, for any cluster."""
-    return _prepared_client(flink.url) or own_client.environment(flink.url)
-
-
-def _prepared_client(url: str) -> dict[str, str] | None:
-    """The environment of the installation in FLINK_HOME, if it has this version's jars, and keys for TLS if needed."""
-    if os.environ.get("FLINK_HOME"):
-        with suppress(SurecountError):
-            environment = client_environment()
-            check_client_tls(url, environment)
-            if Path(environment["FLINK_LIB_DIR"], SURECOUNT_JAR).exists():
-                return environment
-    return None

@@ -16,8 +16,9 @@ from surecount.engine.spec import MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
 from surecount.explain.answer import explain, plan_of
 from surecount.flink.rest import Flink
+from surecount.history.ledger import history
+from surecount.history.versions import History
 from surecount.ops.clusters import flink_url
-from surecount.ops.history import History, history
 from surecount.view.spans import instant, local_time
 from surecount.view.values import format_ms, ms_of
 

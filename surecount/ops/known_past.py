@@ -8,8 +8,9 @@ from pathlib import Path
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.ledger import assumed_history, history
+from surecount.history.versions import History
 from surecount.ops.clusters import flink_url
-from surecount.ops.history import History, assumed_history, history
 
 
 def cluster_and_history(

@@ -13,7 +13,7 @@ from surecount.config import Pipeline
 from surecount.engine.reasons import DECODE_FAILED
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
-from surecount.kafka.first_records import first_records
+from surecount.history.log import first_records
 from surecount.kafka.patterns import resolved
 from surecount.ops.trial import Sample, TrialError, rejects_of
 from surecount.registry.schemas import UnavailableError

@@ -18,9 +18,9 @@ from confluent_kafka import KafkaError, Producer
 
 from surecount.audit import audit
 from surecount.config import Job
+from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups, topics
 from surecount.local.stack import Stack
-from surecount.ops.history import history
 from surecount.rejects.replay import replay
 from surecount.waiting import wait_until
 from tests.support.brokers import KAFKA_DEFAULT_BYTES, restricted

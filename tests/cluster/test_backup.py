@@ -18,12 +18,12 @@ from surecount.errors import SurecountError
 from surecount.flink.steps import Step
 from surecount.flink.storage import Folder
 from surecount.generator.generate import Options, generate
+from surecount.history.ledger import history
 from surecount.journal.reading import read_journal
 from surecount.kafka import clients, consumer_groups, topics
 from surecount.kafka.admin import Admin
 from surecount.local.stack import Stack
 from surecount.ops import backup as backups
-from surecount.ops.history import history
 from surecount.ops.life import Life
 from surecount.ops.recover import Recovery, bring_files
 from surecount.waiting import wait_until

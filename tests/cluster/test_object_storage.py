@@ -17,10 +17,10 @@ from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import LEDGER
 from surecount.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, maker, read
 from surecount.flink.storage import Folder
+from surecount.history.ledger import history
 from surecount.local import flink as local_flink
 from surecount.local.stack import Stack
 from surecount.ops import backup as backups
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.commands import run_command, run_for, run_json
 from tests.support.pipelines import PIPELINE, Load, Running, changed, life_of, running_stack

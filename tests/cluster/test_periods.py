@@ -22,12 +22,12 @@ from typer.testing import CliRunner
 
 import surecount as sc
 from surecount import config
-from surecount.amend.progress import Partitions
 from surecount.amend.void import Voiding
 from surecount.amend.void_request import request
 from surecount.cli import console
 from surecount.cli.main import app
 from surecount.errors import SurecountError
+from surecount.history.log import Partitions
 from surecount.journal import parts
 from surecount.journal import topics as journal_topics
 from surecount.journal.reading import read_journal

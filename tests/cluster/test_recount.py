@@ -18,11 +18,11 @@ from surecount import Client
 from surecount.amend import recount_plan
 from surecount.amend.recount_range import ranges
 from surecount.amend.recount_rejects import check_failures, replayed_originals
-from surecount.amend.recount_runs import Runs
 from surecount.config.stored import config_of
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
+from surecount.history.runs import Runs
 from surecount.journal.entries import Cut
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal

@@ -24,9 +24,9 @@ from surecount.audit import audit
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.share import ALL
 from surecount.audit.follow.state import Store
-from surecount.audit.offsets.consistent_cut import find_cut
-from surecount.audit.offsets.stages import aggregate_stage
 from surecount.cli.main import app
+from surecount.history.cuts.consistent_cut import find_cut
+from surecount.history.cuts.stages import aggregate_stage
 from surecount.kafka import clients
 from surecount.registry import protoc
 from surecount.registry.schemas import TYPES, Schema

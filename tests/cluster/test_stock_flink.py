@@ -22,12 +22,12 @@ from surecount.flink import job_jars
 from surecount.flink.job_jars import SURECOUNT_JAR
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.flink.rest_tls import CA, CERT, KEY
+from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups
 from surecount.local import flink, python_workers
 from surecount.local.layout import Layout, flink_home
 from surecount.local.stack import Stack
 from surecount.ops.control import Control
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.cluster.test_rest import PASSWORD, keys  # noqa: F401  # a fixture
 from tests.support.class_loaders import CLEAR_SOFT_REFERENCES, Kept, kept_by, remove_socket

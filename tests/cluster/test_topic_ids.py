@@ -15,8 +15,8 @@ from confluent_kafka.admin import AdminClient
 from surecount.audit import audit
 from surecount.doctor import health, topic_ids
 from surecount.errors import SurecountError
+from surecount.history.ledger import history
 from surecount.kafka import clients, topics
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.pipelines import PIPELINE, Running, life_of, send, wait_for_checkpoint
 

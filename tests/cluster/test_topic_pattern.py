@@ -20,19 +20,19 @@ from pydantic import TypeAdapter, ValidationError
 from surecount.audit import audit
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Store
-from surecount.audit.offsets.consistent_cut import find_cut
-from surecount.audit.offsets.stages import aggregate_stage
 from surecount.config.topic_patterns import TopicPattern, fixed_beginning, matches
 from surecount.doctor import diagnose
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
+from surecount.history.cuts.consistent_cut import find_cut
+from surecount.history.cuts.stages import aggregate_stage
+from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups, topic_plan, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.topic_rules import Topic
 from surecount.local.prerequisites import find_java
 from surecount.local.stack import Stack
 from surecount.ops import backup
-from surecount.ops.history import history
 from surecount.rejects.reading import Reject
 from surecount.rejects.replay import replay
 from surecount.waiting import wait_until

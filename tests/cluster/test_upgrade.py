@@ -11,7 +11,7 @@ import pytest
 from surecount import config
 from surecount.audit import audit
 from surecount.errors import SurecountError
-from surecount.ops.history import history
+from surecount.history.ledger import history
 from surecount.ops.life import Life
 from surecount.ops.upgrade import Upgrade
 from surecount.waiting import wait_until

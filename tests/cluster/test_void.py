@@ -23,9 +23,9 @@ from surecount.amend.merging import Output, merge
 from surecount.amend.void import Voiding
 from surecount.amend.void_request import request
 from surecount.engine.times import to_rfc3339
+from surecount.history.ledger import history
 from surecount.journal.reading import read_journal
 from surecount.kafka import clients
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.commands import run_for
 from tests.support.pipelines import Running, read_committed
@@ -60,7 +60,7 @@ from surecount import config
 from surecount.amend.void import Voiding
 from surecount.amend.void_request import request
 from surecount.flink.rest import Flink
-from surecount.ops.history import history
+from surecount.history.ledger import history
 
 pipeline, flink = config.load(Path(sys.argv[1])), Flink(sys.argv[2])
 die = lambda: os.kill(os.getpid(), signal.SIGKILL)

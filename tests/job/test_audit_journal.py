@@ -14,9 +14,9 @@ from surecount.audit import Past, audit
 from surecount.audit.follow import entries
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Store
-from surecount.audit.offsets.consistent_cut import find_cut
-from surecount.audit.offsets.stages import aggregate_stage
 from surecount.config import Kafka
+from surecount.history.cuts.consistent_cut import find_cut
+from surecount.history.cuts.stages import aggregate_stage
 from surecount.journal.writing import append
 from surecount.kafka.admin import Admin
 from surecount.kafka.topic_rules import Topic

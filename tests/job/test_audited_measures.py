@@ -15,10 +15,10 @@ from surecount import config
 from surecount.audit import Difference, audit
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Status, Store, status_of
-from surecount.audit.offsets.consistent_cut import find_cut
-from surecount.audit.offsets.stages import aggregate_stage
+from surecount.history.cuts.consistent_cut import find_cut
+from surecount.history.cuts.stages import aggregate_stage
+from surecount.history.ledger import history
 from surecount.kafka import clients, topics
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.job.test_continuous_audit import following, printed
 from tests.support.pipelines import Running, changed, life_of

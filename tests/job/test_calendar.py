@@ -18,8 +18,8 @@ from surecount.doctor.checks import CHECKS
 from surecount.doctor.findings import examine
 from surecount.flink import zone_rules
 from surecount.flink.run_ledger import now_ms
+from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups, topics
-from surecount.ops.history import history
 from surecount.ops.upgrade import Upgrade
 from surecount.waiting import wait_until
 from tests.support.calendar_model import ms

@@ -13,8 +13,8 @@ from typing import Any
 from confluent_kafka import Producer
 
 from surecount.audit import audit
+from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.commands import run_for
 from tests.support.measures_model import expected, merged, milliseconds

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 
 from surecount.audit import audit
-from surecount.ops.history import history
+from surecount.history.ledger import history
 from surecount.waiting import wait_until
 from tests.support.pipelines import (
     PIPELINE,

@@ -10,9 +10,9 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from surecount.audit import Report, audit
+from surecount.history.ledger import history
 from surecount.kafka import clients
 from surecount.kafka.reader import DeletedError, TopicReader
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.pipelines import PIPELINE, Running, life_of, results, send, wait_for_checkpoint
 

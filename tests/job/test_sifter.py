@@ -58,7 +58,7 @@ def sifters(monkeypatch):
         started.append(Sifter(properties))
         return started[-1]
 
-    monkeypatch.setattr("surecount.explain.log.Sifter", start)
+    monkeypatch.setattr("surecount.history.log.Sifter", start)
     monkeypatch.setattr("os.cpu_count", lambda: 2)
     monkeypatch.setattr("surecount.explain.reading._WORTH_A_PROCESS", 0)
     monkeypatch.setattr("surecount.kafka.sifter._PATIENCE_S", 60)

@@ -21,11 +21,11 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from surecount import config
-from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
 from surecount.doctor import health
 from surecount.errors import SurecountError
+from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.kafka import clients, topics
 from surecount.local.stack import Stack
 from surecount.view import reports

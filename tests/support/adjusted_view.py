@@ -11,9 +11,9 @@ from types import SimpleNamespace
 from typing import Any
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
+from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.kafka.partition import TopicPartition
 from surecount.view.contents import read_contents
 from surecount.view.database import Database

@@ -31,10 +31,10 @@ from surecount import config
 from surecount.audit import audit
 from surecount.engine.times import to_rfc3339
 from surecount.flink.steps import Step
+from surecount.history.ledger import history
 from surecount.kafka import topics
 from surecount.local.flink import quickly_compiled
 from surecount.local.stack import Stack
-from surecount.ops.history import history
 from surecount.waiting import wait_until
 from tests.support.pipelines import PIPELINE as SHORT_WINDOWS
 from tests.support.pipelines import Running, read_committed, send

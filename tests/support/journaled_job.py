@@ -15,13 +15,13 @@ from surecount.amend.totals import Cell
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.consistent_cut import Cut
-from surecount.audit.offsets.retention import Evidence
 from surecount.audit.recount import Recount
 from surecount.config import Pipeline, parse
 from surecount.config.stored import config_of
 from surecount.engine.times import from_rfc3339
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import Evidence
+from surecount.history.versions import ConfigVersion
 from surecount.journal import entries
 from surecount.journal.entries import Close, Entry, Origin, Span, Taken, positions
 from surecount.journal.log import Journal

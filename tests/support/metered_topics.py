@@ -14,11 +14,11 @@ from typing import Any
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.consistent_cut import Cut
-from surecount.audit.offsets.retention import Evidence
 from surecount.audit.recount import Recount
 from surecount.config import Pipeline, parse
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import Evidence
+from surecount.history.versions import ConfigVersion
 from tests.support.shop_topics import Shop, empty_shop
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, dump
 

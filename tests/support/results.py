@@ -20,11 +20,11 @@ from confluent_kafka.admin import OffsetSpec
 from sqlalchemy import select
 
 from surecount import config
-from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
+from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition

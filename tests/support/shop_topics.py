@@ -17,9 +17,9 @@ import orjson
 from hypothesis import strategies as st
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.recount import Recount
 from surecount.config import Pipeline, parse
+from surecount.history.cuts.consistent_cut import Cut
 from surecount.kafka.partition import TopicPartition
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, Topics, dump, rfc3339
 

@@ -12,10 +12,10 @@ from confluent_kafka import Message
 from hypothesis import strategies as st
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.upstream import Upstream
 from surecount.config import Pipeline, parse
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.versions import ConfigVersion
 from surecount.kafka.partition import TopicPartition
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, Topics, dump
 

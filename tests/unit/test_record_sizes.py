@@ -16,9 +16,9 @@ from surecount.audit.records.sizes import usable
 from surecount.audit.records.truth import Truth
 from surecount.engine.sizes import room
 from surecount.flink.run_ledger import config_of
+from surecount.history.ledger import versions
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Record
-from surecount.ops.history import versions
 from surecount.rejects.targets import LeftOutError, check_fits
 from tests.support.healthy_pipeline import RUN
 

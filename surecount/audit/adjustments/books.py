@@ -13,11 +13,11 @@ from surecount.audit.adjustments.tally import Tally
 from surecount.audit.books.differences import Sums
 from surecount.audit.books.report import Books, Report
 from surecount.audit.measures.sums import sum_of
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.records import exact
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.recount import Recount
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.versions import ConfigVersion
 from surecount.kafka.reader import DeletedError
 
 if TYPE_CHECKING:

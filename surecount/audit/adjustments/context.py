@@ -18,9 +18,8 @@ from surecount.audit.adjustments.records import Batch, Numbers
 from surecount.audit.adjustments.sheets import Sheets
 from surecount.audit.adjustments.tally import Fields, fields_of
 from surecount.audit.follow.inputs import Inputs
-from surecount.audit.offsets.config_versions import ConfigVersion, Plans
+from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.offsets.origins import Origins
-from surecount.audit.offsets.retention import Reach, trimmed
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.rejects import is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
@@ -28,6 +27,8 @@ from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.truth import Truth
 from surecount.audit.windows import windows_of
 from surecount.config.stored import pipeline_of
+from surecount.history.deletions.retention import Reach, trimmed
+from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Close, Entry, Positions, Recount, Span, offsets
 from surecount.journal.log import Journal, without
 from surecount.kafka.alignment import Run

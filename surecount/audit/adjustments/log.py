@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
-from surecount.audit.offsets.consistent_cut import bounds_of
-from surecount.audit.offsets.read_ranges import Progress, Reader
+from surecount.audit.offsets.read_ranges import Progress
+from surecount.history.cuts.consistent_cut import bounds_of
+from surecount.history.log import Reader
 from surecount.journal.entries import Close
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement

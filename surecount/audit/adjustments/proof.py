@@ -24,12 +24,12 @@ from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.audit.adjustments.voids import Voids, judge_void
 from surecount.audit.books.journal_books import JournalBooks
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.audit.offsets.retention import Reach, trimmed
 from surecount.audit.outputs.put_right import PutRight
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.times import FOREVER, NEVER, parse_rfc3339
 from surecount.garbage import rare_garbage_collection
+from surecount.history.deletions.retention import Reach, trimmed
+from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Close, Span
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError

@@ -21,11 +21,11 @@ from surecount.audit.adjustments.records import Batch, ids_of, judge, timestamps
 from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.tally import Tally, additive
 from surecount.audit.adjustments.voids import Voids
-from surecount.audit.offsets.config_versions import ConfigVersions
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.outputs.contents import PREFIX, digest, headers_of
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Mask
+from surecount.history.versions import ConfigVersions
 from surecount.journal.entries import EventId, Recount, offsets
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import Ranges, where

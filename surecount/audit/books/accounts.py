@@ -14,8 +14,6 @@ from surecount.audit.follow.output_columns import Outputs
 from surecount.audit.follow.residual_table import Account, Rows, Total, Verdict
 from surecount.audit.measures import measures_of
 from surecount.audit.offsets.config_versions import Plans
-from surecount.audit.offsets.read_ranges import appended_at
-from surecount.audit.offsets.retention import ReadTimeFinder, trimmed
 from surecount.audit.outputs.put_right import PutRight, replacing
 from surecount.audit.outputs.rejects import Reject, RejectDigests
 from surecount.audit.outputs.result_order import ResultOrder
@@ -23,6 +21,7 @@ from surecount.audit.records import times
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.windows import windows_of
+from surecount.history.deletions.retention import ReadTimeFinder, appended_at, trimmed
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 

@@ -11,7 +11,7 @@ from surecount.audit.adjustments.proof import HIDDEN, Proof, prove
 from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.follow.state import Watch
-from surecount.audit.offsets.config_versions import ConfigVersion
+from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Close, Recount, Void
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError

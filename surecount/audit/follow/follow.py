@@ -15,15 +15,16 @@ from surecount.audit.follow.reading import read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store
-from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, Past
-from surecount.audit.offsets.consistent_cut import Cut, find_cut
-from surecount.audit.offsets.event_time_limits import max_ahead_of_append_ms
-from surecount.audit.offsets.read_ranges import Reader
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS, judge_unread
-from surecount.audit.offsets.stages import aggregate_stage
-from surecount.audit.offsets.topic_identity import recreated_or_deleted
+from surecount.audit.offsets.retention import judge_unread
 from surecount.audit.records.times import format_rfc3339
 from surecount.errors import SurecountError
+from surecount.history.cuts.consistent_cut import Cut, find_cut
+from surecount.history.cuts.stages import aggregate_stage
+from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.deletions.topic_identity import recreated_or_deleted
+from surecount.history.log import Reader
+from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges, TopicReader

@@ -11,7 +11,7 @@ from confluent_kafka import Message
 
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import measures_of
-from surecount.audit.offsets.config_versions import ConfigVersion, ConfigVersions, Plans
+from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject, content_under
@@ -19,6 +19,7 @@ from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.truth import Truth
 from surecount.audit.windows import windows_of
+from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import offset_of, partition_of
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from surecount.audit.follow.running_recount import RunningRecount
-from surecount.audit.offsets.read_ranges import Progress, Reader, input_is_next
+from surecount.audit.offsets.read_ranges import Progress, input_is_next
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
 from surecount.garbage import rare_garbage_collection
+from surecount.history.log import Reader
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges

@@ -18,12 +18,12 @@ from surecount.audit.books.differences import Mismatch
 from surecount.audit.follow.share import hashes
 from surecount.audit.measures import Columns, Measure, ints, measures_of
 from surecount.audit.measures.value_sets import ValueSets, WindowSets
-from surecount.audit.offsets.retention import Reach
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
+from surecount.history.deletions.retention import Reach
 
 MERGED_ROWS = 1_000_000
 """New rows of a divided table are merged when there are as many of them, or as many as residuals."""

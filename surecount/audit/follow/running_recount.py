@@ -27,7 +27,7 @@ from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import JournalState, State
 from surecount.audit.follow.watermark import KnownWatermark
 from surecount.audit.measures.value_sets import PARTS, ValueSets
-from surecount.audit.offsets.config_versions import ConfigVersion, Plans, spread_ms
+from surecount.audit.offsets.config_versions import Plans, spread_ms
 from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.given_up import RecordId, given_up_notes
 from surecount.audit.outputs.marks import MarkRules
@@ -39,6 +39,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.windows import windows_of
+from surecount.history.versions import ConfigVersion
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, where

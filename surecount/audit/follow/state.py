@@ -18,10 +18,10 @@ import orjson
 import pyarrow as pa
 
 from surecount.audit.follow.share import ALL, Share
-from surecount.audit.offsets.retention import Reach
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
 from surecount.errors import SurecountError
+from surecount.history.deletions.retention import Reach
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 

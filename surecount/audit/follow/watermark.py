@@ -7,11 +7,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from surecount.audit.follow.residual_table import CHECKPOINTS
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
 from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 

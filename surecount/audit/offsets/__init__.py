@@ -1,1 +1,1 @@
-"""Which offsets an audit compares: the consistent cut, retention, origins and versions of the configuration."""
+"""Compare by offsets: origins, the plans of each version, and records that retention keeps from being compared."""

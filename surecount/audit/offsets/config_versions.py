@@ -1,107 +1,18 @@
-"""The versions of a job's configuration, and which records the job read with each. An upgrade starts a new version."""
+"""The aggregates of all versions of a job's configuration, as the audit counts them."""
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from surecount.audit.offsets.retention import Moment
+from surecount import _released
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
-from surecount.kafka.alignment import Run
-from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import offset_of
+from surecount.history.versions import ConfigVersion
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
-
-
-@dataclass(frozen=True)
-class ConfigVersion:
-    """A configuration, and the first offset of each partition that the job read with it.
-
-    A partition without an offset in ``begin`` was read with it from the start. ``limits`` are the size limits of output
-    topics that restricted the job, in bytes. Unless it ``is_recorded`` in the run ledger, a version is an assumption.
-    ``started_ms`` is when its first run was started, if that can be compared with the append times of outputs.
-    """
-
-    pipeline: Pipeline
-    begin: Mapping[TopicPartition, int] = field(default_factory=dict)
-    limits: Mapping[str, int] = field(default_factory=dict)
-    is_recorded: bool = True
-    started_ms: int | None = field(default=None, compare=False)
-
-    def limit_of(self, *topics: str | None) -> int | None:
-        """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""
-        limits = [limit for topic, limit in self.limits.items() if topic in topics]
-        if self.pipeline.sink.max_record is not None:
-            limits.append(self.pipeline.sink.max_record)
-        return min(limits, default=None)
-
-
-@dataclass(frozen=True)
-class LostAtStart:
-    """Offsets that were deleted before a run could read them: from ``begin`` to before ``end``.
-
-    ``accepted`` tells whether the run was started with ``--accept records_gone``.
-    """
-
-    run: int
-    topic: str
-    partition: int
-    begin: int
-    end: int
-    accepted: bool
-
-    def __str__(self) -> str:
-        return f"offsets {self.begin} to {self.end - 1} were deleted unread before run {self.run} began"
-
-
-@dataclass(frozen=True)
-class Past:
-    """What the run ledger knows of one job.
-
-    - ``versions``: its configurations, the oldest first
-    - ``moments``: which offsets it had read at which time
-    - ``topic_ids``, ``output_ids``: ids of the topics that its newest run reads and writes, by name
-    - ``unread``: offsets that were deleted before its runs could read them
-    """
-
-    versions: Sequence[ConfigVersion] = ()
-    moments: Sequence[Moment] = ()
-    topic_ids: Mapping[str, str] = field(default_factory=dict)
-    output_ids: Mapping[str, str] = field(default_factory=dict)
-    unread: Sequence[LostAtStart] = ()
-
-
-NO_PAST = Past()
-
-
-class ConfigVersions:
-    """The versions of one job's configuration, the oldest first."""
-
-    def __init__(self, versions: Sequence[ConfigVersion]) -> None:
-        self._versions = versions
-
-    def at(self, topic_partition: TopicPartition, offset: int) -> int:
-        """The number of the version with which the job read a record."""
-        numbers = range(len(self._versions) - 1, 0, -1)
-        return next((number for number in numbers if self._versions[number].begin.get(topic_partition, 0) <= offset), 0)
-
-    def split(self, run: Run) -> Iterator[tuple[int, Run]]:
-        """Split consecutive records by the version with which the job read them."""
-        first = 0
-        for number in range(self.at(run.topic_partition, offset_of(run.messages[0])), len(self._versions)):
-            end = len(run.messages)
-            if number + 1 < len(self._versions):
-                begin = self._versions[number + 1].begin.get(run.topic_partition, 0)
-                end = bisect_left(run.messages, begin, lo=first, key=offset_of)
-            if end > first:
-                yield number, Run(run.topic_partition, run.messages[first:end])
-            first = end
 
 
 class Plans:
@@ -196,3 +107,6 @@ def spread_ms(pipeline: Pipeline, plans: Plans) -> int:
     """
     spread: int = min(windows_of(plan).longest_ms for plan in plans.all) + pipeline.source.out_of_orderness
     return spread
+
+
+__getattr__ = _released.names(history_names="ConfigVersions LostAtStart NO_PAST Past")

@@ -10,11 +10,11 @@ from confluent_kafka import Message
 from surecount.audit.follow.output_columns import OutputGroup
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import Marks, measures_of
-from surecount.audit.offsets.config_versions import ConfigVersion, Plans
-from surecount.audit.offsets.read_ranges import appended_at
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
+from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, appended_at
+from surecount.history.versions import ConfigVersion
 
 
 class MarkRules:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
+from surecount.engine.spec import FOREVER as FOREVER
+from surecount.engine.spec import NEVER as NEVER
+
 DAY_MS = 86_400_000
-FOREVER = 1 << 62
-NEVER = -FOREVER
-"""Later and earlier than any event time, in ms since 1970."""
 
 _TIME = re.compile(
     r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt]([0-9]{2}):([0-9]{2}):([0-9]{2})(?:\.([0-9]+))?"

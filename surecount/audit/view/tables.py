@@ -16,9 +16,7 @@ from typing import TYPE_CHECKING, Any
 from surecount import clock
 from surecount.audit.books.differences import NAMED, Difference
 from surecount.audit.books.report import Report, ViewBooks
-from surecount.audit.offsets.consistent_cut import Cut
-from surecount.audit.offsets.read_ranges import Progress, first_appended
-from surecount.audit.offsets.retention import Evidence
+from surecount.audit.offsets.read_ranges import Progress
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.view.books import (
     Adjusted,
@@ -33,6 +31,8 @@ from surecount.audit.view.comparison import Comparison, is_added
 from surecount.audit.view.digests import Numbers, RowKey, Totals
 from surecount.audit.view.row_keys import ALL_KEYS, ID, rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import Evidence, first_appended
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges, TopicReader, offset_of

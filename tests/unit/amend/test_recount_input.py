@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from surecount.amend import recount_input
 from surecount.amend.recount import _Attempt
-from surecount.amend.recount_runs import Runs
+from surecount.history.runs import Runs
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from tests.unit.amend.test_recount_plan import DAY, pipeline, run
@@ -20,6 +20,7 @@ def test_it_reads_back_by_the_longest_horizon_that_a_run_had(monkeypatch):
         configs=lambda _topics: {}, offsets=lambda _partitions, ms: {("in", 0): ms // DAY - FIRST_DAY + 1}
     )
     monkeypatch.setattr(recount_input, "Admin", lambda _kafka: one_a_day)
+    monkeypatch.setattr(recount_input, "deleted_input", lambda *_: ((), ()))
     monkeypatch.setattr(recount_input, "OffsetSpec", SimpleNamespace(for_timestamp=lambda ms: ms))
     monkeypatch.setattr(recount_input, "first_offsets", lambda _pipeline, ends: dict.fromkeys(ends, 0))
     long = pipeline(topics=["in"], event_id="id", horizon="35 d")

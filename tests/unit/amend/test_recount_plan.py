@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 
 from surecount import config
-from surecount.amend.deleted_outputs import DeletedOutputs
 from surecount.amend.recount import Options, check_options, tells_more
-from surecount.amend.recount_input import Trimmed
 from surecount.amend.recount_plan import refuse_gaps
-from surecount.amend.recount_range import Earlier, divide, ranges
-from surecount.amend.recount_runs import Runs, differences
+from surecount.amend.recount_range import divide, kept_from, ranges
 from surecount.config import Pipeline
 from surecount.config.stored import config_of
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
+from surecount.history.deletions.inputs import Trimmed
+from surecount.history.deletions.outputs import DeletedOutputs
+from surecount.history.runs import Earlier, Runs, differences
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Recount, Span, Void
 from surecount.journal.log import Journal
@@ -93,10 +93,21 @@ def test_limits_of_deleted_event_times() -> None:
 
 def test_deleted_outputs_concern_windows_that_had_ended_or_had_a_void() -> None:
     span, deleted = Span("a", 0, 9 * HOUR), DeletedOutputs((("p.results", 0),), 2 * HOUR + 1)
-    assert not DeletedOutputs().touches(span, Window(HOUR))
-    assert deleted.kept_from(span, Window(HOUR)) == 2 * HOUR
-    assert replace(deleted, is_early=True).kept_from(span, Window(HOUR)) == 3 * HOUR
-    assert replace(deleted, voided=frozenset({4 * HOUR, DAY})).kept_from(span, Window(HOUR)) == 5 * HOUR
+    assert kept_from(DeletedOutputs(), span, Window(HOUR)) == 0
+    assert kept_from(deleted, span, Window(HOUR)) == 2 * HOUR
+    assert kept_from(replace(deleted, is_early=True), span, Window(HOUR)) == 3 * HOUR
+    assert kept_from(replace(deleted, voided=frozenset({4 * HOUR, DAY})), span, Window(HOUR)) == 5 * HOUR
+
+
+@pytest.mark.parametrize("is_early", [False, True])
+@pytest.mark.parametrize("until", [2 * HOUR - 1, 2 * HOUR, 2 * HOUR + 1])
+@pytest.mark.parametrize("voided", [4 * HOUR - 1, 4 * HOUR])
+def test_a_span_of_one_window_is_kept_if_that_is_whole(is_early, until, voided):
+    deleted = DeletedOutputs((("p.results", 0),), until, is_early, frozenset({voided}))
+    for start in range(0, 6 * HOUR, HOUR):
+        is_kept = kept_from(deleted, Span("a", start, start + HOUR), Window(HOUR)) == start
+        assert deleted.is_whole(start, start + HOUR) == is_kept
+        assert DeletedOutputs().is_whole(start, start + HOUR)
 
 
 def test_a_dropped_or_recreated_topic_is_refused_for_the_windows_that_it_may_have_fed() -> None:

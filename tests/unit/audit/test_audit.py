@@ -11,10 +11,10 @@ import pytest
 
 from surecount import audit
 from surecount.audit.books.report import Flow, Report
-from surecount.audit.offsets.config_versions import Past
-from surecount.audit.offsets.consistent_cut import Cut
-from surecount.audit.offsets.stages import Stage
 from surecount.config import Kafka
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.cuts.stages import Stage
+from surecount.history.versions import Past
 from surecount.journal.log import Journal
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges

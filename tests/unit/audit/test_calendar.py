@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from surecount.audit.offsets.config_versions import ConfigVersion
 from surecount.audit.recount import Recount
 from surecount.config import parse
 from surecount.config.kept_rules import following, kept
@@ -14,6 +13,7 @@ from surecount.config.zones import installed_rules
 from surecount.engine import window_bounds
 from surecount.engine.spec import ZoneRules
 from surecount.engine.times import to_rfc3339
+from surecount.history.versions import ConfigVersion
 from tests.support.calendar_model import ms, tzif
 from tests.support.shop_topics import CONTENT, empty_shop
 from tests.support.topics_in_memory import MemoryReader, dump

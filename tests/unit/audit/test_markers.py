@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.audit.upstream import Upstream
+from surecount.history.cuts.consistent_cut import Cut
 from surecount.journal import entries
 from surecount.journal.log import Journal
 from tests.support.topics_in_memory import MemoryReader

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from surecount.audit.follow import reading, residual_table
-from surecount.audit.offsets.config_versions import ConfigVersion
 from surecount.audit.recount import Recount
+from surecount.history.versions import ConfigVersion
 from surecount.kafka.alignment import Run
 from tests.support.examples import examples
 from tests.support.shop_topics import (

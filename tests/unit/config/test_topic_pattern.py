@@ -13,9 +13,9 @@ from surecount.config.topic_patterns import fixed_beginning
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import config_of
 from surecount.generator.generate import Options, generate
+from surecount.history.ledger import versions
 from surecount.kafka.rights import needed
 from surecount.ops import batch
-from surecount.ops.history import versions
 from surecount.ops.restore_rules import check_restore
 from surecount.spool.pathways import chosen
 from surecount.testing import Record, run

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from surecount.audit.offsets.config_versions import ConfigVersion, Past
 from surecount.errors import DeniedError
 from surecount.explain.records import Gap
 from surecount.explain.trail import Trail
+from surecount.history.versions import ConfigVersion, Past
 from surecount.journal.entries import Origin
 from surecount.journal.log import Journal
 from tests.unit.explain.world import HOUR, T0, World, measured, pipeline

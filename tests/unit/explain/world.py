@@ -14,10 +14,10 @@ from surecount import config
 from surecount.audit.records.times import format_rfc3339
 from surecount.config.stored import config_of
 from surecount.explain.answer import describe
-from surecount.explain.log import SAMPLE
 from surecount.explain.records import Question
 from surecount.explain.search import Steps
 from surecount.explain.trail import Trail
+from surecount.history.log import SAMPLE
 from surecount.journal.entries import Cut, Entry, Origin, Recount, Span, Taken, Void, positions
 from surecount.journal.log import Journal
 from surecount.kafka.alignment import Run
@@ -39,7 +39,7 @@ def pipeline(*, ids: bool, source: Mapping[str, Any] | None = None, **aggregate:
 
 
 class MemoryLog:
-    """The interface of :class:`surecount.explain.log.Log`."""
+    """The interface of :class:`surecount.history.log.Log`."""
 
     def __init__(self) -> None:
         self.records: dict[TopicPartition, list[Message]] = defaultdict(list)

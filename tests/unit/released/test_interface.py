@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 import pytest
 
+from surecount._released import MOVED
 from surecount.engine.partials import float_units
 from tests.released.checkout import FIRST, HERE, RELEASES, Release
 from tests.released.scripts import interface
@@ -63,7 +64,7 @@ def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> N
     """A tripwire that needs no cluster. test_samples.py and test_released_upgrade.py check real outputs."""
     files, lacking = interface.files(), []
     for module, names in released["json_fields"].items():
-        homes = {module, *MOVED_FIELDS.get(module, ())}
+        homes = {MOVED.get(module, module), *MOVED_FIELDS.get(module, ())}
         homes |= {superseded for home in homes for superseded in passed_on(home).values()}
         source = "".join(files[home].read_text() for home in homes)
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
@@ -118,7 +119,7 @@ def broken_in(module_name: str, names: dict[str, str | None]) -> Iterator[str]:
 
 @cache
 def modules() -> set[str]:
-    return set(interface.files())
+    return {*interface.files(), *MOVED}
 
 
 def test_every_released_python_name_is_there_and_takes_its_arguments(
@@ -141,6 +142,7 @@ def test_the_product_uses_no_name_that_is_passed_on() -> None:
     files = {module: file for module, file in interface.files().items() if "._" not in module}
     superseded = {f"{module}.{name}" for module in files for name in passed_on(module)}
     superseded |= {f"surecount.{name}" for name in superseded}  # jobs and udfs have two names
+    superseded |= MOVED.keys()
     used = {module: superseded & {*imported_names(file.read_text())} for module, file in files.items()}
     assert {module: names for module, names in used.items() if names} == {}
 
@@ -151,6 +153,7 @@ def imported_names(source: str) -> Iterator[str]:
     imports = (node for node in nodes if isinstance(node, ast.ImportFrom))
     full = {alias.asname or alias.name: f"{node.module}.{alias.name}" for node in imports for alias in node.names}
     yield from full.values()
+    yield from (name.rpartition(".")[0] for name in full.values())
     for node in nodes:
         if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id in full:
             yield f"{full[node.value.id]}.{node.attr}"
@@ -158,7 +161,7 @@ def imported_names(source: str) -> Iterator[str]:
 
 def test_uses_of_names_are_found() -> None:
     source = "from a import b as c\ndef f():\n    from a.d import E\n    return c.G, other.H"
-    assert {*imported_names(source)} == {"a.b", "a.d.E", "a.b.G"}
+    assert {*imported_names(source)} == {"a", "a.b", "a.d", "a.d.E", "a.b.G"}
 
 
 def test_no_documented_name_counts_as_internal() -> None:

@@ -51,6 +51,16 @@ def test_a_star_imports_current_and_superseded_names() -> None:
     assert imported.keys() == {"__builtins__", "CURRENT", "Former", "LIMIT"}
 
 
+@pytest.mark.parametrize(("old_name", "new_name"), _released.MOVED.items())
+def test_a_moved_module_is_imported_by_its_old_name(old_name: str, new_name: str) -> None:
+    package, _, module = old_name.rpartition(".")
+    imported: dict[str, object] = {}
+    exec(f"from {package} import {module} as one; import {old_name} as other", imported)
+    assert imported["one"] is imported["other"] is import_module(new_name)
+    assert import_module(new_name).__spec__.name == new_name
+    assert not Path(import_module(package).__file__).with_name(f"{module}.py").exists()
+
+
 def test_superseded_code_travels_with_a_job(tmp_path: Path) -> None:
     def modules(folder: Path) -> set[Path]:
         return {file.relative_to(folder) for file in folder.rglob("*.py")}

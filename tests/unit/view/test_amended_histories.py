@@ -18,13 +18,13 @@ from surecount.amend.adjustments import Adjustments
 from surecount.amend.merging import to_json
 from surecount.amend.recount_differences import compare
 from surecount.amend.totals import Written
-from surecount.audit.offsets.config_versions import Past
 from surecount.audit.records.plans import plan
 from surecount.config import Pipeline, parse
 from surecount.config.stored import config_of
 from surecount.explain.answer import describe
 from surecount.explain.records import Question
 from surecount.explain.trail import Trail
+from surecount.history.versions import Past
 from surecount.periods.rows import dumps, fitted, loads
 from surecount.view.period_source import opened
 from tests.support.adjusted_view import CORRECTIONS, RESULTS, Topics

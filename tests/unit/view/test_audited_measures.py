@@ -12,10 +12,10 @@ import pytest
 from sqlalchemy import select, update
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.retention import NO_EVIDENCE
 from surecount.audit.view import merged_rows
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
+from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.view.contents import read_contents
 from surecount.view.database import Database
 from surecount.view.measures import ROLES

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.state import Store, status_of
-from surecount.audit.offsets.config_versions import Past
+from surecount.history.versions import Past
 from tests.support.journaled_job import JournaledJob, MemoryLog, use
 from tests.support.topics_in_memory import MINUTE
 from tests.unit.audit.adjustments.test_proof import backfilled, copy

@@ -21,10 +21,10 @@ from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store
-from surecount.audit.offsets.config_versions import NO_PAST, ConfigVersion, LostAtStart, Past
-from surecount.audit.offsets.consistent_cut import Cut
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.versions import NO_PAST, ConfigVersion, LostAtStart, Past
 from tests.support.examples import examples, full_suite_only
 from tests.support.shop_topics import (
     AFTER,

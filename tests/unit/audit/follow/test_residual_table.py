@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from surecount.audit.follow import residual_table
 from surecount.audit.follow.residual_table import CHECKPOINTS, ResidualTable, Rows, Verdict
-from surecount.audit.offsets.retention import Reach
 from surecount.audit.records.truth import Truth
+from surecount.history.deletions.retention import Reach
 from tests.support.examples import examples
 from tests.support.shop_topics import PIPELINE
 

@@ -12,9 +12,9 @@ import pytest
 from surecount.audit.follow import state as states
 from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import OpenReject, State, Status, Store, status_of
-from surecount.audit.offsets.retention import Reach
 from surecount.audit.outputs.rejects import Reject
 from surecount.errors import SurecountError
+from surecount.history.deletions.retention import Reach
 
 REJECT = Reject("in", 1, 7, "not_json", (1 << 64) - 1)
 STATE = State(

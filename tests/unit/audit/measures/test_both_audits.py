@@ -14,8 +14,8 @@ from surecount.audit.books.differences import Difference, Mismatch
 from surecount.audit.follow import follow, output_columns, reading, residual_table, running_recount
 from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.share import Share
-from surecount.audit.offsets.config_versions import Past
-from surecount.audit.offsets.consistent_cut import Cut
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.versions import Past
 from tests.support.metered_topics import ALL_MEASURES, AuditedJob, MeteredJob, Record, event, random_events
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
 from tests.unit.audit.follow.test_follow import Audit, audits, delete, moving

@@ -17,11 +17,11 @@ from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
 from surecount.audit.ingest import IngestJudge, RawRecords
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
-from surecount.audit.offsets.consistent_cut import Cut, Unread
 from surecount.audit.offsets.origins import PathwayPartitions
-from surecount.audit.offsets.retention import Evidence, ReadTime
 from surecount.audit.upstream import Upstream
 from surecount.config import Kafka, Pipeline
+from surecount.history.cuts.consistent_cut import Cut, Unread
+from surecount.history.deletions.retention import Evidence, ReadTime
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
 from tests.support.examples import examples

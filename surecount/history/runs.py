@@ -9,18 +9,27 @@ from dataclasses import dataclass, replace
 from itertools import pairwise, zip_longest
 from pathlib import Path
 
-from surecount.amend.recount_range import Earlier
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
 from surecount.config import Job, Pipeline
+from surecount.config.source import Source
 from surecount.config.topic_patterns import matches
-from surecount.engine.spec import MAX_EVENT_TIME_MS
+from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
 from surecount.errors import SurecountError
 from surecount.flink.code import users_files
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.journal.entries import Span
 from surecount.kafka.topic_rules import AHEAD_MS
+
+
+@dataclass(frozen=True)
+class Earlier:
+    """Other windows that an aggregate has had. They have no records with an event time after ``until``."""
+
+    aggregate: str
+    window: Window
+    until: int
 
 
 @dataclass(frozen=True)
@@ -38,6 +47,10 @@ class Runs:
 
     reading: Sequence[Run]
     aggregate: Sequence[Run]
+
+    def sources(self, pipeline: Pipeline) -> list[Source]:
+        """The rules for raw records of a pipeline, and of each run that has read them."""
+        return [pipeline.source, *(run.pipeline().source for run in self.reading)]
 
     def earlier_windows(self) -> list[Earlier]:
         """The windows that an upgrade has replaced."""

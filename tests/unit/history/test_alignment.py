@@ -7,8 +7,8 @@ from itertools import accumulate
 
 import pytest
 
-from surecount.amend.alignment import aligned
-from surecount.amend.progress import Sample
+from surecount.history.cuts.alignment import aligned
+from surecount.history.cuts.progress import Sample
 
 IN, OUT = ("in", 0), ("out", 0)
 TICKS = 8

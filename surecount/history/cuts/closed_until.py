@@ -14,12 +14,14 @@ import orjson
 from confluent_kafka import Message
 
 from surecount import clock
-from surecount.amend.progress import Partitions, finished_run, last_run, read_messages
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import metrics
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Run
+from surecount.history.cuts.progress import read_messages
+from surecount.history.ledger import finished_run, last_run
+from surecount.history.log import Partitions
 from surecount.waiting import WaitTimeoutError, wait_until
 
 _LAST_OUTPUTS = 200

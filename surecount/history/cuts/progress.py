@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 
 from confluent_kafka import Message
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount.config import Job, Kafka
 from surecount.errors import SurecountError
@@ -16,48 +14,16 @@ from surecount.flink import run_ledger
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders, latest, read, with_translated_offsets
-from surecount.kafka.admin import Admin
+from surecount.history.ledger import finished_run
+from surecount.history.log import Offsets, Partitions
 from surecount.kafka.alignment import Run
 from surecount.kafka.consumer_groups import asking
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.patterns import reads
 from surecount.kafka.reader import Ranges, TopicReader, offset_of
-from surecount.ops.clusters import environment_for
+from surecount.local.own_client import environment_for
 
-Offsets = Mapping[TopicPartition, int]
-
-_LATEST: OffsetSpec = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-_EARLIEST: OffsetSpec = OffsetSpec.earliest()  # type: ignore[no-untyped-call]
 _READ_S = 60.0
-
-
-class Partitions:
-    """The partitions that some topics have now. Raises SurecountError if one is missing."""
-
-    def __init__(self, kafka: Kafka, topics: Sequence[str]) -> None:
-        self._admin = Admin(kafka)
-        known = self._admin.metadata(topics).topics
-        if missing := [topic for topic in topics if topic not in known]:
-            raise SurecountError(
-                f"there is no topic {', '.join(missing)} at {kafka.bootstrap_servers}",
-                "submit the pipeline first: its jobs create the topics that they write",
-            )
-        self.all = [(topic, partition) for topic in topics for partition in sorted(known[topic].partitions)]
-
-    def begins(self) -> Offsets:
-        """The first offsets that Kafka still has."""
-        return self._offsets(_EARLIEST)
-
-    def stable(self) -> Offsets:
-        """The offsets before which all transactions are committed or aborted."""
-        return self._offsets(_LATEST, is_committed=True)
-
-    def ends(self) -> Offsets:
-        """The offsets after the last records, committed or not."""
-        return self._offsets(_LATEST)
-
-    def _offsets(self, which: OffsetSpec, *, is_committed: bool = False) -> Offsets:
-        return self._admin.offsets([ClientPartition(*one) for one in self.all], which, committed=is_committed)
 
 
 @dataclass(frozen=True)
@@ -150,23 +116,6 @@ class Progress:
                 "nothing was changed; count all records with a pipeline of another name",
                 exit_code=1,
             )
-
-
-def finished_run(job: Job, flink: Flink) -> run_ledger.Run | None:
-    """The job's last run, if it was bounded and has come to the end of its input, which closes all windows."""
-    run = last_run(job, flink)
-    return run if run and run.bounded and not run.stopped_with and flink.remembered(run.job_id) == "FINISHED" else None
-
-
-def last_run(job: Job, flink: Flink) -> run_ledger.Run | None:
-    """The job's last run that Flink has accepted."""
-    folders = Folders.of(flink)
-    return next(reversed(folders.begun(Ledger(folders.savepoints, job.name).runs())), None)
-
-
-def between(begins: Offsets, ends: Offsets) -> Ranges:
-    """The ranges from some offsets to others."""
-    return {one: (min(begins.get(one, 0), end), end) for one, end in ends.items()}
 
 
 def read_runs(kafka: Kafka, ranges: Ranges) -> Iterator[list[Run]]:

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from surecount.amend import closed_until as module
+from surecount.history.cuts import closed_until as module
 
 STARTED, OLD, NEW = 1_000_000, 60_000, 600_000
 EARLIER_RESULT = (STARTED - 1, NEW, True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from surecount.audit.offsets.stages import aggregate_stage, ingest_stage, relay_stage
+from surecount.history.cuts.stages import aggregate_stage, ingest_stage, relay_stage
 from tests.support.two_clusters import BY_ID, BY_ORIGIN, EU, RELAY, REPLAY
 
 

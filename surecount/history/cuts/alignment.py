@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby, pairwise
 
-from surecount.amend.progress import Offsets, Sample
+from surecount.history.cuts.progress import Sample
+from surecount.history.log import Offsets
 
 Weight = Callable[[Offsets], int]
 """A sum of hashes of what is before some offsets. Records and their outputs have the same."""

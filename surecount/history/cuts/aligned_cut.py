@@ -1,7 +1,7 @@
 """Take a cut: offsets of inputs and outputs that describe one state of the running jobs.
 
 Offsets of two different checkpoints would make a late record look missing or surplus, and an adjustment would then make
-the numbers wrong. So a cut is taken when nothing moves, or is aligned (:mod:`surecount.amend.alignment`).
+the numbers wrong. So a cut is taken when nothing moves, or is aligned (:mod:`surecount.history.cuts.alignment`).
 """
 
 from __future__ import annotations
@@ -11,23 +11,21 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
-from typing import Any
+from typing import Protocol
 
 from surecount import clock
-from surecount.amend.alignment import aligned
-from surecount.amend.closed_until import closed_until
-from surecount.amend.progress import Offsets, Partitions, Progress, Sample, between, read_messages
-from surecount.amend.weights import Weights
-from surecount.audit.offsets.config_versions import ConfigVersion
-from surecount.config import Pipeline
-from surecount.engine.headers import REPLAYED_HEADER, RETURNED_HEADER
+from surecount.config import Kafka, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.journal.entries import Cut, Span, offsets, positions
-from surecount.journal.writing import OvertakenError, take_over
+from surecount.history.cuts.alignment import Weight, aligned
+from surecount.history.cuts.closed_until import closed_until
+from surecount.history.cuts.progress import Progress, Sample
+from surecount.history.log import Offsets, Partitions
+from surecount.history.versions import ConfigVersion, History
+from surecount.journal.entries import Cut, Span, positions
+from surecount.journal.writing import take_over
 from surecount.kafka.partition import named
 from surecount.kafka.topics import ids_of
-from surecount.ops.history import History
 from surecount.waiting import WaitTimeoutError, wait_until
 
 OnNote = Callable[[str], object]
@@ -40,8 +38,16 @@ _LEFT_OPEN_S = 10.0
 _BUSY_OFFSETS = 5_000
 
 
+class Weighing(Protocol):
+    """The weights of records and of outputs. They need a reader of records, which this package has not."""
+
+    of_records: Weight
+    of_outputs: Weight
+
+
 def take_cut(
     pipeline: Pipeline,
+    weights: Callable[[Kafka, Sequence[ConfigVersion], Sequence[Span], int, Sample], Weighing],
     *,
     flink: Flink | None,
     history: History | None = None,
@@ -73,7 +79,7 @@ def take_cut(
             )
         until = closed_until(pipeline, flink, max((span.end for span in spans), default=None), timeout_s, on_wait)
         versions = past.versions if (past := (history or {}).get("aggregate")) else ()
-        weigh = partial(Weights, pipeline.kafka, versions or [ConfigVersion(pipeline)], spans, until)
+        weigh = partial(weights, pipeline.kafka, versions or [ConfigVersion(pipeline)], spans, until)
         limit_s = max(timeout_s, _CHECKPOINTS * pipeline.checkpoint.interval / 1000)
         inputs, outputs = _consistent(aggregate, weigh, limit_s)
     names = {topic for topic, _ in (*inputs, *outputs, *raw)}
@@ -94,23 +100,6 @@ def _with_advice() -> Iterator[None]:
     except WaitTimeoutError as error:
         hint = "nothing was changed; see `surecount status`, and run the command again, or with a longer --timeout"
         raise SurecountError(error.message, hint, exit_code=1) from error
-
-
-def check_no_replay(pipeline: Pipeline, cut: Cut) -> None:
-    """Raise OvertakenError if ``surecount rejects replay`` has sent records that the cut does not include."""
-    if not any(Partitions(pipeline.kafka, [pipeline.topics.rejects]).ends().values()):
-        return
-    read_to = offsets({**cut.raw, **cut.inputs})
-    targets = Partitions(pipeline.kafka, sorted({*cut.inputs, *({pipeline.topics.replay} & cut.raw.keys())}))
-    begins = {one: max(begin, read_to.get(one, 0)) for one, begin in targets.begins().items()}
-    for message in read_messages(pipeline.kafka, between(begins, targets.stable())):
-        headers: Any = message.headers() or ()
-        is_clean = message.topic() == pipeline.topics.clean
-        if any(name == RETURNED_HEADER or (name == REPLAYED_HEADER and not is_clean) for name, _ in headers):
-            raise OvertakenError(
-                f"`surecount rejects replay` has sent records to {message.topic()} that the jobs had not read",
-                "let the jobs read them, then run the same command again",
-            )
 
 
 def _wait_for_adjustments(pipeline: Pipeline, outputs: Partitions, timeout_s: float, on_note: OnNote) -> None:
@@ -172,7 +161,7 @@ def _caught_up(progress: Progress, timeout_s: float, on_note: OnNote, on_wait: O
     return samples[0]
 
 
-def _consistent(progress: Progress, weigh: Callable[[Sample], Weights], timeout_s: float) -> tuple[Offsets, Offsets]:
+def _consistent(progress: Progress, weigh: Callable[[Sample], Weighing], timeout_s: float) -> tuple[Offsets, Offsets]:
     """Wait for offsets of inputs and outputs that belong together."""
     samples = [progress.sample()]
     weights = cache(partial(weigh, samples[0]))

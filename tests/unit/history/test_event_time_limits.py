@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.audit.offsets.event_time_limits import timestamps_ahead_ms
+from surecount.history.deletions.event_time_limits import timestamps_ahead_ms
 
 LIMIT = "message.timestamp.after.max.ms"
 

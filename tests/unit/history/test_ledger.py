@@ -7,7 +7,7 @@ from dataclasses import replace
 from surecount import config
 from surecount.audit import LostAtStart, Moment
 from surecount.flink.run_ledger import Moved, Run, config_of
-from surecount.ops.history import past
+from surecount.history.ledger import past
 
 PIPELINE = config.parse(
     {

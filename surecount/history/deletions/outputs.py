@@ -7,18 +7,17 @@ from dataclasses import dataclass
 
 from confluent_kafka import Message
 
-from surecount.audit.offsets.retention import MAX_CLOCK_SKEW_MS
 from surecount.config import Kafka, Pipeline
-from surecount.engine import window_bounds
-from surecount.engine.spec import DAY_MS, Window
+from surecount.engine.spec import DAY_MS
 from surecount.flink.run_ledger import now_ms
-from surecount.journal.entries import Cut, Span, offsets
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.versions import History
+from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import TopicReader
-from surecount.ops.history import History
 
 
 @dataclass(frozen=True)
@@ -35,17 +34,10 @@ class DeletedOutputs:
     is_early: bool = False
     voided: frozenset[int] = frozenset()
 
-    def kept_from(self, span: Span, window: Window) -> int:
-        """The start from which on the windows of a span have all their outputs. It may be after the span."""
-        if not self.partitions:
-            return span.begin
-        first = (window_bounds.end if self.is_early else window_bounds.start)(window, self.until)
-        voided = (at for at in self.voided if span.begin <= window_bounds.start(window, at) < span.end)
-        return max(span.begin, first, *(window_bounds.end(window, at) for at in voided))
-
-    def touches(self, span: Span, window: Window) -> bool:
-        """Whether a window of a span may have lost outputs."""
-        return self.kept_from(span, window) > span.begin
+    def is_whole(self, start: int, end: int) -> bool:
+        """Whether Kafka has all outputs of a window."""
+        is_old = (start if self.is_early else end) <= self.until
+        return not (self.partitions and (is_old or any(start <= at < end for at in self.voided)))
 
 
 def deleted_outputs(pipeline: Pipeline, cut: Cut, journal: Journal, history: History | None = None) -> DeletedOutputs:

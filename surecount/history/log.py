@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Protocol
+from dataclasses import dataclass
+from types import TracebackType
+from typing import Any, Protocol, Self
 
 from confluent_kafka import KafkaError, KafkaException, Message
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
+from surecount.kafka import topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.alignment import Run
 from surecount.kafka.clients import Consumer
@@ -24,7 +28,7 @@ from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import AUDIT_GROUP, Right
 from surecount.kafka.sifter import Sifter
 
-Offsets = dict[TopicPartition, int]
+Offsets = Mapping[TopicPartition, int]
 
 SAMPLE = 31
 """The number of records in a sample."""
@@ -35,6 +39,30 @@ _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
 _FOR_RANGES = {"queued.min.messages": 20_000, "max.partition.fetch.bytes": 256 << 10}
 _FOR_SAMPLES = {"queued.min.messages": 1, "max.partition.fetch.bytes": 32 << 10}
 _SPECS: Any = OffsetSpec
+_LATEST, _EARLIEST = _SPECS.latest(), _SPECS.earliest()
+
+
+class Reader(Protocol):
+    """The methods of ``TopicReader`` that a recount uses. Tests have their own."""
+
+    def __enter__(self) -> Self: ...
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None, /
+    ) -> None: ...
+
+    @property
+    def done(self) -> bool: ...
+
+    @property
+    def offsets_read(self) -> int: ...
+
+    @property
+    def clock(self) -> int | None: ...
+
+    def advance(self, topic_partition: TopicPartition, clock_ms: int) -> None: ...
+
+    def poll(self) -> list[Run]: ...
 
 
 class Log(Protocol):
@@ -140,3 +168,92 @@ class KafkaLog:
     def close(self) -> None:
         while self._consumers:
             self._consumers.popitem()[1][0].close()
+
+
+@dataclass(frozen=True)
+class Bounds:
+    """The offsets of some topics: log start offsets, last stable offsets, and high watermarks."""
+
+    begin: Offsets
+    stable: Offsets
+    end: Offsets
+
+    def undecided(self) -> list[str]:
+        """The partitions with an open transaction, for people."""
+        return open_transactions(self.stable, self.end)
+
+    def empty(self) -> bool:
+        """Whether no partition has a committed record."""
+        return self.stable == self.begin
+
+
+class Partitions:
+    """The partitions that some topics have now. Raises SurecountError if one is missing."""
+
+    def __init__(self, kafka: Kafka, topics: Sequence[str]) -> None:
+        self._admin = Admin(kafka)
+        known = self._admin.metadata(topics).topics
+        if missing := [topic for topic in topics if topic not in known]:
+            raise SurecountError(
+                f"there is no topic {', '.join(missing)} at {kafka.bootstrap_servers}",
+                "submit the pipeline first: its jobs create the topics that they write",
+            )
+        self.all = [(topic, partition) for topic in topics for partition in sorted(known[topic].partitions)]
+
+    def begins(self) -> Offsets:
+        """The first offsets that Kafka still has."""
+        return self._offsets(_EARLIEST)
+
+    def stable(self) -> Offsets:
+        """The offsets before which all transactions are committed or aborted."""
+        return self._offsets(_LATEST, is_committed=True)
+
+    def ends(self) -> Offsets:
+        """The offsets after the last records, committed or not."""
+        return self._offsets(_LATEST)
+
+    def _offsets(self, which: OffsetSpec, *, is_committed: bool = False) -> Offsets:
+        return self._admin.offsets([ClientPartition(*one) for one in self.all], which, committed=is_committed)
+
+
+def open_transactions(stable: Offsets, end: Offsets) -> list[str]:
+    return [
+        f"{named(topic_partition)} has an open transaction: LSO {stable[topic_partition]}, high watermark {offset}"
+        for topic_partition, offset in sorted(end.items())
+        if stable[topic_partition] < offset
+    ]
+
+
+def between(begins: Offsets, ends: Offsets) -> Ranges:
+    """The ranges from some offsets to others."""
+    return {one: (min(begins.get(one, 0), end), end) for one, end in ends.items()}
+
+
+def first_records(kafka: Kafka, names: Iterable[str], *, most_bytes: int, patience_s: float) -> Iterator[Message]:
+    """Yield committed records from the start of all partitions, up to their ends or ``most_bytes``.
+
+    It also ends if no record arrives for ``patience_s`` seconds. Raises SurecountError if the topics cannot be read.
+    """
+    starts = {partition: low for partition, (low, high) in topics.offsets(kafka, names).items() if low < high}
+    if not starts:
+        return
+    # Little is fetched ahead, since the caller may want only a few records.
+    settings = {"queued.min.messages": 1_000, "auto.offset.reset": "earliest"}
+    consumer = open_consumer(kafka, error_cb=lambda _: None, **settings)
+    try:
+        consumer.assign([ClientPartition(*partition, low) for partition, low in starts.items()])
+        unfinished, last_s = {*starts}, clock.monotonic()
+        while unfinished and most_bytes > 0 and clock.monotonic() - last_s < patience_s:
+            if (message := consumer.poll(0.1)) is None:
+                continue
+            if (error := message.error()) is None:
+                headers = dict(message.headers() or ()).values()
+                most_bytes -= sum(len(part or b"") for part in (message.key(), message.value(), *headers))
+                yield message
+                last_s = clock.monotonic()
+            elif error.code() == KafkaError._PARTITION_EOF:
+                unfinished -= {(message.topic(), message.partition())}
+            elif not error.retriable():
+                raise SurecountError(f"{message.topic()} cannot be read: {error.str()}")
+    finally:
+        consumer.close()

@@ -1,22 +1,19 @@
-"""Read from the run ledger what the audit needs to know about earlier runs."""
+"""Read from the run ledger what each job has run with, and when."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
-from surecount.audit import ConfigVersion, LostAtStart, Moment, Past
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
+from surecount.history.versions import ConfigVersion, History, LostAtStart, Moment, Past
 from surecount.kafka.markers import may_be_markers
 from surecount.kafka.record_limits import limits_of
-
-History = Mapping[str, Past]
-"""What the ledger knows about each job, by short name."""
 
 
 def history(pipeline: Pipeline, flink: Flink) -> History:
@@ -100,3 +97,15 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
 
 def _sources(pipeline: Pipeline) -> tuple[list[str], str | None]:
     return pipeline.source.topics, pipeline.source.topic_pattern
+
+
+def finished_run(job: Job, flink: Flink) -> Run | None:
+    """The job's last run, if it was bounded and has come to the end of its input, which closes all windows."""
+    run = last_run(job, flink)
+    return run if run and run.bounded and not run.stopped_with and flink.remembered(run.job_id) == "FINISHED" else None
+
+
+def last_run(job: Job, flink: Flink) -> Run | None:
+    """The job's last run that Flink has accepted."""
+    folders = Folders.of(flink)
+    return next(reversed(folders.begun(Ledger(folders.savepoints, job.name).runs())), None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.audit.offsets.topic_identity import recreated_or_deleted
+from surecount.history.deletions.topic_identity import recreated_or_deleted
 
 WAS = {"in": "1", "results": "2"}
 

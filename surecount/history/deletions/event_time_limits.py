@@ -10,8 +10,8 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.patterns import resolved
 
 if TYPE_CHECKING:
-    from surecount.audit.offsets.config_versions import ConfigVersion
     from surecount.config import Pipeline
+    from surecount.history.versions import ConfigVersion
 
 _TYPE = "message.timestamp.type"
 # Brokers before Kafka 3.6 have the second one.

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -16,42 +17,26 @@ from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount import clock
-from surecount.audit.offsets.commands import held_by_commands
 from surecount.errors import SurecountError
+from surecount.history.log import Bounds, Offsets, open_transactions
+from surecount.journal.marks import entry_of
 from surecount.kafka.admin import Admin, NoBrokerError
 from surecount.kafka.consumer_groups import committed
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.patterns import with_matching
-from surecount.kafka.reader import NoAnswerError, TopicReader
+from surecount.kafka.reader import NoAnswerError, TopicReader, open_consumer, partition_of
 from surecount.kafka.refusals import RefusedError
 from surecount.waiting import wait_until
 
 if TYPE_CHECKING:
-    from surecount.audit.offsets.stages import Stage
     from surecount.config import Kafka
+    from surecount.history.cuts.stages import Stage
 
 _LATEST: OffsetSpec = OffsetSpec.latest()  # type: ignore[no-untyped-call]
 _EARLIEST: OffsetSpec = OffsetSpec.earliest()  # type: ignore[no-untyped-call]
 _READ_S = 15.0
 _STABLE_S = 1.0
-Offsets = Mapping[TopicPartition, int]
-
-
-@dataclass(frozen=True)
-class Bounds:
-    """The offsets of some topics: log start offsets, last stable offsets, and high watermarks."""
-
-    begin: Offsets
-    stable: Offsets
-    end: Offsets
-
-    def undecided(self) -> list[str]:
-        """The partitions with an open transaction, for people."""
-        return _undecided(self.stable, self.end)
-
-    def empty(self) -> bool:
-        """Whether no partition has a committed record."""
-        return self.stable == self.begin
+_UNCOMMITTED = {"isolation.level": "read_uncommitted", "max.partition.fetch.bytes": 16 << 10}
 
 
 class Unread(NamedTuple):
@@ -153,7 +138,7 @@ def _bounded_cut(job: _Job, timeout_s: float) -> Cut:
     latest = [first]
 
     def pending() -> list[str]:
-        return [*latest[0].outputs.undecided(), *_undecided(latest[0].sources.stable, first.sources.end)]
+        return [*latest[0].outputs.undecided(), *open_transactions(latest[0].sources.stable, first.sources.end)]
 
     def decided() -> bool:
         latest[0] = job.sample()
@@ -248,14 +233,6 @@ def _deleted(begin: Offsets) -> list[str]:
     return [f"{topic} begins at offset {', '.join(at)}: earlier records are deleted" for topic, at in topics.items()]
 
 
-def _undecided(stable: Offsets, end: Offsets) -> list[str]:
-    return [
-        f"{named(topic_partition)} has an open transaction: LSO {stable[topic_partition]}, high watermark {offset}"
-        for topic_partition, offset in sorted(end.items())
-        if stable[topic_partition] < offset
-    ]
-
-
 class _Job:
     """Asks Kafka for the offsets of a job's consumer group and topics."""
 
@@ -341,3 +318,22 @@ class _Topics:
             raise
         except SurecountError as error:  # a broker that has just started may not know a topic yet
             raise NoAnswerError(error.message) from error
+
+
+def held_by_commands(kafka: Kafka, stable: Mapping[TopicPartition, int], timeout_s: float) -> bool:
+    """Whether one of the records at these last stable offsets is an adjustment, or cannot be read in time.
+
+    The record at such an offset is the first one of the oldest open transaction.
+    """
+    unseen, deadline = set(stable), clock.monotonic() + timeout_s
+    with closing(open_consumer(kafka, **_UNCOMMITTED)) as consumer:
+        consumer.assign([ClientPartition(*topic_partition, offset) for topic_partition, offset in stable.items()])
+        while unseen and clock.monotonic() < deadline:
+            if (message := consumer.poll(0.1)) is None or message.topic() is None:
+                continue
+            if (topic_partition := (message.topic() or "", partition_of(message))) in unseen:
+                if not message.error() and entry_of(message.value()) is not None:
+                    return True
+                unseen.discard(topic_partition)
+                consumer.pause([ClientPartition(*topic_partition)])
+    return bool(unseen)

@@ -8,11 +8,12 @@ from itertools import chain, repeat
 
 import pytest
 
-from surecount.audit.offsets import consistent_cut as cut
-from surecount.audit.offsets.consistent_cut import Bounds, Cut, Sample, Unread, find_cut
-from surecount.audit.offsets.stages import aggregate_stage, ingest_stage, relay_stage
 from surecount.config import parse
 from surecount.errors import SurecountError
+from surecount.history.cuts import consistent_cut as cut
+from surecount.history.cuts.consistent_cut import Cut, Sample, Unread, find_cut
+from surecount.history.cuts.stages import aggregate_stage, ingest_stage, relay_stage
+from surecount.history.log import Bounds
 
 PIPELINE = parse(
     {

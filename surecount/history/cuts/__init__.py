@@ -1,0 +1,1 @@
+"""Cuts: offsets of inputs and outputs that describe one state of the jobs."""

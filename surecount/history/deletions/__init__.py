@@ -1,0 +1,1 @@
+"""What Kafka has deleted, and which windows that may concern."""
