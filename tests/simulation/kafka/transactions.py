@@ -38,8 +38,9 @@ class TransactionCoordinator:
         self._broker, self._world = broker, broker.world
         self.epochs: dict[str, int] = {}
         """The present epoch of each transactional id."""
-        self._timeouts_ms: dict[str, int] = {}
-        self._last: dict[str, Transaction] = {}
+        self.timeouts_ms: dict[str, int] = {}
+        self.last: dict[str, Transaction] = {}
+        """The newest transaction of each id that has had one."""
         self._incomplete: dict[str, Transaction] = {}
 
     def register(self, name: str, timeout_ms: int) -> int:
@@ -47,7 +48,7 @@ class TransactionCoordinator:
         if timeout_ms > int(self._broker.settings["transaction.max.timeout.ms"]):
             raise failure(KafkaError.INVALID_TRANSACTION_TIMEOUT)
         self.abort(name)
-        self._timeouts_ms[name] = timeout_ms
+        self.timeouts_ms[name] = timeout_ms
         return self.epochs[name]
 
     def ongoing(self, name: str, epoch: int) -> Transaction:
@@ -56,8 +57,8 @@ class TransactionCoordinator:
         transaction = self._incomplete.get(name)
         if transaction is None or transaction.state != "open":
             self._complete(name)
-            transaction = Transaction(name, epoch, self._world.now_ms, self._timeouts_ms[name])
-            self._last[name] = self._incomplete[name] = transaction
+            transaction = Transaction(name, epoch, self._world.now_ms, self.timeouts_ms[name])
+            self.last[name] = self._incomplete[name] = transaction
         return transaction
 
     def commit(self, name: str, epoch: int) -> None:
@@ -69,7 +70,7 @@ class TransactionCoordinator:
 
     def end(self, name: str, epoch: int, state: Literal["committed", "aborted"]) -> None:
         self._check_epoch(name, epoch)
-        transaction = self._last.get(name)
+        transaction = self.last.get(name)
         if transaction is None or transaction.epoch != epoch or transaction.state not in ("open", state):
             raise failure(KafkaError.INVALID_TXN_STATE)
         if transaction.state == "open":
