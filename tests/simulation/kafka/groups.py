@@ -107,7 +107,8 @@ class Group:
         """While a group has members, only they may commit."""
         if member not in self.members and (self.members or member is not None):
             raise failure(KafkaError.UNKNOWN_MEMBER_ID)
-        self.offsets.update(self.checked(offsets))
+        accepted = self.checked(offsets)
+        self.offsets |= accepted
 
     def expire_offsets(self) -> None:
         """Offsets expire some time after the last member left or, in a group that never had one, after their commit."""
