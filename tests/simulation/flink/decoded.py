@@ -1,0 +1,135 @@
+"""``Decoded.java``, ``PartitionWatermarks.java`` and ``SubtaskWatermark.java``: what follows decoding.
+
+Kafka always answers here. So silence is measured by the clock, and a check of silent partitions takes no time.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Self
+
+from surecount.udfs import rows
+from tests.simulation.flink import blocks
+from tests.simulation.flink.operators import END_OF_TIME, NO_TIME, Attempt, Operator
+from tests.simulation.flink.record_batches import Batcher
+from tests.simulation.flink.sources import Partition, Source
+
+
+@dataclass
+class Watermarks:
+    """The settings of a source's watermarks, as in ``Watermarks.java``."""
+
+    behind_ms: int
+    idle_after_ms: int
+    ahead_ms: int
+    clock_after_ms: int
+    clock_behind_ms: int
+    client_id: str
+    buckets: int = 0
+
+    def tellingNewestTo(self, buckets: int) -> Self:
+        self.buckets = buckets
+        return self
+
+
+@dataclass
+class _PartitionTimes:
+    silent_since_ms: int
+    watermark: int = NO_TIME
+
+
+class Decoded(Operator):
+    """Routes rows, and makes the watermarks. Its state is the newest event time."""
+
+    def __init__(self, topics: Sequence[str], settings: Watermarks | None) -> None:
+        super().__init__()
+        self._topics, self._settings = topics, settings
+        self._partitions: dict[Partition, _PartitionTimes] = {}
+        self._untold_buckets = range(settings.buckets if settings else 0)
+        self._watermark = NO_TIME
+
+    def reporting(self, _name: str | None) -> Self:
+        return self
+
+    def limitedBy(self, _name: str) -> Self:
+        return self
+
+    def open(self, attempt: Attempt, state: int | None) -> None:
+        super().open(attempt, state)
+        self._source, self._batcher = self.upstream(Source), self.upstream(Batcher)
+        self._newest_ms = NO_TIME if state is None else state
+        self._silent_since_ms = self.world.now_ms
+
+    def snapshot(self) -> int:
+        self._tell_newest()
+        return self._newest_ms
+
+    def _tell_newest(self) -> None:
+        buckets, self._untold_buckets = self._untold_buckets, range(0)
+        for bucket in buckets:
+            self.emit((bucket, struct.pack("<q", self._newest_ms)))
+
+    def on_element(self, row: Any) -> None:
+        self._tell_newest()
+        if row[0] >= 0:
+            self.emit(row)
+        elif row[0] == rows.REJECTS:
+            for record in blocks.rejects(bytes(row[1]), self._batcher.whole_value):
+                self.emit(record, blocks.REJECTS)
+        elif self._settings is not None:
+            for topic, number, time_ms, newest_ms in struct.iter_unpack("<iiqq", row[1][8:-4]):
+                self._observe((self._topics[topic], number), time_ms, newest_ms)
+            self._advance(min(times.watermark for times in self._partitions.values()))
+
+    def _observe(self, partition: Partition, time_ms: int, newest_ms: int) -> None:
+        now_ms, settings = self.world.now_ms, self._settings
+        times = self._partitions.get(partition) or self._add(partition)
+        if NO_TIME < time_ms <= now_ms + settings.ahead_ms:
+            times.watermark = max(times.watermark, min(time_ms, now_ms) - settings.behind_ms)
+            times.silent_since_ms = self._silent_since_ms = now_ms
+        if NO_TIME < newest_ms <= now_ms + settings.ahead_ms:
+            self._newest_ms = max(self._newest_ms, min(newest_ms, now_ms))
+            self._silent_since_ms = now_ms
+
+    def _add(self, partition: Partition) -> _PartitionTimes:
+        self._partitions[partition] = times = _PartitionTimes(self.world.now_ms)
+        self._silent_since_ms = self.world.now_ms
+        group = self.metrics.add_group("split", f"{partition[0]}-{partition[1]}", "watermark")
+        group.gauge("currentWatermark", lambda: times.watermark)
+        group.gauge("idleTimeMsPerSecond", lambda: 1_000 * self._is_silent(times))
+        return times
+
+    def _is_silent(self, times: _PartitionTimes) -> bool:
+        return 0 < self._settings.idle_after_ms <= self.world.now_ms - times.silent_since_ms
+
+    def tick(self) -> None:
+        if self._watermark == END_OF_TIME:
+            return
+        self._tell_newest()
+        if self._settings is None:
+            self.emit_idle()
+            return
+        silent = [partition for partition, times in self._partitions.items() if self._is_silent(times)]
+        if silent and all(map(self._source.has_reached_end, silent)):
+            active = [times.watermark for partition, times in self._partitions.items() if partition not in silent]
+            self._advance(min(active) if active else self._while_all_are_silent())
+
+    def _while_all_are_silent(self) -> int:
+        highest = max(times.watermark for times in self._partitions.values())
+        now_ms, settings = self.world.now_ms, self._settings
+        silence_ms = now_ms - self._silent_since_ms
+        if self._newest_ms == NO_TIME or not 0 < settings.clock_after_ms <= silence_ms:
+            return highest
+        return max(highest, min(self._newest_ms + silence_ms - settings.clock_behind_ms, now_ms))
+
+    def on_watermark(self, _sender: Operator, ms: int) -> None:
+        """A source sends only the last one."""
+        self._tell_newest()
+        self._advance(ms)
+
+    def _advance(self, watermark: int) -> None:
+        if watermark > self._watermark:
+            self._watermark = watermark
+            self.emit_watermark(watermark)

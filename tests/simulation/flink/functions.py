@@ -1,0 +1,153 @@
+"""PyFlink's operators: they run the real functions of ``udfs/``, with keyed state, timers and metrics."""
+
+from __future__ import annotations
+
+from heapq import heappop, heappush
+from typing import Any, NamedTuple, Self
+
+from tests.simulation.flink.metrics import MetricGroup
+from tests.simulation.flink.operators import END_OF_TIME, NO_TIME, Attempt, Operator
+
+Timer = tuple[int, int]
+"""A time and a key."""
+
+
+class Process(Operator):
+    """Runs a ``ProcessFunction``, and is its runtime context. Without job parameters, it leaves this process alone."""
+
+    def __init__(self, function: Any) -> None:
+        super().__init__()
+        self._function = function
+
+    def open(self, attempt: Attempt, state: Any) -> None:
+        super().open(attempt, state)
+        self._function.open(self)
+
+    def close(self) -> None:
+        self._function.close()
+
+    def on_element(self, element: bytes) -> None:
+        for row in self._function.process_element(element, self):
+            self.emit(row)
+
+    def get_metrics_group(self) -> MetricGroup:
+        return self.metrics
+
+    def get_job_parameter(self, _name: str, default: str) -> str:
+        return default
+
+    def get_index_of_this_subtask(self) -> int:
+        return 0
+
+    def get_attempt_number(self) -> int:
+        return 0
+
+
+class KeyedState(NamedTuple):
+    """``entries`` are by the name of a state, a key, and for a map a key within it."""
+
+    entries: dict[tuple[str, int, object], bytes]
+    timers: list[Timer]
+
+
+class KeyedProcess(Process):
+    """Runs a ``KeyedProcessFunction``, and is also its timer service.
+
+    As in PyFlink, a watermark waits for the end of the bundle, and a checkpoint may lack the last bundle's timers.
+    """
+
+    def open(self, attempt: Attempt, state: KeyedState | None) -> None:
+        self.entries = dict(state.entries) if state else {}
+        self.key = -1
+        self._timers = sorted(state.timers) if state else []
+        self._last_timers: list[Timer] = []
+        self._is_in_bundle = False
+        self._watermark = self._next_watermark = NO_TIME
+        self._of_inputs = dict.fromkeys(self.inputs, NO_TIME)
+        """The watermark of each input that is not idle."""
+        super().open(attempt, state)
+        self.metrics.gauge("currentInputWatermark", lambda: self._next_watermark)
+
+    def snapshot(self) -> KeyedState:
+        self._end_bundle()
+        missed = self._last_timers if self._last_timers and self.world.chance.random() < 0.5 else ()
+        return KeyedState(dict(self.entries), [timer for timer in self._timers if timer not in missed])
+
+    def on_element(self, row: Any) -> None:
+        if not self._is_in_bundle:
+            self._is_in_bundle, self._last_timers = True, []
+        self.key = row[0]
+        super().on_element(row[1])
+
+    def on_watermark(self, sender: Operator, ms: int) -> None:
+        self._of_inputs[sender] = ms
+        self._combine_watermarks()
+
+    def on_idle(self, sender: Operator) -> None:
+        if self._of_inputs.pop(sender, None) is not None:
+            self._combine_watermarks()
+
+    def _combine_watermarks(self) -> None:
+        self._next_watermark = max(self._next_watermark, min(self._of_inputs.values(), default=NO_TIME))
+        if not self._is_in_bundle or self._next_watermark == END_OF_TIME:
+            self._end_bundle()
+
+    def tick(self) -> None:
+        if not self._is_in_bundle:
+            self._last_timers = []
+        self._end_bundle()
+
+    def _end_bundle(self) -> None:
+        self._is_in_bundle = False
+        if self._next_watermark > self._watermark:
+            self._watermark = self._next_watermark
+            while self._timers and self._timers[0][0] <= self._watermark:
+                timestamp, self.key = heappop(self._timers)
+                for row in self._function.on_timer(timestamp, self):
+                    self.emit(row)
+            self.emit_watermark(self._watermark)
+
+    def get_state(self, descriptor: Any) -> _State:
+        return _State(self, descriptor.name)
+
+    get_map_state = get_state
+
+    def get_current_key(self) -> int:
+        return self.key
+
+    def timer_service(self) -> Self:
+        return self
+
+    def current_watermark(self) -> int:
+        return self._watermark
+
+    def register_event_time_timer(self, timestamp: int) -> None:
+        if (timer := (timestamp, self.key)) not in self._timers:
+            heappush(self._timers, timer)
+            if self._is_in_bundle:
+                self._last_timers.append(timer)
+
+
+class _State:
+    """A map state of the current key. A value state is a map with the key None."""
+
+    def __init__(self, operator: KeyedProcess, name: str) -> None:
+        self._operator, self._name = operator, name
+
+    def get(self, key: object) -> bytes | None:
+        return self._operator.entries.get((self._name, self._operator.key, key))
+
+    def put(self, key: object, value: bytes) -> None:
+        self._operator.entries[self._name, self._operator.key, key] = bytes(value)
+
+    def remove(self, key: object) -> None:
+        self._operator.entries.pop((self._name, self._operator.key, key), None)
+
+    def is_empty(self) -> bool:
+        return all(entry[:2] != (self._name, self._operator.key) for entry in self._operator.entries)
+
+    def value(self) -> bytes | None:
+        return self.get(None)
+
+    def update(self, value: bytes) -> None:
+        self.put(None, value)

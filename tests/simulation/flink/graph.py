@@ -1,0 +1,173 @@
+"""Build a job with the real code of ``jobs/``, from twins of PyFlink's streams and of the Java classes."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from importlib import import_module
+from types import SimpleNamespace
+from typing import Any, Self
+
+import cloudpickle
+import pytest
+from pyflink import java_gateway
+from pyflink.common import WatermarkStrategy
+from pyflink.common.typeinfo import PrimitiveArrayTypeInfo, RowTypeInfo
+
+from surecount import datastream
+from surecount.config import Pipeline, load
+from surecount.config.kept_rules import following
+from surecount.jobs import connectors, submission
+from tests.simulation.errors import Unsupported
+from tests.simulation.flink import blocks
+from tests.simulation.flink.decoded import Decoded, Watermarks
+from tests.simulation.flink.functions import KeyedProcess, Process
+from tests.simulation.flink.operators import MAIN, ClosingReporter, NeverIdle, Operator, SplitBlocks
+from tests.simulation.flink.record_batches import Batcher
+from tests.simulation.flink.sinks import PlainSink, TransactionalSink
+from tests.simulation.flink.sources import RangeSource, TopicSource
+
+_JAVA = SimpleNamespace(
+    Batcher=Batcher,
+    ClosingReporter=ClosingReporter,
+    Connectors=SimpleNamespace(source=TopicSource, sink=TransactionalSink),
+    Copies=lambda: blocks.copies,
+    Decoded=Decoded,
+    Outgoing=SimpleNamespace(
+        TYPE=None, REJECTS=blocks.REJECTS, CORRECTIONS=blocks.CORRECTIONS, DUPLICATES=blocks.DUPLICATES
+    ),
+    Recounts=SimpleNamespace(source=RangeSource, sink=PlainSink, NeverIdle=NeverIdle),
+    Results=lambda: blocks.results,
+    WatchingProcess=SplitBlocks,
+    Watermarks=Watermarks,
+)
+"""The twin of each class in the Java package ``surecount`` that the jobs name."""
+
+
+@dataclass(frozen=True)
+class Graph:
+    """A built job. It has no ``checkpoint_ms`` if it takes no checkpoints."""
+
+    name: str
+    pipeline: Pipeline
+    parallelism: int
+    is_bounded: bool
+    checkpoint_ms: int | None
+    _pickled: bytes
+
+    def operators(self) -> list[Operator]:
+        """New operators, each after its inputs. As in Flink, the functions have been pickled."""
+        return cloudpickle.loads(self._pickled)
+
+
+def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> Graph:
+    """Build the job that the program of this ``kind`` would, with these arguments and environment variables."""
+    if kind == "relay":
+        raise Unsupported("a relay")
+    program, environment = import_module(f"surecount.jobs.{kind}"), _Environment()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "argv", [kind, *arguments])
+        patch.setattr(os, "environ", dict(variables))
+        _replace_pyflink(patch, [program, connectors, datastream])
+        parsed = submission._arguments(None)
+        pipeline = following(load(parsed.pipeline), parsed.zones)
+        program.build(environment, pipeline, parsed)
+    checkpoint_ms = pipeline.checkpoint.interval if environment.takes_checkpoints else None
+    pickled = cloudpickle.dumps(environment.operators)
+    return Graph(parsed.name, pipeline, parsed.parallelism, parsed.bounded, checkpoint_ms, pickled)
+
+
+def _replace_pyflink(patch: pytest.MonkeyPatch, modules: Sequence[object]) -> None:
+    jvm = SimpleNamespace(surecount=_JAVA, KeyByKeySelector=object)
+    patch.setattr(java_gateway, "_gateway", SimpleNamespace(jvm=jvm))
+    patch.setattr(WatermarkStrategy, "no_watermarks", lambda: None)
+    for kind in (PrimitiveArrayTypeInfo, RowTypeInfo):
+        patch.setattr(kind, "get_java_type_info", lambda _: None)
+    twins = {"DataStream": _same, "KeyedStream": _same, "bundled": _Stream.process, "configured": _Stream.process}
+    for module in modules:
+        for name in twins.keys() & vars(module):
+            patch.setattr(module, name, twins[name])
+
+
+def _same(stream: _Stream, *_: object) -> _Stream:
+    return stream
+
+
+class _Environment:
+    """PyFlink's environment and Flink's, in one."""
+
+    def __init__(self) -> None:
+        self.operators: list[Operator] = []
+        self.takes_checkpoints = True
+        self._j_stream_execution_environment = self
+
+    def add(self, operator: Operator, name: str) -> _Stream:
+        operator.name = name
+        self.operators.append(operator)
+        return _Stream(self, [(operator, MAIN)])
+
+    def from_source(self, source: Any, _watermarks: object, name: str) -> _Stream:
+        return self.add(source.get_java_function(), name)
+
+    def getTransformations(self) -> list[object]:
+        return []
+
+    def getCheckpointConfig(self) -> Self:
+        return self
+
+    def disableCheckpointing(self) -> None:
+        self.takes_checkpoints = False
+
+
+@dataclass
+class _Stream:
+    """PyFlink's stream and Flink's, in one. ``origins`` are operators, each with the name of an output."""
+
+    environment: _Environment
+    origins: list[tuple[Operator, str]]
+    is_keyed: bool = False
+
+    @property
+    def _j_data_stream(self) -> Self:
+        return self
+
+    def transform(self, name: str, _type: object, operator: Operator) -> _Stream:
+        for origin, output in self.origins:
+            origin.connect(output, operator)
+        return self.environment.add(operator, name)
+
+    def process(self, function: object, *_: object) -> _Stream:
+        return self.transform("process", None, (KeyedProcess if self.is_keyed else Process)(function))
+
+    def sinkTo(self, sink: Operator) -> _Stream:
+        return self.transform("sink", None, sink)
+
+    def union(self, *others: _Stream) -> _Stream:
+        return _Stream(self.environment, [origin for stream in (self, *others) for origin in stream.origins])
+
+    def keyBy(self, *_: object) -> _Stream:
+        return _Stream(self.environment, self.origins, is_keyed=True)
+
+    def getSideOutput(self, output: str) -> _Stream:
+        return _Stream(self.environment, [(self._operator, output)])
+
+    def name(self, name: str) -> Self:
+        self._operator.name = name
+        return self
+
+    def uid(self, uid: str) -> Self:
+        self._operator.uid = uid
+        return self
+
+    def set_max_parallelism(self, _most: int) -> Self:
+        return self
+
+    def getParallelism(self) -> int:
+        return 1
+
+    @property
+    def _operator(self) -> Operator:
+        [(operator, _)] = self.origins
+        return operator

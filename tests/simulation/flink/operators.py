@@ -1,0 +1,112 @@
+"""What all operators of a job have in common, and the simplest ones. Each has a single subtask."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from surecount.udfs.rows import LIMIT
+from tests.simulation.flink.metrics import MetricGroup
+
+if TYPE_CHECKING:
+    from tests.simulation.world import World
+
+MAIN = "main"
+"""The output that is no side output."""
+NO_TIME, END_OF_TIME = -(1 << 63), (1 << 63) - 1
+
+
+class JobFailureError(Exception):
+    """Something outside of the job makes it fail. Any other exception is a fault of the product, and ends the test."""
+
+
+@dataclass
+class Attempt:
+    """What the operators share from a start of their job until its next failure."""
+
+    world: World
+    metrics: dict[str, Callable[[], float]] = field(default_factory=dict)
+
+
+class Operator:
+    """Passes on all that it gets. An element goes through all operators within one call."""
+
+    name = uid = ""
+
+    def __init__(self) -> None:
+        self.inputs: list[Operator] = []
+        self._outputs: dict[str, list[Operator]] = {}
+
+    def connect(self, output: str, receiver: Operator) -> None:
+        self._outputs.setdefault(output, []).append(receiver)
+        receiver.inputs.append(self)
+
+    def open(self, attempt: Attempt, _state: Any) -> None:
+        """Begin with what :meth:`snapshot` has returned for this uid, or with None."""
+        self.world = attempt.world
+        self.metrics = MetricGroup(attempt.metrics, self.name)
+
+    def snapshot(self) -> Any:
+        """Return state that nothing changes afterwards. The inputs have taken their snapshots."""
+
+    def close(self) -> None:
+        """End, also after a failure."""
+
+    def tick(self) -> None:
+        """End a step of the job: time has passed, and bundles end."""
+
+    def on_element(self, element: Any) -> None:
+        self.emit(element)
+
+    def on_watermark(self, _sender: Operator, ms: int) -> None:
+        self.emit_watermark(ms)
+
+    def on_idle(self, _sender: Operator) -> None:
+        """The sender holds no watermark back, until it sends one."""
+        self.emit_idle()
+
+    def emit(self, element: Any, output: str = MAIN) -> None:
+        for receiver in self._outputs.get(output, ()):
+            receiver.on_element(element)
+
+    def emit_watermark(self, ms: int) -> None:
+        for receiver in self._outputs.get(MAIN, ()):
+            receiver.on_watermark(self, ms)
+
+    def emit_idle(self) -> None:
+        for receiver in self._outputs.get(MAIN, ()):
+            receiver.on_idle(self)
+
+    def upstream(self, kind: type) -> Any:
+        """The nearest operator of a kind in this one's chain."""
+        [before] = self.inputs
+        return before if isinstance(before, kind) else before.upstream(kind)
+
+
+class NeverIdle(Operator):
+    def on_idle(self, _sender: Operator) -> None:
+        pass
+
+
+class ClosingReporter(Operator):
+    """Drops the limits for the watermark. It takes a million open rows to reach one."""
+
+    def __init__(self, _name: str) -> None:
+        super().__init__()
+
+    def on_element(self, row: Any) -> None:
+        if row[0] != LIMIT:
+            self.emit(row)
+
+
+class SplitBlocks(Operator):
+    """Applies a function of ``blocks.py``."""
+
+    def __init__(self, split: Callable[[int, bytes], Iterable[tuple[str, object]]]) -> None:
+        super().__init__()
+        self._split = split
+
+    def on_element(self, row: Any) -> None:
+        for output, record in self._split(row[0], bytes(row[1])):
+            self.emit(record, output)

@@ -1,0 +1,103 @@
+"""The programs with a JVM that commands start: Flink's command line, and Kafka's admin client."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from tests.simulation.errors import Unsupported
+from tests.simulation.flink import graph
+from tests.simulation.flink.snapshots import PRODUCER_ID
+from tests.simulation.kafka.transactions import TransactionCoordinator
+
+if TYPE_CHECKING:
+    from tests.simulation.flink.cluster import Cluster
+
+JVM_START_S = 1.0
+_JOB_ID = "-D$internal.pipeline.job-id="
+_STATES = {"open": "Ongoing", "committed": "CompleteCommit", "aborted": "CompleteAbort"}
+
+
+class Programs:
+    """Replaces the module ``subprocess`` where commands start a JVM."""
+
+    PIPE, STDOUT, TimeoutExpired = subprocess.PIPE, subprocess.STDOUT, subprocess.TimeoutExpired
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+
+    def run(self, command: Sequence[str], env: Mapping[str, str], **options: Any) -> subprocess.CompletedProcess:
+        if command[1] == "run":
+            client = self.Popen(command, env)
+            output, errors = client.communicate()
+            return subprocess.CompletedProcess(command, client.returncode, output, errors)
+        if command[-1] != "surecount.flink.transactions_admin":
+            raise Unsupported(f"the program {command}")
+        self._cluster.world.sleep(JVM_START_S)
+        answer = _transactions(self._cluster.world.kafka.transactions, json.loads(options["input"]))
+        return subprocess.CompletedProcess(command, 0, json.dumps(answer), "")
+
+    def Popen(self, command: Sequence[str], env: Mapping[str, str], **_: object) -> _FlinkRun:
+        return _FlinkRun(self._cluster, command, env)
+
+
+class _FlinkRun:
+    """``flink run``, which has built its job, and submits it at :meth:`communicate`."""
+
+    stdout = ("waiting for the savepoint\n",)
+
+    def __init__(self, cluster: Cluster, command: Sequence[str], variables: Mapping[str, str]) -> None:
+        def option(name: str) -> str:
+            return command[command.index(name) + 1]
+
+        self._cluster = cluster
+        self.returncode: int | None = None
+        self._job_id = next(part for part in command if part.startswith(_JOB_ID)).removeprefix(_JOB_ID)
+        self._origin = option("--fromSavepoint") if "--fromSavepoint" in command else None
+        kind = Path(option("--python")).stem.removeprefix("surecount_")
+        self._graph = graph.build(kind, command[command.index("--pipeline") :], variables)
+        cluster.world.sleep(JVM_START_S)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+    def poll(self) -> int | None:
+        return self.returncode
+
+    def communicate(self, savepoint: str | None = None) -> tuple[str, str]:
+        cluster, origin = self._cluster, json.loads(savepoint) if savepoint else self._origin
+        cluster.world.call()
+        if cluster.world.write(f"submit {self._graph.name}", lambda: cluster.submit(self._job_id, self._graph, origin)):
+            self.returncode = 0
+            return f"Job has been submitted with JobID {self._job_id}\n", ""
+        self.returncode = 1
+        return "DuplicateJobSubmissionException: Job has already been submitted.\n", ""
+
+
+def _transactions(coordinator: TransactionCoordinator, question: Mapping[str, Any]) -> dict[str, object]:
+    """The answer of ``surecount.flink.transactions_admin``."""
+    described = (_described(coordinator, name) for name in sorted(coordinator.epochs))
+    prefixes, ended = tuple(question["prefixes"]), question["ended"]
+    wanted = [row for row in described if row["state"] not in ended or row["id"].startswith(prefixes)]
+    return {"transactions": wanted, "features": {"transaction.version": 2}, "hidden": []}
+
+
+def _described(coordinator: TransactionCoordinator, name: str) -> dict[str, Any]:
+    epoch, last = coordinator.epochs[name], coordinator.last.get(name)
+    is_present = last is not None and epoch <= last.epoch + (last.state == "aborted")
+    is_open = is_present and last.state == "open"
+    return {
+        "id": name,
+        "state": _STATES[last.state] if is_present else "Empty",
+        "producer_id": PRODUCER_ID,
+        "epoch": epoch,
+        "started_ms": last.began_ms if is_open else None,
+        "timeout_ms": coordinator.timeouts_ms[name],
+        "topic_partitions": sorted((log.topic, log.number) for log in last.unmarked) if is_open else [],
+    }

@@ -1,0 +1,122 @@
+"""Kafka sinks. Records reach the log at once, in the partition that Java's producer would choose."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import count
+from typing import NamedTuple
+
+from confluent_kafka import KafkaError, KafkaException, Message
+
+from tests.simulation.errors import Unsupported
+from tests.simulation.flink.blocks import Outgoing
+from tests.simulation.flink.operators import Attempt, JobFailureError, Operator
+from tests.simulation.kafka.producer import SimulatedProducer
+
+_RECORD_BYTES, _HEADER_BYTES = 100, 10  # as in Written.java
+
+
+class Committable(NamedTuple):
+    """A transaction that a checkpoint has to commit."""
+
+    id: str
+    epoch: int
+
+
+Committables = tuple[Committable, ...]
+
+
+class PlainSink(Operator):
+    """``Recounts.sink``, which has no transactions."""
+
+    def __init__(self, properties: Mapping[str, str], topic: str) -> None:
+        super().__init__()
+        self._topic = topic
+        self._config = {
+            "partitioner": "murmur2_random",
+            "message.max.bytes": properties["max.request.size"],
+            "compression.type": properties["compression.type"],
+            "transaction.timeout.ms": properties["transaction.timeout.ms"],
+        }
+        self._producer: SimulatedProducer | None = None
+
+    def _new_producer(self) -> SimulatedProducer:
+        return SimulatedProducer(self.world.kafka, self._config)
+
+    def on_element(self, record: Outgoing) -> None:
+        # The producer takes a timestamp of 0 for none.
+        timestamp_ms = 0 if record.timestamp_ms is None else max(1, record.timestamp_ms)
+        try:
+            self._producer = self._producer or self._new_producer()
+            self._producer.produce(
+                self._topic, record.value, record.key, headers=record.headers, timestamp=timestamp_ms, callback=_check
+            )
+        except KafkaException as error:
+            raise JobFailureError(f"KafkaException: {error.args[0].str()}") from error
+
+    def tick(self) -> None:
+        if self._producer is not None:
+            self._producer.flush()
+
+
+def _check(error: KafkaError | None, message: Message) -> None:
+    if error is not None:
+        raise JobFailureError(f"KafkaException: {message.topic()}: {error.str()}")
+
+
+class TransactionalSink(PlainSink):
+    """``Connectors.sink``. Its state is the transactions that were still to be committed.
+
+    An id is used again once the newest complete checkpoint no longer has it.
+    """
+
+    def __init__(self, properties: Mapping[str, str], topic: str, prefix: str, guarantee: str, most_bytes: int) -> None:
+        super().__init__(properties, topic)
+        assert guarantee == "EXACTLY_ONCE"
+        self._prefix, self._most_bytes = prefix, most_bytes
+        self._prepared: Committables = ()
+        self._of_checkpoint: Committables = ()
+
+    def open(self, attempt: Attempt, state: Committables | None) -> None:
+        super().open(attempt, state)
+        self._failed_commits = 0
+        attempt.metrics[f"{self.name}__Committer.failedCommittables"] = lambda: self._failed_commits
+        self.commit(state or ())
+        transactions = self.world.kafka.transactions
+        for lingering in transactions.open(self._prefix):
+            transactions.abort(lingering.id)
+
+    @property
+    def has_uncommitted(self) -> bool:
+        return self._producer is not None or bool(self._prepared)
+
+    def _new_producer(self) -> SimulatedProducer:
+        taken = {committable.id for committable in (*self._prepared, *self._of_checkpoint)}
+        name = next(name for number in count() if (name := f"{self._prefix}-0-{number}") not in taken)
+        producer = SimulatedProducer(self.world.kafka, self._config | {"transactional.id": name})
+        producer.init_transactions()
+        producer.begin_transaction()
+        return producer
+
+    def on_element(self, record: Outgoing) -> None:
+        headers = sum(_HEADER_BYTES + len(name.encode()) + len(text or b"") for name, text in record.headers)
+        if 0 < self._most_bytes < _RECORD_BYTES + len(record.key or b"") + len(record.value or b"") + headers:
+            raise Unsupported(f"a record for {self._topic} is so large that Written.java would shorten it")
+        super().on_element(record)
+
+    def snapshot(self) -> Committables:
+        if self._producer is not None:
+            self._producer.flush()
+            self._prepared += (Committable(self._producer.transactional_id, self._producer.epoch),)
+            self._producer = None
+        return self._prepared
+
+    def commit(self, committables: Committables) -> None:
+        """Commit the transactions of a complete checkpoint. Like Flink, only count those that Kafka has aborted."""
+        for committable in committables:
+            try:
+                self.world.kafka.transactions.commit(*committable)
+            except KafkaException:
+                self._failed_commits += 1
+        self._prepared = tuple(other for other in self._prepared if other not in committables)
+        self._of_checkpoint = committables
