@@ -160,15 +160,9 @@ class Client:
         checkpoint or for records.
         """
         from surecount.audit import audit
-        from surecount.flink.rest import Flink
-        from surecount.history.ledger import assumed_history, history
-        from surecount.ops.clusters import flink_url
+        from surecount.ops.known_past import cluster_and_history
 
-        try:
-            past = history(self._pipeline, Flink(flink_url(self._directory, self._flink)))
-        except SurecountError as error:
-            self._on_note(f"the run ledger cannot be read, so the audit ignores changes by upgrades: {error.message}")
-            past = assumed_history(self._pipeline)
+        _, past = cluster_and_history(self._pipeline, self._directory, self._flink, self._on_note)
         return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s)
 
     def update_view(self) -> None:

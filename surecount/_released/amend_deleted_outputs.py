@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
+
+from confluent_kafka import Message
+
 from surecount.amend.recount_range import kept_from
-from surecount.config import Pipeline
+from surecount.config import Kafka, Pipeline
 from surecount.engine.spec import Window
 from surecount.history.deletions import outputs
-from surecount.history.deletions.outputs import first_records as first_records
+from surecount.history.log import KafkaLog
 from surecount.history.versions import History
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
+from surecount.kafka.partition import TopicPartition
 
 
 class DeletedOutputs(outputs.DeletedOutputs):
@@ -27,3 +32,19 @@ class DeletedOutputs(outputs.DeletedOutputs):
 def deleted_outputs(pipeline: Pipeline, cut: Cut, journal: Journal, history: History | None = None) -> DeletedOutputs:
     """Ask Kafka. Call it after the outputs are read. Raises SurecountError."""
     return DeletedOutputs(**vars(outputs.deleted_outputs(pipeline, cut, journal, history)))
+
+
+def first_records(
+    kafka: Kafka, ranges: Mapping[TopicPartition, tuple[int, int]], most: int
+) -> Iterator[tuple[TopicPartition, list[Message]]]:
+    """Yield up to ``most`` committed records from the beginning of each range that has any."""
+    step = max(most, 100)
+    while ranges := {at: (begin, end) for at, (begin, end) in ranges.items() if begin < end}:
+        found: dict[TopicPartition, list[Message]] = {}
+        parts = {at: (begin, min(end, begin + step)) for at, (begin, end) in ranges.items()}
+        for runs in KafkaLog(kafka).scan(parts):
+            for run in runs:
+                kept = found.setdefault(run.topic_partition, [])
+                kept += run.messages[: most - len(kept)]
+        yield from found.items()
+        ranges, step = {at: (parts[at][1], end) for at, (_, end) in ranges.items() if at not in found}, 10 * step

@@ -20,14 +20,14 @@ from surecount.engine.spec import MAIN_PATHWAY
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
+from surecount.history.log import KafkaLog
 from surecount.journal import topics as journal_topics
 from surecount.journal.entries import Cut, EventId, Origin, Positions, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import Ranges, TopicReader
+from surecount.kafka.reader import Ranges
 
 ATTEMPTS = 4
-_TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True)
@@ -238,8 +238,6 @@ def _check_offsets(pipeline: Pipeline, ranges: Sequence[Range]) -> None:
 def _read(pipeline: Pipeline, ranges: Ranges, mark: str) -> Iterator[tuple[bytes, bytes]]:
     """The records of one job, without its mark. Those of other jobs may be between them."""
     ending = mark.encode()
-    with TopicReader(pipeline.kafka, ranges, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
-        while not reader.done:
-            for message in (message for run in reader.poll() for message in run.messages):
-                if (key := message.key() or b"").endswith(ending):
-                    yield key[: -len(ending)], message.value() or b""
+    for message in KafkaLog(pipeline.kafka).messages(ranges):
+        if (key := message.key() or b"").endswith(ending):
+            yield key[: -len(ending)], message.value() or b""

@@ -5,19 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount import _released
 from surecount.config import Pipeline
 from surecount.engine.spec import MIN_KAFKA_MS
 from surecount.history.deletions.inputs import deleted_input, raw_ends
-from surecount.history.log import Offsets
+from surecount.history.log import KafkaLog, Offsets
 from surecount.history.runs import Gap, Runs
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from surecount.kafka import topics
-from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 
 
@@ -45,7 +41,7 @@ def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int
 
 def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, journal: Journal) -> Input:
     """Ask Kafka for the input of some windows. Raises SurecountError."""
-    admin, ends = Admin(pipeline.kafka), raw_ends(pipeline, cut)
+    ends = raw_ends(pipeline, cut)
     lows = first_offsets(pipeline, ends)
     sources = runs.sources(pipeline)
     max_ahead = max(source.max_ahead for source in sources)
@@ -56,11 +52,11 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
     earliest = min(span.begin for span in spans) - max_ahead - horizon
     lows = indexed = begins = {at: min(lows[at], end) for at, end in ends.items()}
     if earliest > MIN_KAFKA_MS:
-        found = admin.offsets([ClientPartition(*at) for at in ends], OffsetSpec.for_timestamp(earliest))
-        indexed = {at: min(max(lows[at], found[at]), end) if found[at] >= 0 else end for at, end in ends.items()}
+        found = KafkaLog(pipeline.kafka).at_time(ends, earliest)
+        indexed = {at: min(max(lows[at], found[at]), end) if at in found else end for at, end in ends.items()}
         # Records that the index lacks show as a lower count, but only if the jobs have counted them by these rules.
         if not runs.had_other_rules(pipeline, spans):
-            begins = {at: first if found[at] >= 0 else lows[at] for at, first in indexed.items()}
+            begins = {at: first if at in found else lows[at] for at, first in indexed.items()}
     return Input(lows, begins, indexed, ends, gaps, doubts)
 
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from surecount.config import Pipeline
 from surecount.engine.headers import REPLAYED_HEADER, RETURNED_HEADER
-from surecount.history.cuts.progress import read_messages
-from surecount.history.log import Partitions, between
+from surecount.history.log import KafkaLog
+from surecount.history.partitions import Partitions, between
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.writing import OvertakenError
 
@@ -19,7 +19,7 @@ def check_no_replay(pipeline: Pipeline, cut: Cut) -> None:
     read_to = offsets({**cut.raw, **cut.inputs})
     targets = Partitions(pipeline.kafka, sorted({*cut.inputs, *({pipeline.topics.replay} & cut.raw.keys())}))
     begins = {one: max(begin, read_to.get(one, 0)) for one, begin in targets.begins().items()}
-    for message in read_messages(pipeline.kafka, between(begins, targets.stable())):
+    for message in KafkaLog(pipeline.kafka).messages(between(begins, targets.stable())):
         headers: Any = message.headers() or ()
         is_clean = message.topic() == pipeline.topics.clean
         if any(name == RETURNED_HEADER or (name == REPLAYED_HEADER and not is_clean) for name, _ in headers):

@@ -9,9 +9,6 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount.amend.merging import Merged, Output, merge, parse, to_json
 from surecount.amend.sorting import Sorted
 from surecount.config import Pipeline
@@ -20,11 +17,11 @@ from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import DAY_MS
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import now_ms
+from surecount.history.log import KafkaLog
 from surecount.journal.entries import Cut, Span, offsets
 from surecount.kafka import topics
-from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import TopicReader, offset_of, where
+from surecount.kafka.reader import offset_of, where
 
 _HEAD, _KEY, _START, _END = b'{"aggregate":"', b'","key":', b'},"start":"', b'","end":"'
 _UNREADABLE = (ValueError, KeyError, TypeError, AttributeError, ArithmeticError, RejectedError)
@@ -82,22 +79,20 @@ def read_totals(
     if not spans:
         return
     ranges = _ranges(pipeline, cut, min(span.begin for span in spans))
-    size, is_wanted = sum(end - begin for begin, end in ranges.values()), _in_spans(spans)
+    is_wanted = _in_spans(spans)
     with Sorted[tuple[str, int, int, bytes, bool, int, int, bytes]]() as rows:
-        with TopicReader(pipeline.kafka, ranges, spread_ms=0, timeout_s=timeout_s) as reader:
-            while not reader.done:
-                for (topic, partition), messages in ((run.topic_partition, run.messages) for run in reader.poll()):
-                    is_correction, found = topic == pipeline.topics.corrections, []
-                    for message in messages:
-                        try:
-                            cell = cell_of(value := message.value() or b"")
-                        except _UNREADABLE:
-                            what = f"the record {where(message)} is no result of surecount"
-                            raise SurecountError(what, _FOREIGN, exit_code=1) from None
-                        if is_wanted(cell[0], cell[1]) and (keys is None or cell[3] in keys):
-                            found.append((*cell, is_correction, partition, offset_of(message), value))
-                    rows.extend(found)
-                on_progress(reader.offsets_read, size)
+        for runs in KafkaLog(pipeline.kafka, timeout_s=timeout_s).scan(ranges, on_progress):
+            for (topic, partition), messages in runs:
+                is_correction, found = topic == pipeline.topics.corrections, []
+                for message in messages:
+                    try:
+                        cell = cell_of(value := message.value() or b"")
+                    except _UNREADABLE:
+                        what = f"the record {where(message)} is no result of surecount"
+                        raise SurecountError(what, _FOREIGN, exit_code=1) from None
+                    if is_wanted(cell[0], cell[1]) and (keys is None or cell[3] in keys):
+                        found.append((*cell, is_correction, partition, offset_of(message), value))
+                rows.extend(found)
         yield from grouped(pipeline, rows)
 
 
@@ -142,8 +137,7 @@ def _ranges(pipeline: Pipeline, cut: Cut, since: int) -> dict[TopicPartition, tu
     # The watermark is not ahead of the clock, so a result is appended after its window has begun; a day allows for any
     # clock. That holds neither for a job that has ended, nor for the adjustment of an open window.
     if since > DAY_MS and cut.closed_until <= now_ms() + DAY_MS:
-        partitions = [ClientPartition(*at) for at in ends if at[0] == results]
-        spec = OffsetSpec.for_timestamp(since - DAY_MS)
-        for at, offset in Admin(pipeline.kafka).offsets(partitions, spec).items():
-            begins[at] = max(begins[at], offset) if offset >= 0 else ends[at]
+        of_results = [at for at in ends if at[0] == results]
+        found = KafkaLog(pipeline.kafka).at_time(of_results, since - DAY_MS)
+        begins |= {at: max(begins[at], found[at]) if at in found else ends[at] for at in of_results}
     return {at: (min(begins[at], end), end) for at, end in ends.items()}

@@ -13,7 +13,7 @@ from surecount.engine.headers import ORIGIN_HEADERS, RELAYED_HEADER
 from surecount.engine.spec import Field
 from surecount.errors import SurecountError
 from surecount.explain import records
-from surecount.history.cuts.progress import read_messages
+from surecount.history.log import KafkaLog
 from surecount.journal.entries import EventId, Origin
 from surecount.kafka import topics
 from surecount.send.unpack import encoding_of
@@ -149,7 +149,7 @@ def _of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Ori
     """The origin of a clean record, a duplicate or a relay's copy."""
     begin, end = topics.offsets(pipeline.kafka, [topic]).get((topic, partition), (0, 0))
     ranges = {(topic, partition): (offset, offset + 1)} if begin <= offset < end else {}
-    for message in read_messages(pipeline.kafka, ranges):
+    for message in KafkaLog(pipeline.kafka).messages(ranges):
         headers = {name: _decoded(value) for name, value in dict(message.headers() or ()).items()}
         stated = [headers.get(name, "") for name in ORIGIN_HEADERS]
         if (relayed := pipeline.ingested_topics.get(topic)) and len(

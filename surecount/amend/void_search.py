@@ -12,8 +12,8 @@ from surecount.config import Pipeline
 from surecount.engine.ids import of_fields
 from surecount.errors import SurecountError
 from surecount.explain.trail import Traced, Trail
-from surecount.history.cuts.progress import read_runs
-from surecount.history.log import Partitions, between
+from surecount.history.log import KafkaLog
+from surecount.history.partitions import Partitions, between
 from surecount.journal.entries import Cut, EventId, Origin, offsets
 from surecount.journal.log import Journal
 from surecount.rejects.event_ids import EventIds
@@ -111,7 +111,7 @@ def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId
     # The first word of the hash is enough: the trail decides.
     words = of_fields([pa.array(column, pa.string()) for column in zip(*events, strict=True)])[:, 0].tolist()
     wanted, seen, reader = {*words}, set[int](), EventIds(pipeline.spec())
-    for runs in read_runs(pipeline.kafka, between(begins, offsets(cut.inputs))):
+    for runs in KafkaLog(pipeline.kafka).scan(between(begins, offsets(cut.inputs))):
         ids, _ = reader.of_clean([message for run in runs for message in run.messages])
         seen |= wanted.intersection(ids[:, 0].tolist())
     return [one for one, word in zip(events, words, strict=True) if word in seen]

@@ -14,8 +14,9 @@ from surecount.audit.windows import windows_of
 from surecount.config import Kafka
 from surecount.history.cuts.alignment import Weight
 from surecount.history.cuts.closed_until import Output, output_of
-from surecount.history.cuts.progress import Sample, read_messages, read_runs
-from surecount.history.log import Offsets, between
+from surecount.history.cuts.progress import Sample
+from surecount.history.log import KafkaLog, Offsets
+from surecount.history.partitions import between
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Span
 from surecount.kafka.reader import Ranges
@@ -45,10 +46,10 @@ class Weights:
         )
 
     def _written(self, ranges: Ranges) -> Iterable[Output]:
-        return filter(None, map(output_of, read_messages(self._kafka, ranges)))
+        return filter(None, map(output_of, KafkaLog(self._kafka).messages(ranges)))
 
     def _expected(self, ranges: Ranges) -> Iterator[Output]:
-        for runs in read_runs(self._kafka, ranges):
+        for runs in KafkaLog(self._kafka).scan(ranges):
             for version, _, _, _, judged in self._inputs.judged(runs):
                 counted = judged.counted
                 for own, plan in self._plans.by_version[version]:

@@ -43,11 +43,11 @@ from surecount.history.deletions.retention import (
     read_times,
     trimmed,
 )
-from surecount.history.log import Reader
+from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Span
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import Ranges, TopicReader
+from surecount.kafka.reader import Ranges
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
@@ -258,4 +258,4 @@ class Recount:
 
     def _open_topics(self, ranges: Ranges) -> Reader:
         spread = spread_ms(self._pipeline, self._plans)
-        return TopicReader(self._pipeline.kafka, ranges, spread_ms=spread, timeout_s=self._timeout_s)
+        return KafkaLog(self._pipeline.kafka, timeout_s=self._timeout_s).reader(ranges, spread)

@@ -20,10 +20,10 @@ from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
 from surecount.garbage import rare_garbage_collection
-from surecount.history.log import Reader
+from surecount.history.log import KafkaLog, Reader
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition, named
-from surecount.kafka.reader import Ranges, TopicReader
+from surecount.kafka.reader import Ranges
 from surecount.kafka.rights import raw_topics
 from surecount.kafka.spool_positions import HEADER, HEARTBEAT_MS, SILENT_MS, SpoolPosition, positions
 
@@ -50,7 +50,7 @@ def audit_spools(pipeline: Pipeline, *, timeout_s: float, open_reader: OpenReade
         return None
     # The spools' records were committed before these offsets.
     clusters = [(kafka, topics.offsets(kafka, names)) for kafka, names in raw_topics(pipeline)]
-    make = open_reader or (lambda kafka, ranges: TopicReader(kafka, ranges, spread_ms=0, timeout_s=timeout_s))
+    make = open_reader or (lambda kafka, ranges: KafkaLog(kafka, timeout_s=timeout_s).reader(ranges))
     recount = Recount(spools, copies_are_removed=pipeline.source.event_id is not None, silent=silent)
     for kafka, ranges in clusters:
         with rare_garbage_collection(), make(kafka, ranges) as reader:

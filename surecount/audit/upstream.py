@@ -51,14 +51,14 @@ from surecount.history.deletions.retention import (
     first_appended,
     trimmed,
 )
-from surecount.history.log import Reader
+from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
 from surecount.kafka import topics as kafka_topics
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import Ranges, TopicReader, offset_of
+from surecount.kafka.reader import Ranges, offset_of
 
 if TYPE_CHECKING:
     from surecount.config import Kafka, Pathway, Pipeline
@@ -280,7 +280,7 @@ class Upstream:
 
     def _open_topics(self, kafka: Kafka, ranges: Ranges) -> Reader:
         # No partition has a clock, so none is held back.
-        return TopicReader(kafka, ranges, spread_ms=0, timeout_s=self._timeout_s)
+        return KafkaLog(kafka, timeout_s=self._timeout_s).reader(ranges)
 
 
 class _RawIntake:

@@ -18,16 +18,15 @@ from surecount.config import Kafka, Pipeline
 from surecount.engine import times
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.log import KafkaLog
 from surecount.kafka import clients, topics
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import TopicReader
 from surecount.waiting import wait_until
 
 # After these errors the consumer would skip records; it recovers from all others.
 _SKIPPING = (KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE)
 _POLL_S = 1.0
 _REASON = "surecount.reason"
-_STALLED_S = 60.0
 _CATCH_UP_S = 60.0
 
 
@@ -164,11 +163,7 @@ def committed(pipeline: Pipeline) -> list[Record]:
     """Read all committed records of the output topics, after open transactions have ended."""
     outputs = _outputs(pipeline)
     ends = topics.offsets(pipeline.kafka, outputs)
-    found = []
-    with TopicReader(pipeline.kafka, ends, spread_ms=0, timeout_s=_STALLED_S) as reader:
-        while not reader.done:
-            found += [_record(outputs, message, 0) for run in reader.poll() for message in run.messages]
-    return found
+    return [_record(outputs, message, 0) for message in KafkaLog(pipeline.kafka).messages(ends)]
 
 
 def _outputs(pipeline: Pipeline) -> dict[str, Output]:

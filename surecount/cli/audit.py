@@ -22,10 +22,11 @@ from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
-from surecount.history.ledger import assumed_history, history
+from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
+from surecount.ops.known_past import cluster_and_history
 
 
 def audit(
@@ -91,12 +92,7 @@ def _views(pipeline: Pipeline, file: Path) -> list[Open]:
 
 def _history(pipeline: Pipeline, directory: Path, flink: str | None) -> History:
     """Read the run ledger; assume the present settings, with a note, if it cannot be read."""
-    try:
-        return history(pipeline, Flink(flink_url(directory, flink)))
-    except SurecountError as error:
-        note = f"note: the run ledger cannot be read, so the audit ignores changes by upgrades: {error.message}"
-        err.print(note, style="yellow")
-        return assumed_history(pipeline)
+    return cluster_and_history(pipeline, directory, flink, lambda note: err.print(f"note: {note}", style="yellow"))[1]
 
 
 def _share(sample: float | None, shard: str | None) -> Share:

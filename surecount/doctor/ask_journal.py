@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount.config import Pipeline
 from surecount.doctor.facts import JournalFacts
+from surecount.history.log import KafkaLog
 from surecount.journal.entries import Close
 from surecount.journal.parts import has_statement
 from surecount.journal.reading import DamagedError, read_journal
@@ -26,10 +24,7 @@ def journal(pipeline: Pipeline) -> JournalFacts:
     if (topic := pipeline.journal_topics.journal) not in found:
         return JournalFacts(topics=found)
     ids = topics.ids_of(pipeline.kafka, [*found, pipeline.topics.corrections])
-    partitions = [ClientPartition(name, 0) for name in found]
-    low = admin.offsets(partitions, OffsetSpec.earliest())  # type: ignore[no-untyped-call]
-    stable = admin.offsets(partitions, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
-    held = {name: (low[name, 0], stable[name, 0]) for name in found}
+    held = {name: bounds for (name, _), bounds in KafkaLog(pipeline.kafka).bounds((one, 0) for one in found).items()}
     periods = pipeline.journal_topics.periods
     place, state = (
         (pipeline.kafka.bootstrap_servers, topic),

@@ -6,15 +6,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.doctor.facts import Broken, KafkaFacts, Offsets, PartitionState, Unknown
 from surecount.doctor.kafka_rules import INTERNAL
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink.transactions import ask
+from surecount.history.log import KafkaLog
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
@@ -70,16 +68,14 @@ def _settings(admin: Admin, kafka: Kafka, names: list[str]) -> KafkaFacts:
 
 def with_offsets(kafka: Kafka, facts: KafkaFacts) -> KafkaFacts:
     """Add the offsets of the pipeline's topics."""
-    return replace(facts, offsets=or_unknown(lambda: _offsets(Admin(kafka), facts)))
+    return replace(facts, offsets=or_unknown(lambda: _offsets(KafkaLog(kafka), facts)))
 
 
-def _offsets(admin: Admin, facts: KafkaFacts) -> dict[TopicPartition, Offsets]:
-    topic_partitions = [ClientPartition(topic, number) for topic, number in facts.partitions if topic not in INTERNAL]
-    low = admin.offsets(topic_partitions, OffsetSpec.earliest())  # type: ignore[no-untyped-call]
+def _offsets(log: KafkaLog, facts: KafkaFacts) -> dict[TopicPartition, Offsets]:
+    topic_partitions = [(topic, number) for topic, number in facts.partitions if topic not in INTERNAL]
     # Read the last stable offsets last: a commit in between must not look like an open transaction.
-    high = admin.offsets(topic_partitions, OffsetSpec.latest())  # type: ignore[no-untyped-call]
-    stable = admin.offsets(topic_partitions, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
-    expiring = _expiring(admin, facts.topics, topic_partitions, high)
+    low, high, stable = log.begins(topic_partitions), log.ends(topic_partitions), log.stable(topic_partitions)
+    expiring = _expiring(log, facts.topics, high)
     return {
         topic_partition: Offsets(
             low[topic_partition],
@@ -92,21 +88,17 @@ def _offsets(admin: Admin, facts: KafkaFacts) -> dict[TopicPartition, Offsets]:
 
 
 def _expiring(
-    admin: Admin,
-    known: Mapping[str, Topic],
-    topic_partitions: list[ClientPartition],
-    high: Mapping[TopicPartition, int],
+    log: KafkaLog, known: Mapping[str, Topic], high: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
     """Find the first offset of each partition that does not expire soon. Topics that are kept forever are left out."""
     now_ms = clock.now_ms()
     found: dict[TopicPartition, int] = {}
     for name, topic in known.items():
-        of_topic = [topic_partition for topic_partition in topic_partitions if topic_partition.topic == name]
+        of_topic = [topic_partition for topic_partition in high if topic_partition[0] == name]
         if topic.retention_ms < 0 or "delete" not in topic.config.get("cleanup.policy", "delete") or not of_topic:
             continue
-        spec = OffsetSpec.for_timestamp(int(now_ms - _EXPIRES_SOON * topic.retention_ms))
-        # -1: no record is younger.
-        found |= {p: high[p] if offset < 0 else offset for p, offset in admin.offsets(of_topic, spec).items()}
+        younger = log.at_time(of_topic, int(now_ms - _EXPIRES_SOON * topic.retention_ms))
+        found |= {topic_partition: younger.get(topic_partition, high[topic_partition]) for topic_partition in of_topic}
     return found
 
 

@@ -1,9 +1,10 @@
-"""Read ranges of offsets with a consumer that serves many readings. It imports little, for the sake of ``sifter``."""
+"""The loop that reads ranges of offsets. It imports little, for the sake of ``sifter``."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import groupby
+from typing import Any
 
 from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
@@ -13,63 +14,101 @@ from surecount.kafka.alignment import Run
 from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition
 
+Ranges = Mapping[TopicPartition, tuple[int, int]]
+"""For each partition, the first offset to read and the offset after the last."""
+OnError = Callable[[Message, KafkaError], object]
+
 _BATCH_BYTES = 8 << 20
-_MAX_BATCH = 400
+_SMALL_BATCH = 400
 """So many records stay in the CPU's cache until they are freed. In batches of 10,000, each takes 70 % longer."""
+
+
+class RangeCursor:
+    """Moves a consumer through some ranges. ``on_error`` gets the errors that do not pass.
+
+    A sample ends with the first records of each range. ``silent_s`` is how long it has waited since the last progress.
+    """
+
+    def __init__(
+        self, consumer: Consumer, ranges: Ranges, on_error: OnError, max_batch: int, *, is_sample: bool = False
+    ) -> None:
+        self._consumer, self._ranges, self._on_error, self._is_sample = consumer, ranges, on_error, is_sample
+        self._max_batch, self._batch = max_batch, min(500, max_batch)
+        topics = {topic for topic, _ in ranges}
+        self._only_topic = topics.pop() if len(topics) == 1 else None
+        self.positions = {partition: begin for partition, (begin, _) in ranges.items()}
+        self.unfinished = {partition for partition, (begin, end) in ranges.items() if begin < end}
+        self.silent_s, self.last_error = 0.0, ""
+        consumer.assign([ClientPartition(*one, self.positions[one]) for one in sorted(self.unfinished)])
+
+    def poll(self, wait_s: float) -> list[Run]:
+        """The records that arrive within ``wait_s`` seconds."""
+        began, runs, finished = clock.monotonic(), [], []
+        for partition, messages in self._by_partition(self._consumer.consume(self._batch, wait_s)):
+            records, reached = self._records(messages)
+            if partition not in self.unfinished:
+                continue
+            end = self._ranges[partition][1]
+            self.positions[partition] = min(max(reached, self.positions[partition]), end)
+            if reached >= end or (self._is_sample and records):
+                self.unfinished.remove(partition)
+                finished.append(ClientPartition(*partition))
+                records = [message for message in records if (message.offset() or 0) < end]
+            if records:
+                runs.append(Run(partition, records))
+        if finished:
+            self._consumer.incremental_unassign(finished)
+        if count := sum(len(run.messages) for run in runs):
+            size = sum(len(run.messages[0]) * len(run.messages) for run in runs)
+            self._batch = max(1, min(self._max_batch, _BATCH_BYTES * count // (size + 1)))
+        self.silent_s = 0.0 if runs or finished else self.silent_s + clock.monotonic() - began
+        return runs
+
+    def _by_partition(self, messages: list[Message]) -> Iterator[tuple[TopicPartition, list[Message]]]:
+        # To ask a message for its topic makes a new string.
+        by_topic: Any = [(self._only_topic, messages)] if self._only_topic else groupby(messages, Message.topic)
+        for topic, of_topic in by_topic:
+            for partition, several in groupby(of_topic, Message.partition):
+                yield (topic, -1 if partition is None else partition), [*several]
+
+    def _records(self, messages: list[Message]) -> tuple[list[Message], int]:
+        """The records among some messages of a partition, and the offset that they reach."""
+        if not any(map(Message.error, messages)):
+            return messages, (messages[-1].offset() or 0) + 1
+        records, reached = [], 0
+        for message in messages:
+            if (error := message.error()) is None:
+                records.append(message)
+                reached = (message.offset() or 0) + 1
+            elif error.code() == KafkaError._PARTITION_EOF:
+                # The offsets up to the end may all be transaction markers and aborted records.
+                reached = message.offset() or 0
+            elif error.retriable():
+                self.last_error = error.str()
+            else:
+                self._on_error(message, error)
+        return records, reached
 
 
 def read_ranges(
     consumer: Consumer,
-    ranges: Mapping[TopicPartition, tuple[int, int]],
+    ranges: Ranges,
     on_poll: Callable[[float, Collection[TopicPartition]], object],
-    on_error: Callable[[Message, KafkaError], object],
+    on_error: OnError,
     *,
     is_sample: bool = False,
 ) -> Iterator[Run]:
-    """The records of some ranges. A sample ends with the first records of each.
+    """The records of some ranges, in small batches, from a consumer that serves many readings.
 
     ``on_poll`` gets the seconds since the last message, and the unfinished partitions. It may raise. ``on_error`` gets
-    the errors that do not pass, and has to raise.
+    the errors of these partitions that do not pass, and has to raise.
     """
-    left = {partition: end for partition, (begin, end) in ranges.items() if begin < end}
-    most, heard = _MAX_BATCH, clock.monotonic()
-    consumer.assign([ClientPartition(*partition, ranges[partition][0]) for partition in left])
-    while left:
-        on_poll(clock.monotonic() - heard, left)
-        before = {*left}
-        batch = consumer.consume(most, 0.002 if is_sample else 0.02)
-        for partition, messages in _by_partition(batch):
-            if (end := left.get(partition)) is None:
-                continue
-            records, reached = _records(messages, on_error)
-            if reached >= end or (is_sample and records):
-                del left[partition]
-                records = [message for message in records if (message.offset() or 0) < end]
-            if records:
-                most = most if is_sample else max(1, min(_MAX_BATCH, _BATCH_BYTES // (len(records[0]) + 1)))
-                yield Run(partition, records)
-        heard = clock.monotonic() if batch else heard
-        if done := before - left.keys():
-            consumer.incremental_unassign([ClientPartition(*partition) for partition in done])
 
-
-def _by_partition(messages: list[Message]) -> Iterator[tuple[TopicPartition, list[Message]]]:
-    for topic, of_topic in groupby(messages, Message.topic):
-        for partition, several in groupby(of_topic, Message.partition):
-            yield (topic or "", partition or 0), [*several]
-
-
-def _records(messages: list[Message], on_error: Callable[[Message, KafkaError], object]) -> tuple[list[Message], int]:
-    """The records among some messages of a partition, and the offset that they reach."""
-    if not any(map(Message.error, messages)):
-        return messages, (messages[-1].offset() or 0) + 1
-    records, reached = [], 0
-    for message in messages:
-        if (error := message.error()) is None:
-            records.append(message)
-            reached = (message.offset() or 0) + 1
-        elif error.code() == KafkaError._PARTITION_EOF:
-            reached = message.offset() or 0
-        elif not error.retriable():
+    def failed(message: Message, error: KafkaError) -> None:
+        if (message.topic(), message.partition()) in cursor.unfinished:
             on_error(message, error)
-    return records, reached
+
+    cursor = RangeCursor(consumer, ranges, failed, _SMALL_BATCH, is_sample=is_sample)
+    while cursor.unfinished:
+        on_poll(cursor.silent_s, cursor.unfinished)
+        yield from cursor.poll(0.002 if is_sample else 0.02)

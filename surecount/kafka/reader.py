@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from itertools import groupby
+from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from confluent_kafka import (
     KafkaError,
@@ -16,12 +15,13 @@ from confluent_kafka import (
     TopicPartition as ClientPartition,
 )
 
-from surecount import clock
 from surecount.errors import SurecountError
 from surecount.kafka import clients
 from surecount.kafka.alignment import Pacer, Run
 from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition, named
+from surecount.kafka.ranges import RangeCursor
+from surecount.kafka.ranges import Ranges as Ranges
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import AUDIT_GROUP, Right
 from surecount.kafka.security import for_librdkafka
@@ -29,20 +29,12 @@ from surecount.kafka.security import for_librdkafka
 if TYPE_CHECKING:
     from surecount.config import Kafka
 
-Ranges = Mapping[TopicPartition, tuple[int, int]]
-"""For each partition, the first offset to read and the offset after the last."""
-
 _QUEUE_KIB = 64 * 1024
 _FETCH_BYTES = 4 << 20
-_BATCH_BYTES = 8 << 20
 _MAX_BATCH = 10_000
 _MAX_HELD_BYTES = 64 << 20
 # librdkafka reports the second one because auto.offset.reset is "error".
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
-
-# The stubs allow None, which only messages that are not sent yet return.
-_TOPIC: Callable[[Message], str] = Message.topic  # type: ignore[assignment]
-_PARTITION: Callable[[Message], int] = Message.partition  # type: ignore[assignment]
 
 
 class NoAnswerError(SurecountError):
@@ -51,10 +43,6 @@ class NoAnswerError(SurecountError):
 
 class DeletedError(SurecountError):
     """Kafka has deleted records that were still to be read."""
-
-
-def _partition(message: Message) -> TopicPartition:
-    return _TOPIC(message), _PARTITION(message)
 
 
 def partition_of(message: Message) -> int:
@@ -113,6 +101,14 @@ def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
         ) from error
 
 
+def raise_unreadable(kafka: Kafka, message: Message, error: KafkaError) -> NoReturn:
+    """Raise SurecountError for a consumer's error that does not pass."""
+    failure = f"{message.topic()}-{message.partition()} cannot be read"
+    rights = (Right("topic", message.topic() or "", ("Read",)), Right("group", AUDIT_GROUP, ("Describe",)))
+    check_allowed(kafka, error, failure, rights)
+    raise (DeletedError if error.code() in _OUT_OF_RANGE else SurecountError)(f"{failure}: {error.str()}")
+
+
 class TopicReader:
     """Read ``ranges`` once, as a context manager.
 
@@ -121,24 +117,12 @@ class TopicReader:
     """
 
     def __init__(self, kafka: Kafka, ranges: Ranges, *, spread_ms: int, timeout_s: float) -> None:
-        self._kafka, self._ranges = kafka, ranges
-        topics = {topic for topic, _ in ranges}
-        self._only_topic = topics.pop() if len(topics) == 1 else None
-        self._positions = {topic_partition: start for topic_partition, (start, _) in ranges.items()}
-        self._unfinished = {topic_partition for topic_partition, (start, end) in ranges.items() if start < end}
+        self._ranges, self._timeout_s, self._last_error = ranges, timeout_s, ""
+        self._consumer = open_consumer(kafka, error_cb=self._note)
+        self._cursor = RangeCursor(self._consumer, ranges, partial(raise_unreadable, kafka), _MAX_BATCH)
+        self._unfinished = self._cursor.unfinished
         self._pacer = Pacer(self._unfinished, spread_ms)
         self._paused: frozenset[TopicPartition] = frozenset()
-        self._timeout_s = timeout_s
-        self._idle_s = 0.0
-        self._max_records = 500
-        self._last_error = ""
-        self._consumer = open_consumer(kafka, error_cb=self._note)
-        self._consumer.assign(
-            [
-                ClientPartition(*topic_partition, self._positions[topic_partition])
-                for topic_partition in self._unfinished
-            ]
-        )
 
     def __enter__(self) -> Self:
         return self
@@ -159,7 +143,7 @@ class TopicReader:
     @property
     def offsets_read(self) -> int:
         """Number of offsets read so far, over all partitions."""
-        return sum(min(at, self._ranges[p][1]) - self._ranges[p][0] for p, at in self._positions.items())
+        return sum(min(at, self._ranges[p][1]) - self._ranges[p][0] for p, at in self._cursor.positions.items())
 
     @property
     def clock(self) -> int | None:
@@ -177,14 +161,9 @@ class TopicReader:
         """
         if (run := self._pacer.release()) is not None:
             return [run]
-        began, before = clock.monotonic(), len(self._unfinished)
-        runs = self._runs(self._consumer.consume(self._max_records, wait_s))
-        if runs or len(self._unfinished) < before:
-            self._idle_s = 0.0
-        else:
-            self._idle_s += clock.monotonic() - began
-            if self._idle_s > self._timeout_s and self._unfinished:
-                raise self._stalled()
+        runs = self._cursor.poll(wait_s)
+        if self._cursor.silent_s > self._timeout_s and self._unfinished:
+            raise self._stalled()
         admitted = self._pacer.admit(runs)
         self._limit_held()
         return admitted
@@ -202,65 +181,11 @@ class TopicReader:
             self._consumer.pause([ClientPartition(*topic_partition) for topic_partition in ahead])
         self._paused = (self._paused & held) | ahead
 
-    def _runs(self, messages: list[Message]) -> list[Run]:
-        runs: list[Run] = []
-        size = count = first = 0
-        # One topic needs no tuple for each message.
-        places = (
-            map(_PARTITION, messages)
-            if self._only_topic
-            else zip(map(_TOPIC, messages), map(_PARTITION, messages), strict=True)
-        )
-        for _, group in groupby(places):
-            length = len(list(group))
-            run = messages[first : first + length]
-            first += length
-            if any(map(Message.error, run)):
-                run = [message for message in run if not self._is_event(message)]
-            if not run:
-                continue
-            topic_partition = _partition(run[0])
-            end = self._ranges[topic_partition][1]
-            last = offset_of(run[-1])
-            if last >= end:
-                run = [message for message in run if offset_of(message) < end]
-            self._advance_position(topic_partition, last + 1)
-            if run:
-                runs.append(Run(topic_partition, run))
-                size += len(run[0]) * len(run)
-                count += len(run)
-        if count:
-            self._max_records = max(1, min(_MAX_BATCH, _BATCH_BYTES * count // (size + 1)))
-        return runs
-
-    def _is_event(self, message: Message) -> bool:
-        """Return False for a record. Handle the end of a partition, and raise for an error."""
-        error = message.error()
-        if error is None:
-            return False
-        if error.code() == KafkaError._PARTITION_EOF:
-            # The offsets up to the end may all be transaction markers and aborted records.
-            self._advance_position(_partition(message), offset_of(message))
-        elif error.retriable():
-            self._note(error)
-        else:
-            topic, partition = _partition(message)
-            rights = (Right("topic", topic, ("Read",)), Right("group", AUDIT_GROUP, ("Describe",)))
-            check_allowed(self._kafka, error, f"{topic}-{partition} cannot be read", rights)
-            kind = DeletedError if error.code() in _OUT_OF_RANGE else SurecountError
-            raise kind(f"{topic}-{partition} cannot be read: {error.str()}")
-        return True
-
-    def _advance_position(self, topic_partition: TopicPartition, position: int) -> None:
-        self._positions[topic_partition] = max(position, self._positions[topic_partition])
-        if position >= self._ranges[topic_partition][1] and topic_partition in self._unfinished:
-            self._unfinished.discard(topic_partition)
-            self._consumer.pause([ClientPartition(*topic_partition)])
-
     def _stalled(self) -> NoAnswerError:
         pending = ", ".join(
-            f"{named(topic_partition)} at {self._positions[topic_partition]} of {self._ranges[topic_partition][1]}"
-            for topic_partition in sorted(self._unfinished)
+            f"{named(one)} at {self._cursor.positions[one]} of {self._ranges[one][1]}"
+            for one in sorted(self._unfinished)
         )
-        last_error = f"; the client's last error: {self._last_error}" if self._last_error else ""
+        error = self._cursor.last_error or self._last_error
+        last_error = f"; the client's last error: {error}" if error else ""
         return NoAnswerError(f"no records arrived for {self._timeout_s:g} s; still to read: {pending}{last_error}")

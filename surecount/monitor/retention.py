@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount.config import Job
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import NOT_ASKED, Facts, Unknown
-from surecount.kafka.admin import Admin
+from surecount.history.log import KafkaLog
 from surecount.kafka.markers import may_be_markers
 from surecount.kafka.partition import TopicPartition
 
@@ -67,19 +64,17 @@ def _headrooms(facts: Facts, job: Job) -> dict[str, int]:
             first.setdefault(topic_partition[0], {})[topic_partition] = waiting.start
     if not first:
         return {}
-    admin, found = Admin(job.source), {}
+    log, found = KafkaLog(job.source), {}
     for topic, offsets in first.items():
         retention_ms = cluster.topics[topic].retention_ms
-        found[topic] = retention_ms - oldest_age(partial(_are_younger, admin, facts.now_ms, offsets), retention_ms)
+        found[topic] = retention_ms - oldest_age(partial(_are_younger, log, facts.now_ms, offsets), retention_ms)
     return found
 
 
-def _are_younger(admin: Admin, now_ms: int, offsets: Mapping[TopicPartition, int], age_ms: int) -> bool:
+def _are_younger(log: KafkaLog, now_ms: int, offsets: Mapping[TopicPartition, int], age_ms: int) -> bool:
     """Whether all records from ``offsets`` on are younger than an age."""
-    spec = OffsetSpec.for_timestamp(max(0, now_ms - age_ms))
-    found = admin.offsets([ClientPartition(*topic_partition) for topic_partition in offsets], spec)
-    # The first offset of that time or later; -1 if all records are older.
-    return all(0 <= offset <= offsets[topic_partition] for topic_partition, offset in found.items())
+    younger = log.at_time(offsets, now_ms - age_ms)
+    return all(younger.get(topic_partition, offset + 1) <= offset for topic_partition, offset in offsets.items())
 
 
 def oldest_age(are_younger: Callable[[int], bool], most_ms: int) -> int:

@@ -13,13 +13,12 @@ from hashlib import sha256
 from typing import Any
 
 from confluent_kafka import Message
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount.config import Kafka
+from surecount.history.log import KafkaLog
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import Ranges, TopicReader, offset_of
+from surecount.kafka.reader import Ranges, offset_of, partition_of
 
 DEPTH = 16
 """Number of records in a fingerprint."""
@@ -195,23 +194,14 @@ def translate(
 
 def _bounds(kafka: Kafka, topic_partitions: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, int]]:
     """The first offset and the last stable offset of each partition."""
-    partitions = [ClientPartition(*topic_partition) for topic_partition in topic_partitions]
-    admin = Admin(kafka)
-    low = admin.offsets(partitions, OffsetSpec.earliest())  # type: ignore[no-untyped-call]
-    high = admin.offsets(partitions, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
-    return {
-        topic_partition: (low[topic_partition], max(low[topic_partition], high[topic_partition]))
-        for topic_partition in low
-    }
+    bounds = KafkaLog(kafka).bounds(topic_partitions)
+    return {topic_partition: (low, max(low, high)) for topic_partition, (low, high) in bounds.items()}
 
 
 def _read(kafka: Kafka, ranges: Ranges) -> Iterator[tuple[TopicPartition, int, str]]:
     """Partition, offset and digest of each committed record, in order for each partition."""
-    with TopicReader(kafka, ranges, spread_ms=0, timeout_s=_STALLED_S) as reader:
-        while not reader.done:
-            for run in reader.poll():
-                for message in run.messages:
-                    yield run.topic_partition, offset_of(message), _digest(message)
+    for message in KafkaLog(kafka, timeout_s=_STALLED_S).messages(ranges):
+        yield (message.topic() or "", partition_of(message)), offset_of(message), _digest(message)
 
 
 def _digest(message: Message) -> str:

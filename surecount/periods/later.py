@@ -8,18 +8,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from confluent_kafka import Message
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
+from surecount.history.log import KafkaLog
 from surecount.journal.entries import Close, Span, offsets
 from surecount.kafka import topics
-from surecount.kafka.admin import Admin
-from surecount.kafka.reader import Ranges, TopicReader, where
+from surecount.kafka.reader import Ranges, where
 from surecount.periods.rows import ms_of
-
-_TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True)
@@ -39,8 +35,7 @@ def since(pipeline: Pipeline, close: Close) -> Since:
     """Ask Kafka where the committed corrections since a period are."""
     topic, frozen = pipeline.topics.corrections, offsets(close.positions)
     bounds, topic_id = topics.offsets(pipeline.kafka, [topic]), topics.ids_of(pipeline.kafka, [topic]).get(topic)
-    latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-    stable = Admin(pipeline.kafka).offsets([ClientPartition(*at) for at in bounds], latest, committed=True)
+    stable = KafkaLog(pipeline.kafka).stable(bounds)
     is_another = topic not in close.positions or close.cut.topic_ids.get(topic) != topic_id
     if is_another or any(frozen.get(at, 0) > high for at, (_, high) in bounds.items()):
         return Since({at: (low, stable[at]) for at, (low, _) in bounds.items()}, {}, topic_id, True)
@@ -51,18 +46,15 @@ def since(pipeline: Pipeline, close: Close) -> Since:
 
 def outputs(pipeline: Pipeline, ranges: Ranges, spans: Sequence[Span]) -> Iterator[tuple[Message, dict[str, Any]]]:
     """Yield the results, corrections and adjustments of some windows. Raises SurecountError."""
-    ranges = {at: (begin, end) for at, (begin, end) in ranges.items() if begin < end}
-    with TopicReader(pipeline.kafka, ranges, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
-        while not reader.done:
-            for message in (message for run in reader.poll() for message in run.messages):
-                try:
-                    output = json.loads(message.value() or b"")
-                    aggregate, start = output["aggregate"], ms_of(output["start"])
-                except (ValueError, KeyError, TypeError, RecursionError):
-                    raise SurecountError(
-                        f"the record {where(message)} is no result of surecount",
-                        "only surecount may write to this topic; `surecount audit` lists such records",
-                        exit_code=1,
-                    ) from None
-                if any(span.has(aggregate, start) for span in spans):
-                    yield message, output
+    for message in KafkaLog(pipeline.kafka).messages(ranges):
+        try:
+            output = json.loads(message.value() or b"")
+            aggregate, start = output["aggregate"], ms_of(output["start"])
+        except (ValueError, KeyError, TypeError, RecursionError):
+            raise SurecountError(
+                f"the record {where(message)} is no result of surecount",
+                "only surecount may write to this topic; `surecount audit` lists such records",
+                exit_code=1,
+            ) from None
+        if any(span.has(aggregate, start) for span in spans):
+            yield message, output

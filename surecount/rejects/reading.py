@@ -9,17 +9,17 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from confluent_kafka import KafkaException, Message
-from confluent_kafka import TopicPartition as ClientPartition
+from confluent_kafka import Message
 
 from surecount.config import Kafka, Pipeline
 from surecount.engine import reasons, times
 from surecount.engine.headers import PREFIX, as_sent
 from surecount.engine.spec import MAIN_PATHWAY, MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
+from surecount.history.log import KafkaLog
 from surecount.journal.entries import Origin
-from surecount.kafka import clients, topics
-from surecount.kafka.reader import Ranges, TopicReader, offset_of, open_consumer, partition_of
+from surecount.kafka import topics
+from surecount.kafka.reader import Ranges, offset_of, partition_of
 
 REASONS = frozenset(value for name, value in vars(reasons).items() if name.isupper())
 
@@ -159,19 +159,7 @@ def _all(pipeline: Pipeline, on_progress: OnProgress) -> Iterator[Reject]:
 def committed_ranges(pipeline: Pipeline, topic: str | None = None) -> Ranges:
     """Return the first and the last stable offset of each partition of ``topic``, by default the rejects topic."""
     topic = topic or pipeline.topics.rejects
-    topic_partitions = topics.offsets(pipeline.kafka, [topic])
-    consumer = open_consumer(pipeline.kafka)
-    try:
-        return {
-            topic_partition: consumer.get_watermark_offsets(
-                ClientPartition(*topic_partition), timeout=clients.TIMEOUT_S
-            )
-            for topic_partition in topic_partitions
-        }
-    except KafkaException as error:
-        raise SurecountError(f"offsets of {topic} can't be read: {clients.reason(error)}") from error
-    finally:
-        consumer.close()
+    return KafkaLog(pipeline.kafka).bounds(topics.offsets(pipeline.kafka, [topic]))
 
 
 def read(kafka: Kafka, ranges: Ranges, on_progress: OnProgress) -> Iterator[Reject]:
@@ -182,8 +170,5 @@ def read(kafka: Kafka, ranges: Ranges, on_progress: OnProgress) -> Iterator[Reje
 
 def read_messages(kafka: Kafka, ranges: Ranges, on_progress: OnProgress) -> Iterator[Sequence[Message]]:
     """Yield the records in these ranges, several consecutive ones of a partition at a time."""
-    total = sum(end - begin for begin, end in ranges.values())
-    with TopicReader(kafka, ranges, spread_ms=0, timeout_s=_STALLED_S) as reader:
-        while not reader.done:
-            yield from (run.messages for run in reader.poll())
-            on_progress(reader.offsets_read, total)
+    for runs in KafkaLog(kafka, timeout_s=_STALLED_S).scan(ranges, on_progress):
+        yield from (run.messages for run in runs)

@@ -19,8 +19,9 @@ from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_for_end
 from surecount.flink.code import check_decode, users_files
 from surecount.flink.rest import Flink
+from surecount.history.log import KafkaLog
 from surecount.kafka import clients, topics
-from surecount.kafka.reader import Ranges, TopicReader
+from surecount.kafka.reader import Ranges
 from surecount.local.flink import quickly_compiled
 from surecount.local.stack import Stack
 from surecount.ops.submit import submit
@@ -169,12 +170,7 @@ def _read(pipeline: Pipeline, topic: str) -> list[Message]:
 
     ranges = wait_until(decided, _STALLED_S, f"the end of all transactions in {topic}")
     assert ranges is not None
-    found: list[Message] = []
-    with TopicReader(pipeline.kafka, ranges, spread_ms=0, timeout_s=_STALLED_S) as reader:
-        while not reader.done:
-            for run in reader.poll():
-                found += run.messages
-    return found
+    return [*KafkaLog(pipeline.kafka).messages(ranges)]
 
 
 def _objects(messages: Iterable[Message]) -> list[dict[str, Any]]:

@@ -25,11 +25,12 @@ from surecount.config import Pipeline
 from surecount.engine.headers import PREFIX
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
+from surecount.history.log import KafkaLog
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin, MissingError, NoBrokerError
 from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition, named
-from surecount.kafka.reader import TopicReader, offset_of, open_consumer, partition_of
+from surecount.kafka.reader import offset_of, open_consumer, partition_of
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
 from surecount.rejects.reading import Reject
@@ -50,7 +51,6 @@ _SAMPLE_BYTES = 500
 _LOOK_EVERY_S = 1.0
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
-_REREAD_S = 60.0
 # By default, the client finds new partitions after 5 minutes.
 _CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metadata.refresh.interval.ms": 10_000}
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
@@ -291,11 +291,8 @@ def _read_results(
         begin = max(low, offsets[at[1]] if at[1] < len(offsets) else 0)
         if at in positions and begin < positions[at].next_offset:
             ranges[at] = begin, positions[at].next_offset
-    if ranges:
-        with TopicReader(pipeline.kafka, ranges, spread_ms=0, timeout_s=_REREAD_S) as reader:
-            while not reader.done:
-                for run in reader.poll():
-                    yield from ((run.topic_partition[1], offset_of(one), one.value()) for one in run.messages)
+    for message in KafkaLog(pipeline.kafka).messages(ranges):
+        yield partition_of(message), offset_of(message), message.value()
 
 
 def _sample(reject: Reject) -> str:

@@ -27,7 +27,7 @@ from surecount.amend.void_request import request
 from surecount.cli import console
 from surecount.cli.main import app
 from surecount.errors import SurecountError
-from surecount.history.log import Partitions
+from surecount.history.partitions import Partitions
 from surecount.journal import parts
 from surecount.journal import topics as journal_topics
 from surecount.journal.reading import read_journal

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from surecount.audit.offsets.read_ranges import Progress
 from surecount.history.cuts.consistent_cut import bounds_of
-from surecount.history.log import Reader
+from surecount.history.log import KafkaLog, Reader
 from surecount.journal.entries import Close
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.kafka.alignment import Run
-from surecount.kafka.reader import Ranges, TopicReader
+from surecount.kafka.reader import Ranges
 from surecount.kafka.topics import ids_of
 from surecount.waiting import wait_until
 
@@ -65,7 +65,7 @@ class Log:
 
     def open_reader(self, ranges: Ranges) -> Reader:
         """A reader that holds no partition back."""
-        return TopicReader(self._pipeline.kafka, ranges, spread_ms=0, timeout_s=self._timeout_s)
+        return KafkaLog(self._pipeline.kafka, timeout_s=self._timeout_s).reader(ranges)
 
     def read(self, ranges: Ranges) -> Iterator[list[Run]]:
         """Read ranges in batches."""

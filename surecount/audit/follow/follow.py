@@ -23,11 +23,11 @@ from surecount.history.cuts.stages import aggregate_stage
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.deletions.topic_identity import recreated_or_deleted
-from surecount.history.log import Reader
+from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.partition import named
-from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges, TopicReader
+from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges
 from surecount.kafka.topics import ids_of
 from surecount.waiting import WaitTimeoutError
 
@@ -275,4 +275,4 @@ class Follower:
         self.pause_s = _PAUSE_PER_SAVE * (self._saved_at - began)
 
     def _open_topics(self, ranges: Ranges) -> Reader:
-        return TopicReader(self._pipeline.kafka, ranges, spread_ms=self._recount.spread_ms, timeout_s=self._timeout_s)
+        return KafkaLog(self._pipeline.kafka, timeout_s=self._timeout_s).reader(ranges, self._recount.spread_ms)

@@ -17,7 +17,7 @@ from surecount import clock
 from surecount.audit.books.differences import NAMED, Difference
 from surecount.audit.books.report import Report, ViewBooks
 from surecount.audit.offsets.read_ranges import Progress
-from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.records.times import NEVER
 from surecount.audit.view.books import (
     Adjusted,
     Books,
@@ -33,9 +33,10 @@ from surecount.audit.view.row_keys import ALL_KEYS, ID, rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, first_appended
+from surecount.history.log import KafkaLog
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import Ranges, TopicReader, offset_of
+from surecount.kafka.reader import offset_of
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -119,7 +120,7 @@ class TableAudit:
     def __init__(
         self, pipeline: Pipeline, evidence: Evidence, *, timeout_s: float, on_progress: Progress | None = None
     ) -> None:
-        self._pipeline, self._evidence, self._timeout_s = pipeline, evidence, timeout_s
+        self._pipeline, self._evidence, self._log = pipeline, evidence, KafkaLog(pipeline.kafka, timeout_s=timeout_s)
         self._on_progress = on_progress
 
     def report(self, opened: Open) -> Report:
@@ -210,7 +211,7 @@ class TableAudit:
         names = [self._pipeline.topics.results, self._pipeline.topics.corrections]
         ranges = topics.offsets(self._pipeline.kafka, names)
         cut = Cut({}, ranges, quiet=True, notes=(), at_ms=clock.now_ms())
-        deleted_ms = max(first_appended(cut, self._open).values(), default=NEVER)
+        deleted_ms = max(first_appended(cut, self._log.reader).values(), default=NEVER)
         return {at: begin for at, (begin, _) in ranges.items()}, stored_time(self._evidence.latest(deleted_ms))
 
     def _records(
@@ -218,20 +219,13 @@ class TableAudit:
     ) -> Iterator[tuple[TopicPartition, Message]]:
         """The records from ``starts`` up to a view's positions. Those that it says it does not have are left out."""
         ranges = {at: (starts[at], max(starts[at], end)) for at, end in contents.positions.items() if at in starts}
-        total = sum(end - begin for begin, end in ranges.values())
-        with self._open(ranges) as reader:
-            while not reader.done:
-                for run in reader.poll():
-                    gaps = [one for one in contents.missing if one.topic_partition == run.topic_partition]
-                    for message in run.messages:
-                        offset = offset_of(message)
-                        if not any(one.first_offset <= offset <= one.last_offset for one in gaps):
-                            yield run.topic_partition, message
-                if self._on_progress is not None:
-                    self._on_progress(reader.offsets_read, total)
-
-    def _open(self, ranges: Ranges) -> TopicReader:
-        return TopicReader(self._pipeline.kafka, ranges, spread_ms=FOREVER, timeout_s=self._timeout_s)
+        for runs in self._log.scan(ranges, self._on_progress or (lambda *_: None)):
+            for run in runs:
+                gaps = [one for one in contents.missing if one.topic_partition == run.topic_partition]
+                for message in run.messages:
+                    offset = offset_of(message)
+                    if not any(one.first_offset <= offset <= one.last_offset for one in gaps):
+                        yield run.topic_partition, message
 
 
 def _difference(store: str, row_key: RowKey, expected: Numbers, found: Numbers) -> Difference:

@@ -20,11 +20,11 @@ from surecount.flink.rest import Flink
 from surecount.history.cuts.alignment import Weight, aligned
 from surecount.history.cuts.closed_until import closed_until
 from surecount.history.cuts.progress import Progress, Sample
-from surecount.history.log import Offsets, Partitions
+from surecount.history.log import Offsets
+from surecount.history.partitions import Partitions, open_transactions
 from surecount.history.versions import ConfigVersion, History
 from surecount.journal.entries import Cut, Span, positions
 from surecount.journal.writing import take_over
-from surecount.kafka.partition import named
 from surecount.kafka.topics import ids_of
 from surecount.waiting import WaitTimeoutError, wait_until
 
@@ -116,10 +116,10 @@ def _wait_for_adjustments(pipeline: Pipeline, outputs: Partitions, timeout_s: fl
                 with suppress(SurecountError):  # a dry run may lack the right. Kafka ends it within a minute
                     take_over(pipeline)
             since[:] = clock.monotonic(), written
-        return not _before(outputs.stable(), ends)
+        return not open_transactions(outputs.stable(), ends)
 
     what = "the open transactions of results and corrections to end"
-    wait_until(are_readable, timeout_s, what, seen=lambda: ", ".join(_before(outputs.stable(), ends)))
+    wait_until(are_readable, timeout_s, what, seen=lambda: ", ".join(open_transactions(outputs.stable(), ends)))
 
 
 def _of_ingest(ingest: Progress, timeout_s: float, on_note: OnNote, on_wait: OnNote) -> tuple[Offsets, Offsets]:
@@ -153,11 +153,11 @@ def _caught_up(progress: Progress, timeout_s: float, on_note: OnNote, on_wait: O
         if unread := progress.unread(samples[0], ends):
             on_note(f"{name} does not run, and what it has not read is left out: {'; '.join(unread)}")
 
-    def open_transactions() -> list[str]:
-        return _before(progress.outputs.stable(), samples[0].written_ends)
+    def undecided() -> list[str]:
+        return open_transactions(progress.outputs.stable(), samples[0].written_ends)
 
     what = f"the transactions of {name} to be committed"
-    wait_until(lambda: not open_transactions(), timeout_s, what, seen=lambda: ", ".join(open_transactions()))
+    wait_until(lambda: not undecided(), timeout_s, what, seen=lambda: ", ".join(undecided()))
     return samples[0]
 
 
@@ -196,7 +196,3 @@ def _consistent(progress: Progress, weigh: Callable[[Sample], Weighing], timeout
             ended.set()
     assert offsets is not None
     return offsets
-
-
-def _before(reached: Offsets, wanted: Offsets) -> list[str]:
-    return [f"{named(one)} has an open transaction at offset {at:,}" for one, at in reached.items() if at < wanted[one]]

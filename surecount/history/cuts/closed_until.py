@@ -19,9 +19,9 @@ from surecount.errors import SurecountError
 from surecount.flink import metrics
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Run
-from surecount.history.cuts.progress import read_messages
 from surecount.history.ledger import finished_run, last_run
-from surecount.history.log import Partitions
+from surecount.history.log import KafkaLog
+from surecount.history.partitions import Partitions
 from surecount.waiting import WaitTimeoutError, wait_until
 
 _LAST_OUTPUTS = 200
@@ -105,7 +105,7 @@ def _shown_by_outputs(pipeline: Pipeline) -> Iterator[tuple[int, int, bool]]:
     outputs = Partitions(pipeline.kafka, [pipeline.topics.results, pipeline.topics.corrections])
     begins = outputs.begins()
     ranges = {one: (min(max(begins[one], end - _LAST_OUTPUTS), end), end) for one, end in outputs.stable().items()}
-    for message in read_messages(pipeline.kafka, ranges):
+    for message in KafkaLog(pipeline.kafka).messages(ranges):
         if (output := output_of(message)) is not None:
             yield message.timestamp()[1], output.end, message.topic() == pipeline.topics.results
 

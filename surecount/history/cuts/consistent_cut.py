@@ -8,23 +8,21 @@ Or unless the open transaction of a command holds an LSO back, and hides what th
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from contextlib import closing
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
-
 from surecount import clock
 from surecount.errors import SurecountError
-from surecount.history.log import Bounds, Offsets, open_transactions
+from surecount.history.log import KafkaLog, Offsets
+from surecount.history.partitions import Bounds, Partitions, open_transactions
 from surecount.journal.marks import entry_of
-from surecount.kafka.admin import Admin, NoBrokerError
+from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.consumer_groups import committed
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.patterns import with_matching
-from surecount.kafka.reader import NoAnswerError, TopicReader, open_consumer, partition_of
+from surecount.kafka.reader import NoAnswerError
 from surecount.kafka.refusals import RefusedError
 from surecount.waiting import wait_until
 
@@ -32,11 +30,8 @@ if TYPE_CHECKING:
     from surecount.config import Kafka
     from surecount.history.cuts.stages import Stage
 
-_LATEST: OffsetSpec = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-_EARLIEST: OffsetSpec = OffsetSpec.earliest()  # type: ignore[no-untyped-call]
 _READ_S = 15.0
 _STABLE_S = 1.0
-_UNCOMMITTED = {"isolation.level": "read_uncommitted", "max.partition.fetch.bytes": 16 << 10}
 
 
 class Unread(NamedTuple):
@@ -119,14 +114,14 @@ def find_cut(stage: Stage, *, bounded: bool, timeout_s: float) -> Cut:
 
 def bounds_of(kafka: Kafka, topics: Iterable[str]) -> Bounds:
     """The offsets of some topics. Raises SurecountError if one is missing."""
-    return _Topics(kafka, topics).bounds()
+    partitions = _partitions(kafka, topics)
+    with _as_no_answer():
+        return partitions.bounds()
 
 
 def _sources(stage: Stage) -> list[str]:
-    try:
+    with _as_no_answer(errors=NoBrokerError):
         sources = with_matching(stage.source_kafka, stage.sources, stage.pattern)
-    except NoBrokerError as error:
-        raise NoAnswerError(error.message) from error
     if not sources:
         raise SurecountError(f"no topic at {stage.source_kafka.bootstrap_servers} matches {stage.pattern}")
     return sources
@@ -240,14 +235,15 @@ class _Job:
         self._group = stage.group
         self._kafka = stage.source_kafka
         self._output_kafka, self._adjusted = stage.output_kafka, stage.adjusted
-        self._sources = _Topics(stage.source_kafka, stage.sources)
-        self._outputs = _Topics(stage.output_kafka, stage.outputs)
-        # (partition, from, to) → whether the range has no record. Each range is read once.
-        self._only_markers: dict[tuple[TopicPartition, int, int], bool] = {}
+        self._sources = _partitions(stage.source_kafka, stage.sources)
+        self._outputs = _partitions(stage.output_kafka, stage.outputs)
 
     def sample(self) -> Sample:
         """Get all offsets, those of the group first."""
-        return Sample(self._sources.committed(self._group), self._sources.bounds(), self._outputs.bounds())
+        with _as_no_answer(f"Kafka at {self._kafka.bootstrap_servers}: "):
+            read = committed(self._kafka, self._group, self._sources.all)
+        with _as_no_answer():
+            return Sample(read, self._sources.bounds(), self._outputs.bounds())
 
     def is_held(self, sample: Sample) -> bool:
         """Whether the transaction of a command was the oldest open one in a partition of the outputs."""
@@ -260,64 +256,25 @@ class _Job:
         lags = sample.sources.undecided()
         for topic_partition, offset in sample.read_through().items():
             end = sample.sources.stable[topic_partition]
-            if offset < end and not self._holds_no_record(topic_partition, offset, end):
+            if offset < end and self._sources.has_record(topic_partition, offset, end):
                 lags.append(f"{named(topic_partition)} is read up to {offset} of {end}: lag {end - offset}")
         return lags
 
-    def _holds_no_record(self, topic_partition: TopicPartition, begin: int, end: int) -> bool:
-        """Whether a range has only transaction markers and aborted records. The group's offset may stay before them."""
-        asked = (topic_partition, begin, end)
-        if asked not in self._only_markers:
-            with TopicReader(self._kafka, {topic_partition: (begin, end)}, spread_ms=0, timeout_s=_READ_S) as reader:
-                found = False
-                while not (reader.done or found):
-                    found = bool(reader.poll())
-                self._only_markers[asked] = not found
-        return self._only_markers[asked]
+
+def _partitions(kafka: Kafka, topics: Iterable[str]) -> Partitions:
+    with _as_no_answer(errors=NoBrokerError):
+        return Partitions(kafka, topics)
 
 
-class _Topics:
-    """Asks Kafka for the offsets of topics on one cluster."""
-
-    def __init__(self, kafka: Kafka, topics: Iterable[str]) -> None:
-        self._kafka, self._admin = kafka, Admin(kafka)
-        self._topic_partitions = self._partitions(topics)
-
-    def _partitions(self, topics: Iterable[str]) -> list[TopicPartition]:
-        topics = list(topics)
-        try:
-            known = self._admin.metadata(topics).topics
-        except NoBrokerError as error:
-            raise NoAnswerError(error.message) from error
-        if missing := [topic for topic in topics if topic not in known]:
-            raise SurecountError(
-                f"there is no topic {', '.join(missing)} at {self._kafka.bootstrap_servers}",
-                "create the source topics and submit the pipeline first: its jobs create the topics that they write",
-            )
-        return [(topic, partition) for topic in topics for partition in sorted(known[topic].partitions)]
-
-    def bounds(self) -> Bounds:
-        return Bounds(
-            stable=self._offsets(_LATEST, committed=True), end=self._offsets(_LATEST), begin=self._offsets(_EARLIEST)
-        )
-
-    def committed(self, group: str) -> Offsets:
-        """The offsets that a consumer group has committed."""
-        try:
-            return committed(self._kafka, group, self._topic_partitions)
-        except RefusedError:
-            raise
-        except SurecountError as error:
-            raise NoAnswerError(f"Kafka at {self._kafka.bootstrap_servers}: {error.message}") from error
-
-    def _offsets(self, which: OffsetSpec, *, committed: bool = False) -> Offsets:
-        partitions = [ClientPartition(*topic_partition) for topic_partition in self._topic_partitions]
-        try:
-            return self._admin.offsets(partitions, which, committed=committed)
-        except RefusedError:
-            raise
-        except SurecountError as error:  # a broker that has just started may not know a topic yet
-            raise NoAnswerError(error.message) from error
+@contextmanager
+def _as_no_answer(where: str = "", errors: type[SurecountError] = SurecountError) -> Iterator[None]:
+    """Take an error that is no refusal for an outage: a broker that has just started may not know a topic yet."""
+    try:
+        yield
+    except RefusedError:
+        raise
+    except errors as error:
+        raise NoAnswerError(where + error.message) from error
 
 
 def held_by_commands(kafka: Kafka, stable: Mapping[TopicPartition, int], timeout_s: float) -> bool:
@@ -325,15 +282,8 @@ def held_by_commands(kafka: Kafka, stable: Mapping[TopicPartition, int], timeout
 
     The record at such an offset is the first one of the oldest open transaction.
     """
-    unseen, deadline = set(stable), clock.monotonic() + timeout_s
-    with closing(open_consumer(kafka, **_UNCOMMITTED)) as consumer:
-        consumer.assign([ClientPartition(*topic_partition, offset) for topic_partition, offset in stable.items()])
-        while unseen and clock.monotonic() < deadline:
-            if (message := consumer.poll(0.1)) is None or message.topic() is None:
-                continue
-            if (topic_partition := (message.topic() or "", partition_of(message))) in unseen:
-                if not message.error() and entry_of(message.value()) is not None:
-                    return True
-                unseen.discard(topic_partition)
-                consumer.pause([ClientPartition(*topic_partition)])
-    return bool(unseen)
+    log = KafkaLog(kafka, timeout_s=timeout_s, settings={"isolation.level": "read_uncommitted"})
+    with closing(log), suppress(NoAnswerError):
+        firsts = log.sample({partition: (offset, offset + 1) for partition, offset in stable.items()})
+        return any(entry_of(first.value()) is not None for first, *_ in firsts.values())
+    return True

@@ -2,28 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 
-from confluent_kafka import Message
-
-from surecount.config import Job, Kafka
+from surecount.config import Job
 from surecount.errors import SurecountError
 from surecount.flink import run_ledger
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders, latest, read, with_translated_offsets
 from surecount.history.ledger import finished_run
-from surecount.history.log import Offsets, Partitions
-from surecount.kafka.alignment import Run
+from surecount.history.log import Offsets
+from surecount.history.partitions import Partitions
 from surecount.kafka.consumer_groups import asking
-from surecount.kafka.partition import TopicPartition, named
+from surecount.kafka.partition import named
 from surecount.kafka.patterns import reads
-from surecount.kafka.reader import Ranges, TopicReader, offset_of
 from surecount.local.own_client import environment_for
-
-_READ_S = 60.0
 
 
 @dataclass(frozen=True)
@@ -48,9 +43,6 @@ class Progress:
         self.job, self._flink = job, flink
         self.inputs, self.outputs = Partitions(*reads(job)), Partitions(job.source, outputs)
         self._committed = stack.enter_context(asking(job.source, job.group_id, self.inputs.all))
-        # By partition and offset: where the next record is, or up to where there is none.
-        self._next_record: dict[tuple[TopicPartition, int], int] = {}
-        self._empty: dict[tuple[TopicPartition, int], int] = {}
         self._of_snapshot: Offsets = {}
 
     def is_running(self) -> bool:
@@ -69,21 +61,13 @@ class Progress:
         return [
             f"{named(one)} is read up to offset {at:,} of {ends[one]:,}"
             for one, at in sample.read.items()
-            if at < ends.get(one, 0) and (sample.input_stable[one] < ends[one] or self._any_record(one, at, ends[one]))
+            if at < ends.get(one, 0)
+            and (sample.input_stable[one] < ends[one] or self.inputs.has_record(one, at, ends[one]))
         ]
 
     def has_read(self, sample: Sample, ends: Offsets) -> bool:
         """Whether the job has read all records before ``ends``. These offsets have to be stable by now."""
-        return not any(at < ends[one] and self._any_record(one, at, ends[one]) for one, at in sample.read.items())
-
-    def _any_record(self, topic_partition: TopicPartition, begin: int, end: int) -> bool:
-        """A group's offset may stay before transaction markers and aborted records."""
-        if (topic_partition, begin) not in self._next_record and self._empty.get((topic_partition, begin), 0) < end:
-            if runs := next(read_runs(self.job.source, {topic_partition: (begin, end)}), None):
-                self._next_record[topic_partition, begin] = offset_of(runs[0].messages[0])
-            else:
-                self._empty[topic_partition, begin] = end
-        return self._next_record.get((topic_partition, begin), end) < end
+        return not any(at < ends[one] and self.inputs.has_record(one, at, ends[one]) for one, at in sample.read.items())
 
     def ask_snapshot(self) -> None:
         """For a job that does not run, take the offsets of its newest snapshot: it may not have committed these."""
@@ -116,17 +100,3 @@ class Progress:
                 "nothing was changed; count all records with a pipeline of another name",
                 exit_code=1,
             )
-
-
-def read_runs(kafka: Kafka, ranges: Ranges) -> Iterator[list[Run]]:
-    """The committed records of some ranges, as they come."""
-    if any(begin < end for begin, end in ranges.values()):
-        with TopicReader(kafka, ranges, spread_ms=0, timeout_s=_READ_S) as reader:
-            while not reader.done:
-                if runs := reader.poll():
-                    yield runs
-
-
-def read_messages(kafka: Kafka, ranges: Ranges) -> Iterable[Message]:
-    """The committed records of some ranges, one by one."""
-    return (message for runs in read_runs(kafka, ranges) for run in runs for message in run.messages)

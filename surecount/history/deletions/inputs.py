@@ -17,11 +17,11 @@ from surecount.config import Pipeline
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, MIN_KAFKA_MS
 from surecount.flink.run_ledger import now_ms
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
-from surecount.history.deletions.outputs import first_records
-from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, first_timestamps, passed_at
 from surecount.history.ledger import moments
 from surecount.history.log import Offsets
 from surecount.history.runs import Gap, Runs
+from surecount.history.versions import Moment
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.kafka import topics
@@ -95,20 +95,16 @@ def _trimmed(
         return {}
     ranges = topics.offsets(pipeline.kafka, {topic for (topic, _), low in lows.items() if low})
     ranges = {at: both for at, both in ranges.items() if lows.get(at)}
-    firsts = {at: first[0].timestamp()[1] for at, first in first_records(pipeline.kafka, ranges, 1)}
-    now = now_ms()
-    seen = [(moment.at_ms, moment.offsets) for moment in moments(runs.reading)]
-    seen += [(one.at, raw_ends(pipeline, one.cut)) for one in journal.entries if one.cut.topic_ids == cut.topic_ids]
-    found = {}
-    for at in ranges:
-        config = configs[at[0]]
-        kept_ms = int(config.get("retention.ms", -1))
-        is_expiring = config.get("retention.bytes", "-1") == "-1" and 0 <= kept_ms < now - runs.reading[0].started_ms
-        found[at] = Trimmed(
-            first if (first := firsts.get(at, -1)) in _VALID else None,
-            min([now, *(at_ms for at_ms, read in seen if read.get(at, 0) >= lows[at])]),
+    firsts, now = first_timestamps(pipeline.kafka, ranges), now_ms()
+    same = (entry for entry in journal.entries if entry.cut.topic_ids == cut.topic_ids)
+    seen = [*moments(runs.reading), *(Moment(entry.at, raw_ends(pipeline, entry.cut)) for entry in same)]
+    return {
+        at: Trimmed(
+            firsts[at] if firsts.get(at, -1) in _VALID else None,
+            passed_at(seen, at, lows[at], now),
             # A first record with an invalid timestamp does not make a partition an empty one.
-            now - kept_ms if is_expiring and firsts.get(at, now) in _VALID else None,
-            config.get("message.timestamp.type") == "LogAppendTime",
+            expired_until(configs[at[0]], runs.reading[0].started_ms, now) if firsts.get(at, now) in _VALID else None,
+            configs[at[0]].get("message.timestamp.type") == "LogAppendTime",
         )
-    return found
+        for at in ranges
+    }

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from confluent_kafka import Message
-
-from surecount.config import Kafka, Pipeline
+from surecount.config import Pipeline
 from surecount.engine.spec import DAY_MS
 from surecount.flink.run_ledger import now_ms
-from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
-from surecount.history.versions import History
+from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, first_timestamps, passed_at
+from surecount.history.log import Offsets
+from surecount.history.versions import History, Moment
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import TopicReader
 
 
 @dataclass(frozen=True)
@@ -49,13 +46,9 @@ def deleted_outputs(pipeline: Pipeline, cut: Cut, journal: Journal, history: His
         return DeletedOutputs()
     now = now_ms()
     # Deleted outputs were appended before the first that remains, and before each cut that is past them.
-    appended = dict.fromkeys(ranges, now)
-    appended |= {at: first[0].timestamp()[1] for at, first in first_records(pipeline.kafka, ranges, 1)}
-    for entry in journal.entries:
-        seen = offsets(entry.cut.outputs)
-        for at, (low, _) in ranges.items():
-            if seen.get(at, 0) >= low and entry.cut.topic_ids.get(at[0]) == cut.topic_ids.get(at[0]):
-                appended[at] = min(appended[at], entry.at)
+    firsts = first_timestamps(pipeline.kafka, ranges)
+    seen = [Moment(entry.at, _in_same_topics(entry.cut, cut)) for entry in journal.entries]
+    appended = {at: passed_at(seen, at, low, firsts.get(at, now)) for at, (low, _) in ranges.items()}
     expired = _expired(pipeline, history, now)
     until = max(min(at_ms, expired.get(topic, now)) for (topic, _), at_ms in appended.items()) + MAX_CLOCK_SKEW_MS
     voided = frozenset(
@@ -68,6 +61,12 @@ def deleted_outputs(pipeline: Pipeline, cut: Cut, journal: Journal, history: His
     return DeletedOutputs(tuple(sorted(ranges)), until, cut.closed_until > now + DAY_MS, voided)
 
 
+def _in_same_topics(earlier: Cut, cut: Cut) -> Offsets:
+    """The output offsets of an earlier cut, without topics that were recreated since."""
+    same = {topic for topic in earlier.outputs if earlier.topic_ids.get(topic) == cut.topic_ids.get(topic)}
+    return {at: end for at, end in offsets(earlier.outputs).items() if at[0] in same}
+
+
 def _expired(pipeline: Pipeline, history: History | None, now: int) -> dict[str, int]:
     """For the topics that may get no record for days, the time up to which retention has deleted their records.
 
@@ -78,26 +77,5 @@ def _expired(pipeline: Pipeline, history: History | None, now: int) -> dict[str,
         return {}
     is_sparse = all(aggregate.windows.length_ms >= DAY_MS for aggregate in pipeline.aggregate)
     names = [pipeline.topics.corrections, *([pipeline.topics.results] if is_sparse else [])]
-    return {
-        topic: now - kept_ms
-        for topic, config in Admin(pipeline.kafka).configs(names).items()
-        if config.get("retention.bytes", "-1") == "-1"
-        and DAY_MS <= (kept_ms := int(config["retention.ms"])) < now - began
-    }
-
-
-def first_records(
-    kafka: Kafka, ranges: Mapping[TopicPartition, tuple[int, int]], most: int
-) -> Iterator[tuple[TopicPartition, list[Message]]]:
-    """Yield up to ``most`` committed records from the beginning of each range that has any."""
-    step = max(most, 100)
-    while ranges := {at: (begin, end) for at, (begin, end) in ranges.items() if begin < end}:
-        found: dict[TopicPartition, list[Message]] = {}
-        parts = {at: (begin, min(end, begin + step)) for at, (begin, end) in ranges.items()}
-        with TopicReader(kafka, parts, spread_ms=0, timeout_s=60.0) as reader:
-            while not reader.done:
-                for run in reader.poll():
-                    kept = found.setdefault(run.topic_partition, [])
-                    kept += run.messages[: most - len(kept)]
-        yield from found.items()
-        ranges, step = {at: (parts[at][1], end) for at, (_, end) in ranges.items() if at not in found}, 10 * step
+    until = {topic: expired_until(config, began, now) for topic, config in Admin(pipeline.kafka).configs(names).items()}
+    return {topic: at_ms for topic, at_ms in until.items() if at_ms is not None and at_ms <= now - DAY_MS}

@@ -19,14 +19,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Message
 
+from surecount.config import Kafka
 from surecount.engine.spec import FOREVER, NEVER
 from surecount.history.cuts.consistent_cut import Cut
-from surecount.history.log import Offsets, Reader
+from surecount.history.log import KafkaLog, Offsets, Reader
 from surecount.history.versions import Moment
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
@@ -148,11 +150,32 @@ def read_times(
     ``begin`` has the first remaining offsets, ``from_outputs`` the times that outputs prove. The run ledger may know
     earlier ones.
     """
-    found = {}
-    for topic_partition, first in begin.items():
-        known = [moment.at_ms for moment in evidence.moments if moment.offsets.get(topic_partition, 0) >= first]
-        found[topic_partition] = ReadTime(first, min([*known, from_outputs.get(topic_partition, FOREVER)]))
-    return found
+    return {
+        partition: ReadTime(first, passed_at(evidence.moments, partition, first, from_outputs.get(partition, FOREVER)))
+        for partition, first in begin.items()
+    }
+
+
+def passed_at(moments: Iterable[Moment], partition: TopicPartition, offset: int, at_most_ms: int) -> int:
+    """The earliest time by which the records of a partition before an offset are known to have been appended."""
+    return min([at_most_ms, *(moment.at_ms for moment in moments if moment.offsets.get(partition, 0) >= offset)])
+
+
+def expired_until(config: Mapping[str, str], began_ms: int, now_ms: int) -> int | None:
+    """The Kafka timestamp up to which a topic's retention deletes records.
+
+    None if it also deletes by size, or if a pipeline that began at ``began_ms`` is too young to have lost any.
+    """
+    kept_ms = int(config.get("retention.ms", -1))
+    return (
+        now_ms - kept_ms if config.get("retention.bytes", "-1") == "-1" and 0 <= kept_ms < now_ms - began_ms else None
+    )
+
+
+def first_timestamps(kafka: Kafka, ranges: Ranges) -> dict[TopicPartition, int]:
+    """The Kafka timestamp of the first committed record of each range that has one."""
+    with closing(KafkaLog(kafka)) as log:
+        return {partition: first.timestamp()[1] for partition, (first, *_) in log.sample(ranges).items()}
 
 
 def first_appended(cut: Cut, open_reader: Callable[[Ranges], Reader]) -> dict[str, int]:

@@ -36,8 +36,7 @@ class Kafkas:
         for module in ("adjustments.log", "upstream"):
             monkeypatch.setattr(f"surecount.audit.{module}.read_journal", lambda *_, **__: Journal())
         monkeypatch.setattr("surecount.audit.spools.positions", lambda _pipeline: {})
-        monkeypatch.setattr("surecount.audit.upstream.TopicReader", self._read)
-        monkeypatch.setattr("surecount.audit.recount.TopicReader", self._read)
+        monkeypatch.setattr("surecount.history.log.TopicReader", self._read)
 
     def _topics(self, kafka: Kafka) -> Topics:
         return {"localhost:9092": self.clusters.main, "eu:9092": self.clusters.far}[kafka.bootstrap_servers]
@@ -130,7 +129,7 @@ def test_the_audit_tries_again_if_records_are_deleted_while_it_reads(monkeypatch
             raise failures.pop()
         return read(kafka, ranges, **more)
 
-    monkeypatch.setattr("surecount.audit.recount.TopicReader", fails_once)
+    monkeypatch.setattr("surecount.history.log.TopicReader", fails_once)
     assert kafkas.audit().balanced
     assert kafkas.cuts.count("surecount.shop.aggregate") == 2
     failures += [DeletedError("it is gone again")] * 3

@@ -13,7 +13,7 @@ from surecount.errors import SurecountError
 from surecount.history.cuts import consistent_cut as cut
 from surecount.history.cuts.consistent_cut import Cut, Sample, Unread, find_cut
 from surecount.history.cuts.stages import aggregate_stage, ingest_stage, relay_stage
-from surecount.history.log import Bounds
+from surecount.history.partitions import Bounds
 
 PIPELINE = parse(
     {

@@ -12,7 +12,7 @@ from surecount.config.stored import config_of
 from surecount.errors import SurecountError
 from surecount.journal.entries import Cut, Origin, Recount, Span, Void
 from surecount.journal.log import Journal
-from surecount.rejects import amended, origins, reading
+from surecount.rejects import amended, origins
 from surecount.rejects.amended import is_recounted, open_amended
 from surecount.rejects.reading import no_progress
 from surecount.rejects.recounted import Held
@@ -58,7 +58,7 @@ def kafka(monkeypatch):
     def ranges(names):
         return {(name, 0): (held.begin, len(held.messages[name, 0])) for name in names}
 
-    monkeypatch.setattr(reading, "TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
+    monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr(origins, "committed_ranges", lambda _, topic: ranges([topic]))
     monkeypatch.setattr(amended, "_held", lambda _, names: Held(ranges(names), dict.fromkeys(names, held.id)))
     return held

@@ -12,7 +12,7 @@ from confluent_kafka import Message
 
 from surecount.config import parse
 from surecount.errors import SurecountError
-from surecount.rejects import duplicates, reading
+from surecount.rejects import duplicates
 from surecount.rejects.duplicates import IN_CLEAN, IN_REPLAY, REPEATED, open_duplicates
 from surecount.rejects.event_ids import EventIds
 from surecount.rejects.reading import Reject, no_progress
@@ -44,7 +44,7 @@ def kafka(monkeypatch):
     def ranges(topic, more=0):
         return {(topic, 0): (held.begin if topic == "shop.clean" else 0, len(held.messages[topic, 0]) + more)}
 
-    monkeypatch.setattr(reading, "TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
+    monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr(duplicates, "committed_ranges", lambda _, topic: ranges(topic))
     monkeypatch.setattr(duplicates.topics, "offsets", lambda _, names: ranges(names[0], held.uncommitted))
     monkeypatch.setattr(duplicates, "_LONGEST_WAIT_S", 0)
