@@ -27,6 +27,7 @@ from surecount.config import Pipeline
 from surecount.engine.headers import ENTRY_HEADER, VOID_HEADER
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.explain.engine_judge import EngineJudge
 from surecount.explain.trail import Trail
 from surecount.flink.rest import Flink
 from surecount.history.cuts.aligned_cut import take_cut
@@ -203,7 +204,10 @@ class Voiding:
         )
         self.on_status("reading records")
         settled: list[Span] = []
-        with Trail(pipeline, history=self.history, journal=journal, cut=cut, on_progress=self.on_progress) as trail:
+        # The audit checks these amounts, so they must not come from its readers.
+        with Trail(
+            pipeline, history=self.history, journal=journal, cut=cut, on_progress=self.on_progress, judge=EngineJudge
+        ) as trail:
             targets = search(pipeline, journal, cut, trail, request or Request(), self.on_note)
             windows = Windows(pipeline, self.history, journal, cut, trail, self.on_progress, self.on_note)
             changes = windows.without(targets.records)

@@ -85,16 +85,16 @@ class Topics:
 class Judges:
     """The configurations of the jobs, from the run ledger, and those of recounts."""
 
-    def __init__(self, pipeline: Pipeline, history: Mapping[str, Past]) -> None:
-        self._pipeline = pipeline
+    def __init__(self, pipeline: Pipeline, history: Mapping[str, Past], judge: type[Judge] = Judge) -> None:
+        self._pipeline, self._judge = pipeline, judge
         counting = history.get("aggregate", NO_PAST).versions or [ConfigVersion(pipeline)]
-        self.counting = [Judge(one.pipeline, one.pipeline.aggregate_spec()) for one in counting]
+        self.counting = [judge(one.pipeline, one.pipeline.aggregate_spec()) for one in counting]
         self.counting_at = self.first_at = ConfigVersions(counting)
         self.first = self.counting
         """Those of the job that reads the raw topics."""
         if pipeline.has_ingest:
             ingest = history.get("ingest", NO_PAST).versions or [ConfigVersion(pipeline)]
-            self.first = [Judge(one.pipeline, one.pipeline.spec()) for one in ingest]
+            self.first = [judge(one.pipeline, one.pipeline.spec()) for one in ingest]
             self.first_at = ConfigVersions(ingest)
         self._recounts: dict[int, Judge] = {}
 
@@ -102,7 +102,7 @@ class Judges:
         """The configuration by which a recount has counted."""
         if entry.number not in self._recounts:
             pipeline = pipeline_of(entry.config, entry.zones, self._pipeline, entry.id)
-            self._recounts[entry.number] = Judge(pipeline, pipeline.spec())
+            self._recounts[entry.number] = self._judge(pipeline, pipeline.spec())
         return self._recounts[entry.number]
 
     def plans(self, aggregate: str, recounts: Iterable[Recount] = ()) -> list[AggregatePlan]:

@@ -12,6 +12,7 @@ from surecount.config import Pipeline
 from surecount.explain.accounts import Accountant
 from surecount.explain.collecting import Choice, Collector, Judges
 from surecount.explain.inquiry import Inquiry, Proof
+from surecount.explain.judging import Judge
 from surecount.explain.reading import Reading
 from surecount.explain.records import Event, Gap, Question, Traced
 from surecount.explain.search import Intervals, Search, Steps
@@ -38,6 +39,7 @@ class Trail:
     - ``history``: what the run ledger knows, by job. Without it, all records are judged by ``pipeline``.
     - ``journal``, ``cut``: the state to describe. Default: the present one.
     - ``on_progress``: gets the offsets read so far, and those planned so far. It may raise to end the search.
+    - ``judge``: what reads the records. Default: the audit's readers.
     """
 
     def __init__(
@@ -50,9 +52,10 @@ class Trail:
         on_progress: Callable[[int, int], object] | None = None,
         log: Log | None = None,
         steps: Steps = Steps(),  # noqa: B008  # it is immutable
+        judge: type[Judge] = Judge,
     ) -> None:
         self._pipeline, self._cut, self._steps = pipeline, cut, steps
-        self.judges = Judges(pipeline, history or {})
+        self.judges = Judges(pipeline, history or {}, judge)
         self.reading = Reading(pipeline, journal, cut, on_progress, log)
 
     def __enter__(self) -> Self:
