@@ -204,7 +204,7 @@ class Collector:
         if choice.question is not None:
             rows = sorted({row for one in judges for row in one.asked(batch, choice.question)})
         elif choice.ids is not None:
-            rows = sorted({row for one in judges for row, found in enumerate(one.ids(batch)) if found in choice.ids})
+            rows = sorted({row for one in judges for row in one.with_ids(batch, choice.ids)})
         if not rows:
             return
         batch = batch.only(rows)

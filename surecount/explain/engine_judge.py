@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -16,12 +17,32 @@ from surecount.engine.arrow_columns import WIDE
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.rejected import reason_of
 from surecount.engine.spec import Spec
-from surecount.explain.judging import Judge
+from surecount.explain import prefilter
+from surecount.explain.judging import Batch, Judge
+from surecount.explain.records import Question
+from surecount.journal.entries import EventId
 from surecount.kafka.reader import NoAnswerError
 
 
 class EngineJudge(Judge):
-    """A judge with the engine's decoder and windows. Of the audit it takes only types, and its wait for Retry."""
+    """A judge with the engine's decoder and windows. Of the audit it takes only types, and its wait for Retry.
+
+    Without the JVM's scanner, the engine reads JSON slowly. So a search first rules out records by a plain parser.
+    """
+
+    _sought: tuple[Collection[EventId], Mapping[str, Collection[Any]]] = (), {}
+
+    def with_ids(self, batch: Batch, ids: Collection[EventId]) -> set[int]:
+        spec = self._ids.spec
+        if ids is not self._sought[0]:
+            self._sought = ids, prefilter.values_of_ids(spec, ids)
+        rows = prefilter.candidates(spec, spec.event_id, self._sought[1], batch.values)
+        return {rows[row] for row in super().with_ids(batch.only(rows), ids)} if rows else set()
+
+    def asked(self, batch: Batch, question: Question) -> set[int]:
+        keys = plan.keys if (plan := self.plans.get(question.aggregate)) else ()
+        rows = prefilter.candidates(self.spec, keys, question.allowed, batch.values)
+        return {rows[row] for row in super().asked(batch.only(rows), question)} if rows else set()
 
     def _reader(self, spec: Spec) -> EngineReader:
         return EngineReader(spec)

@@ -110,6 +110,10 @@ class Judge:
                 ids[row] = event_id
         return ids
 
+    def with_ids(self, batch: Batch, ids: Collection[EventId]) -> set[int]:
+        """The numbers of the records with some event ids."""
+        return {row for row, event_id in enumerate(self.ids(batch)) if event_id in ids}
+
     def asked(self, batch: Batch, question: Question) -> set[int]:
         """The numbers of the records with a key and a window of a question, whether they count or not."""
         if (plan := self.plans.get(question.aggregate)) is None:

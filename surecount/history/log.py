@@ -24,7 +24,7 @@ from surecount.kafka.ranges import read_ranges
 from surecount.kafka.reader import (
     NoAnswerError,
     Ranges,
-    TopicReader,
+    TopicReader,  # noqa: TID251
     consumer_config,
     open_consumer,
     raise_unreadable,

@@ -21,7 +21,7 @@ from surecount.journal import topics as journal_topics
 from surecount.journal.entries import Close
 from surecount.journal.reading import DamagedError
 from surecount.kafka import clients, topics
-from surecount.kafka.reader import TopicReader, offset_of
+from surecount.kafka.reader import TopicReader, offset_of  # noqa: TID251  # the journal is below history
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
 

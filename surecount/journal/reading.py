@@ -10,7 +10,7 @@ from surecount.errors import DeniedError, SurecountError
 from surecount.journal.entries import Entry, decode
 from surecount.journal.log import Journal
 from surecount.kafka.admin import Admin
-from surecount.kafka.reader import TopicReader, where
+from surecount.kafka.reader import TopicReader, where  # noqa: TID251  # the journal is below history
 from surecount.kafka.topics import existing
 from surecount.waiting import wait_until
 

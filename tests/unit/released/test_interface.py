@@ -64,7 +64,7 @@ def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> N
     """A tripwire that needs no cluster. test_samples.py and test_released_upgrade.py check real outputs."""
     files, lacking = interface.files(), []
     for module, names in released["json_fields"].items():
-        homes = {MOVED.get(module, module), *MOVED_FIELDS.get(module, ())}
+        homes = {MOVED.get(home, home) for home in (module, *MOVED_FIELDS.get(module, ()))}
         homes |= {superseded for home in homes for superseded in passed_on(home).values()}
         source = "".join(files[home].read_text() for home in homes)
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
