@@ -92,6 +92,8 @@ class Reading:
             return [(name, number) for name in sorted(names) for number in range(counts.get(name, 0))]
 
         journal = self._journal or read_journal(pipeline, if_allowed=True)
+        counted: Offsets
+        ingested: Offsets
         if self.cut is not None:
             counted, ingested = offsets(self.cut.inputs), offsets(self.cut.raw)
         else:
@@ -99,7 +101,7 @@ class Reading:
             ingested = self.log.committed(pipeline.ingest_job.group_id, partitions(topics.raw if topics.clean else ()))
         bounds = self.log.bounds(partitions({*topics.inputs, *topics.raw, *pipeline.topics.all}))
         if self.cut is not None:
-            ends = ingested | counted | offsets(self.cut.outputs)
+            ends = {**ingested, **counted, **offsets(self.cut.outputs)}
             bounds = {
                 one: (begin, end if one[0] == topics.rejects else max(begin, ends.get(one, 0)))
                 for one, (begin, end) in bounds.items()
