@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
+from functools import cache, partial
 from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 import pytest
+from rich import live
 
+from surecount.config import loading, stored
 from surecount.flink import code, launch, rest, snapshots, storage, transactions
 from surecount.flink.client import client_environment
 from surecount.local.stack import Stack
@@ -55,6 +58,7 @@ class Cluster:
         self._replace_flink(patch)
         self._replace_stack(patch)
         self._replace_storage(patch)
+        self._save_time(patch)
         self.world.actors.append(self)
         return self
 
@@ -68,9 +72,6 @@ class Cluster:
         patch.setattr(launch, "subprocess", Programs(self))
         patch.setattr(transactions, "subprocess", Programs(self))
         patch.setattr(snapshots, "_reader", self._snapshot_reader)
-        # Jobs run the code of this process. To copy, hash and zip it would take longer than all else in a command.
-        patch.setattr(code, "_our_files", lambda: {"surecount/__init__.py": code.PROJECT / "surecount/__init__.py"})
-        patch.setattr(metadata, "version", version_of)
 
     def _replace_stack(self, patch: pytest.MonkeyPatch) -> None:
         for name in ("FLINK_CONF_DIR", "FLINK_LIB_DIR"):
@@ -88,7 +89,16 @@ class Cluster:
 
         patch.setattr(storage, "_put_locally", counted_put)
         patch.setattr(storage.Folder, "remove", lambda folder: write(f"remove {folder.uri}", partial(remove, folder)))
+
+    def _save_time(self, patch: pytest.MonkeyPatch) -> None:
+        # Jobs run the code of this process. To copy, hash and zip it would take longer than all else in a command.
+        patch.setattr(code, "_our_files", lambda: {"surecount/__init__.py": code.PROJECT / "surecount/__init__.py"})
+        patch.setattr(metadata, "version", version_of)
         patch.setattr(os, "fsync", lambda _: None)
+        # A command parses the pipeline of each run in the ledger many times.
+        parse = cache(lambda text, origin, **options: loading.parse(json.loads(text), origin, **options))
+        patch.setattr(stored, "parse", lambda data, *rest, **options: parse(json.dumps(data), *rest, **options))
+        patch.setattr(live._RefreshThread, "start", lambda _: None)  # it would redraw progress bars that nobody sees
 
     @contextmanager
     def _snapshot_reader(self, _environment: object) -> Iterator[Callable[[list[str]], list[dict[str, Any]]]]:

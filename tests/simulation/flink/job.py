@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 _START_MS, _RESTART_MS, _COMPLETION_MS, _COMMIT_MS, _GROUP_MS = (100, 900), (1_000, 5_000), (5, 300), (1, 30), (1, 60)
 _CATCH_UP_MS = 1_000
 """Within so long, a job reads all that there is, and ends a checkpoint."""
+_TICK_MS = 200
 _RETAINED = 3
 
 
@@ -55,7 +56,7 @@ class Job:
     ) -> None:
         self._world, self._store, self.id, self.graph = world, store, job_id, graph
         self._origin, self._lost_last_offsets = origin, lost_last_offsets
-        self.started_ms = self._stepped_ms = world.now_ms
+        self.started_ms = self._stepped_ms = self._next_tick_ms = world.now_ms
         self.timestamps: dict[str, int] = {}
         self.failures: list[tuple[int, str]] = []
         self.checkpoints: list[Snapshot] = []
@@ -97,6 +98,9 @@ class Job:
                 if self.has_ended or self._world.now_ms < self._due_ms:
                     return
                 self._start()
+            elif self._has_nothing_to_do():
+                return
+            self._next_tick_ms = self._world.now_ms + _TICK_MS
             self._run_due_phases()
             if not (self._is_ending or self.has_ended):
                 self._read(everything=passed_ms >= _CATCH_UP_MS)
@@ -104,6 +108,10 @@ class Job:
                     self._checkpoint_if_due()
         except JobFailureError as failure:
             self.fail(str(failure))
+
+    def _has_nothing_to_do(self) -> bool:
+        is_early = self._world.now_ms < min(self._next_tick_ms, self.next_event_ms)
+        return is_early and not any(map(Source.unread, self._sources))
 
     def fail(self, cause: str) -> None:
         """Lose all since the last complete checkpoint. A recount and a job that stops are not restarted."""
@@ -192,11 +200,11 @@ class Job:
             self.phases.pop(0).run()
 
     def _complete(self, snapshot: Snapshot, request: SavepointRequest | None) -> None:
-        self._store.write(self.id, snapshot)
+        is_full = request is None and len(self.checkpoints) == _RETAINED
+        self._store.write(self.id, snapshot, replaced=self.checkpoints.pop(0) if is_full else None)
         self.completed += 1
         if request is None:
             self.checkpoints.append(snapshot)
-            self._retain(_RETAINED)
         else:
             request.location = f"file:{snapshot.path}"
             if not request.stops:
@@ -225,9 +233,6 @@ class Job:
         self._committed[source.uid] = splits
 
     def _finish(self) -> None:
-        self._retain(0)
+        while self.checkpoints:
+            self._store.remove(self.checkpoints.pop())
         self.end("FINISHED")
-
-    def _retain(self, count: int) -> None:
-        while len(self.checkpoints) > count:
-            self._store.remove(self.checkpoints.pop(0))

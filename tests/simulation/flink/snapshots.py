@@ -18,7 +18,7 @@ _METADATA = "_metadata"
 
 @dataclass
 class Snapshot:
-    """``state`` is by uid. ``path`` is set when the snapshot is complete."""
+    """``state`` is by uid. ``path`` and ``number`` are set when the snapshot is complete."""
 
     id: int
     is_savepoint: bool
@@ -29,29 +29,34 @@ class Snapshot:
     max_parallelism: int
     completed_ms: int = 0
     path: Path | None = None
+    number: int = 0
 
 
 class SnapshotStore:
-    """Outlives the jobs. A snapshot is lost with its folder, and can be read from any copy of it."""
+    """Outlives the jobs. A snapshot is lost with its folder. A savepoint can be read from any copy of it."""
 
     def __init__(self, checkpoints: Path, savepoints: Path) -> None:
         self.checkpoints, self.savepoints = checkpoints, savepoints
-        self._snapshots: dict[int, Snapshot] = {}
-        self._written = 0
+        self._snapshots: list[Snapshot] = []
 
-    def write(self, job_id: str, snapshot: Snapshot) -> None:
-        self._written += 1
-        self._snapshots[self._written] = snapshot
+    def write(self, job_id: str, snapshot: Snapshot, replaced: Snapshot | None = None) -> None:
+        """Complete a snapshot, and remove the ``replaced`` checkpoint."""
         if snapshot.is_savepoint:
-            snapshot.path = self.savepoints / f"{savepoint_name(job_id)}{self._written:012x}"
+            snapshot.path = self.savepoints / f"{savepoint_name(job_id)}{len(self._snapshots):012x}"
         else:
             snapshot.path = self.checkpoints / job_id / f"chk-{snapshot.id}"
-        snapshot.path.mkdir(parents=True)
-        (snapshot.path / _METADATA).write_bytes(b"%d" % self._written)
+        if replaced is not None and (replaced.path / _METADATA).exists():
+            replaced.path.rename(snapshot.path)  # much faster than a new folder
+            snapshot.number = replaced.number
+            self._snapshots[snapshot.number] = snapshot
+        else:
+            snapshot.number = len(self._snapshots)
+            self._snapshots.append(snapshot)
+            snapshot.path.mkdir(parents=True)
+            (snapshot.path / _METADATA).write_bytes(b"%d" % snapshot.number)
 
     def remove(self, snapshot: Snapshot) -> None:
         if (file := snapshot.path / _METADATA).exists():
-            del self._snapshots[int(file.read_bytes())]
             file.unlink()
             snapshot.path.rmdir()
 
@@ -59,7 +64,7 @@ class SnapshotStore:
         """Raises JobFailureError."""
         try:
             return self._snapshots[int(Path(uri.removeprefix("file://"), _METADATA).read_bytes())]
-        except (OSError, KeyError, ValueError) as error:
+        except (OSError, IndexError, ValueError) as error:
             raise JobFailureError(f"java.io.FileNotFoundException: there is no snapshot at {uri}") from error
 
     def describe(self, uris: list[str]) -> list[dict[str, Any]]:
