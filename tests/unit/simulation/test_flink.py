@@ -110,8 +110,9 @@ def live_a_day(shop: Shop) -> None:
     for _ in range(3):
         world.advance(3 * HOUR)
         shop.send(10)
-    assert cluster.settle()
-    assert run(world, cluster, "status").code == 0
+    world.advance(HOUR)
+    status = run(world, cluster, "status", "--json").json()
+    assert (status["problems"], {job["state"] for job in status["jobs"]}) == ([], {"RUNNING"})
     shop.do("savepoint")
     shop.do("stop")
     shop.send(5, age_ms=2 * HOUR)
