@@ -26,6 +26,7 @@ MOVED = {
     "surecount.amend.closed_until": "surecount.history.cuts.closed_until",
     "surecount.amend.cut": "surecount._released.amend_cut",
     "surecount.amend.deleted_outputs": "surecount._released.amend_deleted_outputs",
+    "surecount.amend.merging": "surecount._released.merging",
     "surecount.amend.progress": "surecount._released.amend_progress",
     "surecount.amend.recount_runs": "surecount.history.runs",
     "surecount.audit.follow.wide_ints": "surecount.audit.records.wide_ints",
@@ -46,6 +47,8 @@ MOVED = {
     "surecount.flink.unfinished": "surecount.ops.unfinished",
     "surecount.kafka.first_records": "surecount.history.log",
     "surecount.ops.history": "surecount.history.ledger",
+    "surecount.view.measures": "surecount._released.view_measures",
+    "surecount.view.values": "surecount.outputs.values",
 }
 """Each released module that has no file any more, and the module that has all its names."""
 

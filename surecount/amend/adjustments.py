@@ -8,26 +8,21 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import Any, Self
 
-from surecount.amend.merging import ADDITIVE, Name, Total, by_kind, minus, spelled, to_json
 from surecount.amend.totals import Cell
 from surecount.config import Pipeline
 from surecount.engine import times
 from surecount.journal.entries import Cut, Digest
 from surecount.kafka.transactional_producer import Record
+from surecount.outputs.measures import Name, by_kind
+from surecount.outputs.parsing import to_json
+from surecount.outputs.totals import Total
 
 _time = lru_cache(maxsize=4096)(times.to_rfc3339)
 
 
 def difference(new: Total, old: Total) -> Total:
     """The count, sums and averages of ``new``, less those of ``old``. What ``old`` lacks is 0."""
-    values: dict[Name, Any] = {}
-    for name, value in new.values.items():
-        if name[0] == "sum":
-            values[name] = minus(value, old.values.get(name, 0))
-        elif name[0] == "avg":
-            number, count = old.values.get(name, (0, 0))
-            values[name] = minus(value[0], number), value[1] - count
-    return Total(new.count - old.count, values)
+    return new.minus(old)
 
 
 class Adjustments:
@@ -71,7 +66,7 @@ class Adjustments:
             adjustment |= {"total": total.members(), "as_of": self._as_of}
         elif unsettled:
             adjustment["unsettled"] = by_kind(unsettled)
-        members = {"end": _time(cell.end), **differences(change), "late_by_ms": 0, "adjustment": adjustment}
+        members = {"end": _time(cell.end), **change.differences(), "late_by_ms": 0, "adjustment": adjustment}
         head = b'{"aggregate":"%b","key":%b,"start":"%b"' % (
             cell.aggregate.encode(), cell.key, _time(cell.start).encode(),
         )  # fmt: skip
@@ -90,10 +85,5 @@ class Adjustments:
 
 
 def differences(change: Total) -> dict[str, Any]:
-    """The members ``count``, ``sum`` and ``avg`` of an adjustment. An average without values may still have a sum."""
-    members: dict[str, Any] = {"count": change.count, "sum": {}}
-    for (kind, name), value in change.values.items():
-        if kind in ADDITIVE:
-            text = spelled(value) if kind == "sum" else {"sum": spelled(value[0]), "count": value[1]}
-            members.setdefault(kind, {})[name] = text
-    return members
+    """The members of an adjustment that are differences."""
+    return change.differences()

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from surecount import clock, config
-from surecount.amend.merging import parse
 from surecount.amend.totals import read_totals
 from surecount.config import Pipeline
 from surecount.engine.spec import DAY_MS
@@ -17,6 +16,7 @@ from surecount.journal.entries import Cut, Positions, offsets, positions
 from surecount.journal.log import Journal
 from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError
+from surecount.outputs.parsing import parse
 from surecount.periods import later
 from surecount.periods.bounds import Period, RefusedError
 from surecount.periods.statement import Draft

@@ -6,11 +6,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from surecount.amend.adjustments import Adjustments, difference, differences
-from surecount.amend.merging import ADDITIVE, Merged, Name, Total, parse
+from surecount.amend.adjustments import Adjustments
 from surecount.amend.totals import Cell, Written
 from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
+from surecount.outputs.measures import KINDS, Name
+from surecount.outputs.merging import Merged
+from surecount.outputs.parsing import parse
+from surecount.outputs.totals import Total
 
 FIRST_ROWS = 100
 Row = tuple[str, int, int, bytes, bytes]
@@ -30,7 +33,7 @@ class Difference:
         """As JSON."""
         aggregate, start, end, key = self.cell
         window = {"aggregate": aggregate, "key": parse(key), "start": to_rfc3339(start), "end": to_rfc3339(end)}
-        return {**window, **differences(self.change), "before": self.before.members(), "after": self.after.members()}
+        return {**window, **self.change.differences(), "before": self.before.members(), "after": self.after.members()}
 
 
 @dataclass
@@ -48,7 +51,7 @@ class Changes:
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON, without the rows."""
-        return {"compared": self.compared, "adjustments": self.adjustments, **differences(self.change)}
+        return {"compared": self.compared, "adjustments": self.adjustments, **self.change.differences()}
 
 
 @dataclass
@@ -80,7 +83,7 @@ def compare(
     replaced.
     """
     nothing = {name: Total.empty(aggregate) for name, aggregate in aggregates.items()}
-    found = Comparison({name: Changes(difference(empty, empty)) for name, empty in nothing.items()})
+    found = Comparison({name: Changes(empty.minus(empty)) for name, empty in nothing.items()})
     for row, old in _paired(iter(counted), iter(written)):
         cell = old.cell if old else Cell(*row[:4])  # type: ignore[index]
         changes = found.aggregates[cell.aggregate]
@@ -92,16 +95,16 @@ def compare(
         before = old.merged() if old else Merged(empty, empty, 0, False)
         if not differs(before.total, after) and before.replaced_by not in moved:
             continue
-        change = difference(after, before.added)
-        for name in before.added.rounding.keys() & change.values.keys():
-            if _is_same(name, before.added, after):
-                change.values[name] = empty.values[name]
+        # The rounding of outputs without a remainder is no difference.
+        same = {name for name in before.added.rounding.keys() & after.values.keys() if before.added.agrees(after, name)}
+        change = after.minus(before.added)
+        change = Total.of_values(change.count, change.values | {name: empty.values[name] for name in same})
         adjustments.add(cell, change, total=after)
         changes.adjustments += 1
-        changes.change.merge(change, is_difference=True)
+        changes.change = changes.change.joined(change)
         if len(changes.first) < FIRST_ROWS:
             changes.first.append(Difference(cell, before.total, after, change))
-        if takes_away(before.total, after):
+        if takes_away(before.total, after, before.lacking):
             found.lowered.setdefault(cell.aggregate, cell)
         changes.changed_until = cell.end
     return found
@@ -125,39 +128,26 @@ def differs(before: Total, after: Total) -> bool:
     """Whether a recount has to replace a total."""
     if before.count != after.count or before.is_marked:
         return True
-    known = before.values.keys() - before.lacking
-    return any(not _is_same(name, before, after) if name in known else after.count > 0 for name in after.values)
+    known = before.values
+    return any(not before.agrees(after, name) if name in known else after.count > 0 for name in after.values)
 
 
-def _is_same(name: Name, before: Total, after: Total) -> bool:
-    old, new = before.values[name], after.values[name]
-    if old == new or name not in before.rounding:
-        return bool(old == new)
-    if name[0] == "avg":
-        if old[1] != new[1]:
-            return False
-        old, new = old[0], new[0]
-    # Each output's sum of doubles was rounded once.
-    return bool(abs(new - old) < before.rounding[name] + after.rounding.get(name, 0.0))
+def takes_away(before: Total, after: Total, lacking: Mapping[Name, Any] | None = None) -> bool:
+    """Whether ``after`` looks as if it lacked a record of ``before``, even if it has others instead.
 
-
-def takes_away(before: Total, after: Total) -> bool:
-    """Whether ``after`` looks as if it lacked a record of ``before``, even if it has others instead."""
+    ``lacking`` are the values that only some outputs of ``before`` have.
+    """
     if before.count <= 0 or after.count < before.count:
         return before.count > 0
+    known, new_values = before.values, after.values
     # A measure that is marked may be too low or too high already.
-    names = (before.values.keys() & after.values.keys()) - before.unsettled
-    whole = names - before.lacking - before.partial_measures - before.lower_bound
-    for name in (name for name in names if not _is_same(name, before, after)):
-        if (after.count == before.count and name in whole) or _has_lost(name, before, after, is_whole=name in whole):
+    whole = known.keys() - before.partial_measures - before.lower_bound
+    for name, old in {**(lacking or {}), **known}.items():
+        if name not in new_values or name in before.unsettled or (name in known and before.agrees(after, name)):
+            continue
+        if after.count == before.count and name in whole:
+            return True
+        new = new_values[name]
+        if old is not None and (new is None or KINDS[name[0]].has_lost(old, new, is_whole=name in whole)):
             return True
     return False
-
-
-def _has_lost(name: Name, before: Total, after: Total, *, is_whole: bool) -> bool:
-    old, new = before.values[name], after.values[name]
-    if old is None or new is None:
-        return old is not None
-    if name[0] in ADDITIVE:
-        return is_whole and bool(new < old if name[0] == "sum" else new[1] < old[1])
-    return bool(new > old if name[0] == "min" else new[0] < old[0] if name[0] == "latest" else new < old)

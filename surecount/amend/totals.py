@@ -9,11 +9,9 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from surecount.amend.merging import Merged, Output, merge, parse, to_json
 from surecount.amend.sorting import Sorted
 from surecount.config import Pipeline
 from surecount.engine import times
-from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import DAY_MS
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import now_ms
@@ -22,9 +20,12 @@ from surecount.journal.entries import Cut, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, where
+from surecount.outputs.merging import Merged, Output, merge
+from surecount.outputs.parsing import MALFORMED, parse, to_json
+from surecount.outputs.values import UnreadableError
 
 _HEAD, _KEY, _START, _END = b'{"aggregate":"', b'","key":', b'},"start":"', b'","end":"'
-_UNREADABLE = (ValueError, KeyError, TypeError, AttributeError, ArithmeticError, RejectedError)
+_UNREADABLE = (*MALFORMED, UnreadableError)
 _FOREIGN = "only surecount may write to this topic; `surecount audit` lists such records"
 
 

@@ -15,7 +15,6 @@ from typing import Any
 
 from surecount import clock
 from surecount.amend.adjustments import Adjustments, differences
-from surecount.amend.merging import by_kind, parse
 from surecount.amend.replays import check_no_replay
 from surecount.amend.totals import Cell
 from surecount.amend.void_measures import Change
@@ -38,6 +37,8 @@ from surecount.journal.log import Journal
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.journal.writing import append, retried
 from surecount.kafka.transactional_producer import Record
+from surecount.outputs.measures import by_kind
+from surecount.outputs.parsing import parse
 from surecount.waiting import WaitTimeoutError, wait_until
 
 DEFAULT_WAIT_S = 60.0

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from surecount.amend import void_measures
-from surecount.amend.merging import Total, parse
 from surecount.amend.totals import Cell, read_totals
 from surecount.amend.void_measures import Change
 from surecount.config import Pipeline
@@ -19,6 +18,9 @@ from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.versions import History
 from surecount.journal.entries import Close, Cut, Recount, Span
 from surecount.journal.log import Journal
+from surecount.outputs.measures import KINDS
+from surecount.outputs.parsing import parse
+from surecount.outputs.totals import Total
 
 _NEAR_MS = 3_600_000
 """Windows that are no further apart are traced in one pass."""
@@ -36,7 +38,7 @@ def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
     """
     found = []
     for aggregate in pipeline.spec().aggregates:
-        if any(measure.kind == "distinct" for measure in aggregate.measures):
+        if not all(KINDS[measure.kind].is_mergeable for measure in aggregate.measures):
             for entry in journal.entries:
                 if not isinstance(entry, Close) and aggregate.name in entry.counts:
                     until = entry.cut.closed_until
@@ -75,7 +77,7 @@ class Windows:
         written = {}
         for cell in closed:
             if is_whole and is_whole(cell.start, cell.end):
-                written[cell] = totals.get(cell) or Total()
+                written[cell] = totals.get(cell) or Total(0, 0, {})
                 if written[cell].count < len(void[cell]):
                     what = f"{cell} has a count of {written[cell].count:,}, but {len(void[cell]):,} events to void"
                     raise SurecountError(what, "nothing was changed; `surecount audit` tells why", exit_code=1)

@@ -12,7 +12,6 @@ import typer
 from surecount import config
 from surecount.amend import recount as recounting
 from surecount.amend.adjustments import differences
-from surecount.amend.merging import ADDITIVE, Total, to_json
 from surecount.amend.recount import Observer, Options, Recounted
 from surecount.amend.recount_differences import Difference
 from surecount.amend.recount_plan import Plan
@@ -34,6 +33,9 @@ from surecount.errors import SurecountError
 from surecount.journal import advice
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import find_cluster
+from surecount.outputs.measures import ADDITIVE
+from surecount.outputs.parsing import to_json
+from surecount.outputs.totals import Total
 
 _ROWS = 10
 _ADD_YES = "add --yes, or --dry-run to see the differences only"

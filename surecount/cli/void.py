@@ -12,7 +12,6 @@ import typer
 from rich.status import Status
 
 from surecount import config
-from surecount.amend.merging import to_json
 from surecount.amend.void import Plan, Voiding
 from surecount.amend.void_request import NOT_FOUND, id_text, origin_text, read_ids, request
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, Trimmed, err, out, print_json, table
@@ -23,6 +22,7 @@ from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import flink_url
+from surecount.outputs.parsing import to_json
 
 _ROWS = 10
 _ADD_YES = "add --yes, or --dry-run to see the plan only"

@@ -14,6 +14,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.explain.records import Event, Seen
 from surecount.explain.totals import Totals, units
 from surecount.explain.written import Written
+from surecount.outputs.totals import MEMBERS
 
 Vector = tuple[int, ...]
 """A count, then some sums."""
@@ -34,14 +35,16 @@ def lateness(events: Sequence[Event], written: Written, plans: Sequence[Aggregat
         late.add_output(correction.value)
     if len(events) != late.count + sum(result.value["count"] for result in written.results):
         return {}
-    names = [name for name in late.sums if name[0] == "sum" and name not in late.inexact]
+    sums, errors = late.sums, late.errors
+    names = [name for name in sums if name[0] not in MEMBERS and name not in late.inexact]
 
     def vector(several: Sequence[Event]) -> Vector:
-        sums = (sum(units(late.fields[name], event.values.get(name[1])) for event in several) for name in names)
-        return len(several), *sums
+        added = (sum(units(late.fields[name], event.values.get(name[1])) for event in several) for name in names)
+        return len(several), *added
 
     def fits(total: Vector) -> bool:
-        return total[0] == late.count and all(map(late.is_sum, names, total[1:]))
+        pairs = zip(names, total[1:], strict=True)
+        return total[0] == late.count and all(2 * abs(sums[name] - own) <= errors.get(name, 0) for name, own in pairs)
 
     partitions = _newest_first(events)
     zero = vector([])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -11,17 +10,21 @@ from typing import Any, NamedTuple
 from confluent_kafka import Message
 
 from surecount.audit.records.plans import AggregatePlan, Key
-from surecount.audit.records.times import NEVER, parse_rfc3339
+from surecount.audit.records.times import FOREVER, NEVER, parse_rfc3339
 from surecount.explain.prefilter import needles_of_outputs
 from surecount.explain.records import Question
 from surecount.explain.totals import Totals
 from surecount.kafka.alignment import Run
 from surecount.kafka.needles import sift
 from surecount.kafka.reader import offset_of, where
+from surecount.outputs.measures import KINDS
+from surecount.outputs.merging import merge_parsed
+from surecount.outputs.parsing import MALFORMED, parse, read_output
+from surecount.outputs.values import UnreadableError
 
 Group = tuple[Key, int]
 """A key, and the start of a window."""
-_MALFORMED = (ValueError, TypeError, LookupError, AttributeError, RecursionError)
+_MALFORMED = (*MALFORMED, UnreadableError)
 
 
 class Output(NamedTuple):
@@ -45,35 +48,19 @@ class Written:
     @property
     def is_closed(self) -> bool:
         """Whether answers have it."""
-        return bool(self.results or self.corrections) or any("total" in _about(one) for one in self.adjustments)
+        return bool(self.results or self.corrections) or any(
+            "total" in one.value["adjustment"] for one in self.adjustments
+        )
 
     def totals(self, plans: Sequence[AggregatePlan]) -> Totals:
         """The newest ``total`` of an adjustment, merged with the outputs that it does not replace."""
         totals, outputs = Totals(*plans), [*self.results, *self.corrections, *self.adjustments]
-        whole = [about for about in map(_about, self.adjustments) if "total" in about]
-        if newest := max(whole, key=_number, default=None):
-            totals.add_output(newest["total"])
-            outputs = [one for one in outputs if _about(one) is not newest and not _is_before(one, newest["as_of"])]
-        for output in outputs:
-            totals.add_output(output.value)
-        # The job's set of values is not that of the adjustment, nor that of a window with another length.
-        if len(self.results) > 1 or (newest and not all(map(_about, outputs))):
-            totals.inexact |= {name for name in totals.fields if name[0] == "distinct"}
+        read = [(output.partition, output.offset, read_output(output.value)) for output in outputs]
+        decimals = {name for (_, name), of in totals.fields.items() if of.type == "decimal"}
+        totals.total = merge_parsed(read, FOREVER, decimals).total
+        if len(self.results) > 1:  # the job's set of values is not that of a window with another length
+            totals.unsure = {name for name in totals.fields if not KINDS[name[0]].is_mergeable}
         return totals
-
-
-def _about(output: Output) -> dict[str, Any]:
-    about: dict[str, Any] = output.value.get("adjustment", {})
-    return about
-
-
-def _number(about: dict[str, Any]) -> int:
-    return int(about["id"].rpartition("-")[2])
-
-
-def _is_before(output: Output, as_of: dict[str, list[int]]) -> bool:
-    offsets = as_of[output.topic]
-    return output.partition < len(offsets) and output.offset < offsets[output.partition]
 
 
 class Outputs:
@@ -103,7 +90,7 @@ class Outputs:
                     self.malformed.append(where(message))
 
     def _take(self, message: Message, topic: str, partition: int) -> None:
-        question, value = self._question, json.loads(message.value() or b"")
+        question, value = self._question, parse(message.value() or b"")
         start, key = parse_rfc3339(value["start"]), tuple(value["key"].values())
         if start is None:
             raise ValueError
@@ -113,14 +100,14 @@ class Outputs:
         output, alone = Output(topic, partition, offset_of(message), message.timestamp()[1], value), Written()
         kind = "adjustments" if "adjustment" in value else topic
         getattr(alone, kind).append(output)
-        alone.totals(self._plans)  # raises now, and not later, if it is malformed
+        alone.totals(self._plans).written()  # raises now, and not later, if it is malformed
         getattr(self.groups.setdefault((key, start), Written()), kind).append(output)
 
 
 def closed_end(message: Message) -> int | None:
     """The end of an output's window, if the output shows that the watermark has passed it."""
     try:
-        value = json.loads(message.value() or b"")
+        value = parse(message.value() or b"")
         return None if "partial" in value or "adjustment" in value else parse_rfc3339(value["end"])
     except _MALFORMED:
         return None

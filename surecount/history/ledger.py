@@ -92,7 +92,17 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules
-    return found
+    return [*found[:-1], replace(found[-1], exact_from_ms=_exact_from(runs))] if found else []
+
+
+def _exact_from(runs: Sequence[Run]) -> int | None:
+    """Since when only releases that write remainders have run. 0 if no other has written."""
+    rounding = [at for at, run in enumerate(runs) if run.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))]
+    if not (later := runs[max(rounding, default=-1) + 1 :]):
+        return None
+    if not rounding and later[0].snapshot is None:
+        return 0
+    return None if runs[-1].recovery_number or runs[-1].moved else later[0].started_ms  # a recovery appends again
 
 
 def _sources(pipeline: Pipeline) -> tuple[list[str], str | None]:

@@ -19,6 +19,7 @@ class ConfigVersion:
     A partition without an offset in ``begin`` was read with it from the start. ``limits`` are the size limits of output
     topics that restricted the job, in bytes. Unless it ``is_recorded`` in the run ledger, a version is an assumption.
     ``started_ms`` is when its first run was started, if that can be compared with the append times of outputs.
+    Outputs that are appended from ``exact_from_ms`` on have the remainders of their float sums, if that is known.
     """
 
     pipeline: Pipeline
@@ -26,6 +27,7 @@ class ConfigVersion:
     limits: Mapping[str, int] = field(default_factory=dict)
     is_recorded: bool = True
     started_ms: int | None = field(default=None, compare=False)
+    exact_from_ms: int | None = None
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""

@@ -19,8 +19,8 @@ from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.history.versions import History
 from surecount.ops.clusters import flink_url
+from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import instant, local_time
-from surecount.view.values import format_ms, ms_of
 
 
 @dataclass(frozen=True)

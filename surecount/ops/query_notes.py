@@ -14,8 +14,8 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.foreign_text import visible
 from surecount.ops.clusters import flink_url
+from surecount.outputs.measures import PARTIAL_MEASURES
 from surecount.view.answers import FRESH_S, Answer, Answers
-from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import Query
 from surecount.view.sheets import marked
 from surecount.view.spans import local_time

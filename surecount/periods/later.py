@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -15,6 +14,8 @@ from surecount.history.log import KafkaLog
 from surecount.journal.entries import Close, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.reader import Ranges, where
+from surecount.outputs.parsing import MALFORMED, parse
+from surecount.outputs.values import UnreadableError
 from surecount.periods.rows import ms_of
 
 
@@ -48,9 +49,9 @@ def outputs(pipeline: Pipeline, ranges: Ranges, spans: Sequence[Span]) -> Iterat
     """Yield the results, corrections and adjustments of some windows. Raises SurecountError."""
     for message in KafkaLog(pipeline.kafka).messages(ranges):
         try:
-            output = json.loads(message.value() or b"")
+            output = parse(message.value() or b"")
             aggregate, start = output["aggregate"], ms_of(output["start"])
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except (*MALFORMED, UnreadableError):
             raise SurecountError(
                 f"the record {where(message)} is no result of surecount",
                 "only surecount may write to this topic; `surecount audit` lists such records",

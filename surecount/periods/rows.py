@@ -1,6 +1,7 @@
 """The rows of a statement: their one spelling, their order, and their totals. Pure.
 
-A row is a result with ``late`` after ``count``. Numbers with a fraction are read as Decimal, so no digit is lost.
+A row is a result with ``late`` after ``count``. If its aggregate has a float sum, it always has ``remainder``.
+Statements of version 1 lack that, and their float sums are added as the decimal numbers that they show.
 """
 
 from __future__ import annotations
@@ -9,21 +10,23 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from decimal import Context, Decimal, Inexact
+from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
 import orjson
 
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
+from surecount.engine.spec import Aggregate, Field
 from surecount.engine.times import from_rfc3339
+from surecount.outputs.measures import KINDS, REMAINDER
+from surecount.outputs.parsing import parse
+from surecount.outputs.totals import read_sums
+from surecount.outputs.values import Amount, add, number, remainder_of
 
 Row = Mapping[str, Any]
-Amount = int | Decimal
 
 MARKS = ("lower_bound", "partial", "partial_measures", "unsettled")
-_EXACT = Context(prec=6_000, Emax=999_999, Emin=-999_999, traps=[Inexact])
 _DECODER = json.JSONDecoder(parse_float=Decimal)
 # Quotes in a text are escaped, so no key has these bytes.
 _AFTER_KEY = b'},"start":"'
@@ -32,6 +35,16 @@ _AFTER_KEY = b'},"start":"'
 def loads(line: bytes) -> Any:
     """Read JSON with exact numbers. Raises ValueError."""
     return _DECODER.decode(line.decode())
+
+
+def read(line: bytes) -> Any:
+    """Read a row for :meth:`Totals.add` or ``Total.of``. Raises ValueError."""
+    return row if b',"remainder":{' in line and REMAINDER in (row := parse(line)) else loads(line)
+
+
+def has_float_sum(aggregate: Aggregate) -> bool:
+    """Whether the rows of an aggregate have a remainder."""
+    return any(one.field.type == "float" and KINDS[one.kind].is_additive for one in aggregate.measures)
 
 
 def dumps(value: Any) -> bytes:
@@ -49,16 +62,21 @@ def dumps(value: Any) -> bytes:
 def fitted(aggregate: Aggregate, row: Row) -> dict[str, Any]:
     """A row with its members in order, and with only those measures of the aggregate that it has, and their marks."""
     members = {name: row[name] for name in ("aggregate", "key", "start", "end", "count", "late")} | {"sum": {}}
+    remainder: dict[str, Any] = {}
     for measure in aggregate.measures:
         kind, name = measure.kind, measure.field.name
         if name in row.get(kind, ()):
-            for member in (kind, "latest_time") if kind == "latest" else (kind,):
+            for member in filter(None, (kind, KINDS[kind].time_role)):
                 members.setdefault(member, {})[name] = row[member][name]
+            if REMAINDER in row and name in row[REMAINDER].get(kind, ()):
+                remainder.setdefault(kind, {})[name] = row[REMAINDER][kind][name]
+    if has_float_sum(aggregate):
+        members[REMAINDER] = remainder
     if row.keys().isdisjoint(MARKS):
         return members
     marks: dict[str, Any] = {}
     for mark in {*MARKS} - {"partial"}:
-        for kind in MEASURE_KINDS:
+        for kind in KINDS:
             if names := sorted({*row.get(mark, {}).get(kind, ())} & members.get(kind, {}).keys()):
                 marks.setdefault(mark, {})[kind] = names
     if "partial_measures" in marks or (row.get("partial") and "partial_measures" not in row):
@@ -94,10 +112,7 @@ def ms_of(time: str) -> int:
 
 def spelled(value: Amount, of: Field) -> int | float | str:
     """Write a sum as results do."""
-    if of.type == "decimal":
-        return f"{Decimal(value):.{of.scale}f}"
-    nearest = float(Decimal(value))
-    return nearest if of.type == "float" and abs(nearest) != float("inf") else int(value)
+    return number(value, of)  # type: ignore[return-value]
 
 
 def numbers_of(totals: Row) -> str:
@@ -125,12 +140,12 @@ class Totals:
         self.rows += 1
         self.count += row["count"]
         self.late += row["late"]
-        lacks_sum = False
+        sums, lacks_sum = read_sums(row), False
         for summed in self.aggregate.sums:
-            if (value := row["sum"].get(summed.name)) is None:
+            if (value := sums.get(summed.name)) is None:
                 lacks_sum = True
             else:
-                self._add_sum(summed.name, value if type(value) is int else Decimal(str(value)))
+                self._add_sum(summed.name, value)
         for mark in MARKS:
             if row.get(mark):
                 self.marked[mark] += 1
@@ -156,8 +171,9 @@ class Totals:
         """The JSON object."""
         sums = {summed.name: spelled(self.sums.get(summed.name, 0), summed) for summed in self.aggregate.sums}
         marked = {"marked": dict(sorted(self.marked.items()))} if self.marked else {}
-        return {"rows": self.rows, "count": self.count, "late": self.late, "sum": sums, **marked}
+        left_out = {name: items for name in sums if (items := remainder_of(self.sums.get(name, 0)))}
+        remainder = {REMAINDER: {"sum": left_out}} if left_out else {}
+        return {"rows": self.rows, "count": self.count, "late": self.late, "sum": sums, **remainder, **marked}
 
     def _add_sum(self, name: str, value: Amount) -> None:
-        known = self.sums.get(name, 0)
-        self.sums[name] = known + value if type(known) is int and type(value) is int else _EXACT.add(known, value)
+        self.sums[name] = add(self.sums.get(name, 0), value)

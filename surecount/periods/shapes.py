@@ -8,6 +8,8 @@ from typing import Any
 from surecount.config.describe import window_text
 from surecount.config.zones import installed_rules
 from surecount.engine.spec import Aggregate, Field, Measure, Window, Zone
+from surecount.outputs.measures import KINDS
+from surecount.outputs.totals import MEMBERS
 
 _KEY_CLASSES = {"string": str, "int": int, "bool": bool}
 
@@ -29,13 +31,13 @@ def aggregate_of(name: str, shape: Mapping[str, Any]) -> Aggregate:
     """Undo :func:`shape_of`. The aggregate has no filter, and its zone follows the installed tzdata."""
     zone = shape["window"]["zone"]
     window = Window(**{**shape["window"], "zone": None if zone == "UTC" else Zone(zone, (installed_rules(zone),))})
-    measures = [Measure(measure["kind"], _field(measure)) for measure in shape["measures"]]
+    measures = [Measure(KINDS[measure["kind"]].name, _field(measure)) for measure in shape["measures"]]
     return Aggregate(
         name,
         tuple(map(_field, shape["key"])),
-        tuple(measure.field for measure in measures if measure.kind == "sum"),
+        tuple(measure.field for measure in measures if measure.kind not in MEMBERS),
         window.length_ms,
-        others=tuple(measure for measure in measures if measure.kind != "sum"),
+        others=tuple(measure for measure in measures if measure.kind in MEMBERS),
         calendar=None if window == Window(window.length_ms) else window,
     )
 

@@ -6,16 +6,15 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from surecount.engine.spec import Aggregate
+from surecount.outputs.measures import KINDS
 from surecount.periods.rows import MARKS, Row, dumps, loads
 from surecount.spreadsheet import Cell, csv_line
-
-_PARTS = {"avg": ("avg_sum", "avg_count"), "latest": ("latest", "latest_time")}
 
 
 def csv_of(aggregate: Aggregate, lines: Iterable[bytes]) -> Iterator[bytes]:
     """Yield the heads, and a line for each row of an aggregate. An average is given as its sum and its count."""
     columns = [("key", field.name) for field in aggregate.key] + [("count", ""), ("late", "")]
-    columns += [(part, one.field.name) for one in aggregate.measures for part in _PARTS.get(one.kind, (one.kind,))]
+    columns += [(part, one.field.name) for one in aggregate.measures for part in KINDS[one.kind].shown_roles]
     heads = [f"{member}.{name}" if name else member for member, name in columns]
     yield csv_line(["start", "end", *heads, "marks"]).encode()
     prefix = b'{"aggregate":%s,' % dumps(aggregate.name)
@@ -24,8 +23,9 @@ def csv_of(aggregate: Aggregate, lines: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _cell(row: Row, member: str, name: str) -> Any:
-    if member in _PARTS["avg"]:
-        return (row.get("avg", {}).get(name) or {}).get(member.removeprefix("avg_"))
+    kind, _, term = member.partition("_")
+    if kind in KINDS and member in KINDS[kind].ratio:
+        return (row.get(kind, {}).get(name) or {}).get(term)
     return row.get(member, {}).get(name) if name else row[member]
 
 

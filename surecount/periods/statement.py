@@ -19,13 +19,16 @@ from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.journal.entries import Close
-from surecount.periods.rows import Row, Totals, dumps, fitted, loads, ms_of, order_of
+from surecount.outputs.parsing import MALFORMED
+from surecount.outputs.values import UnreadableError
+from surecount.periods.rows import Row, Totals, dumps, fitted, has_float_sum, loads, ms_of, order_of, read
 from surecount.periods.shapes import aggregate_of, has_key_of
 from surecount.versions import version_of
 
-VERSION = 1
+VERSION = 2
+"""2 adds the remainders of float sums. A statement without such sums keeps version 1, which all releases read."""
 _KIND = "surecount statement"
-_MALFORMED = (ValueError, KeyError, TypeError, AttributeError, ArithmeticError, RecursionError)
+_MALFORMED = (*MALFORMED, UnreadableError)
 
 
 def described(close: Close) -> dict[str, Any]:
@@ -68,7 +71,8 @@ class Draft:
     @contextmanager
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
         """The statement as a temporary file, and its digest."""
-        head = dumps({"kind": _KIND, "version": VERSION, "pipeline": pipeline, **described(close)}) + b"\n"
+        version = VERSION if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
+        head = dumps({"kind": _KIND, "version": version, "pipeline": pipeline, **described(close)}) + b"\n"
         digest = sha256()
         with tempfile.TemporaryFile() as file:
             with _on_disk():
@@ -147,7 +151,7 @@ def check(lines: Iterable[bytes], what: str) -> Checked:
         if problems:
             continue
         try:
-            row = loads(line)
+            row = read(line)
             order = order_of(row)
             totals[row["aggregate"]].add(row)
         except _MALFORMED:

@@ -17,13 +17,13 @@ from typing import Any
 import orjson
 from sqlalchemy import ColumnElement, Connection, case, delete, func, insert, literal_column, select
 
-from surecount.view.adjusted import Adjusted, Correction, Output, plus
+from surecount.outputs.measures import GUARDS, ROLES, TIMES, Part, is_mergeable
+from surecount.outputs.values import Amount, minus
+from surecount.view.adjusted import Adjusted, Correction, Output
 from surecount.view.expressions import is_any, merged_rows
-from surecount.view.measures import GUARDS, LATEST_TIME, ROLES, Part, is_mergeable
 from surecount.view.records import Batch, Key, Shape, Total
 from surecount.view.row_sets import RowSet
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Tables, moment_of
-from surecount.view.values import EXACT, Amount
 
 At = tuple[Key, str, str]
 """A key, and start and end of a window."""
@@ -204,7 +204,7 @@ class Adjusting:
             self._stale.add(at[1])
         else:
             known = self._added.get(at[1:])
-            self._added[at[1:]] = step if known is None else plus(known, step)
+            self._added[at[1:]] = step if known is None else known.plus(step)
 
     def _step(self, old: Total, new: Total) -> Total | None:
         """What makes the new row when it is merged into the old one. None if more than counts and sums differ."""
@@ -214,10 +214,10 @@ class Adjusting:
         for part in self._mergeable:
             before, after = old.parts.get(part), new.parts.get(part)
             if ROLES[part[0]].rule == "add" and before is not None and after is not None:
-                parts[part] = _minus(after, before)
+                parts[part] = minus(after, before)
             elif before != after:
                 return None
-        sums = {name: _minus(value, old.sums[name]) for name, value in new.sums.items()}
+        sums = {name: minus(value, old.sums[name]) for name, value in new.sums.items()}
         return Total(new.count - old.count, new.late - old.late, sums, new.is_partial, parts)
 
     def _merge_keys_again(self, starts: Sequence[str]) -> None:
@@ -228,8 +228,8 @@ class Adjusting:
         columns[str(entry.partial)] = is_any(windows.c[str(entry.partial)]) == literal_column("1")
         for role, name in [*(("sum", name) for name in entry.sums), *self._mergeable]:
             column = str(entry.column(role, name))
-            time = windows.c[entry.parts[LATEST_TIME, name]] if ROLES[role].by_time else None
-            scale = 0 if role == "avg_count" else entry.types.get(name, ("any", 0))[1]
+            time = windows.c[entry.parts[timed, name]] if (timed := TIMES[role]) else None
+            scale = entry.types.get(name, ("any", 0))[1]
             columns[column] = merged_rows(ROLES[role], windows.c[column], time, scale)
             if (guard := GUARDS[role]) is not None:
                 have_it = func.count(windows.c[str(entry.column(guard, name))])
@@ -241,7 +241,3 @@ class Adjusting:
 
 def _amount(cell: Any) -> Amount:
     return Decimal(cell) if type(cell) is str else cell
-
-
-def _minus(one: Amount, other: Amount) -> Amount:
-    return one - other if type(one) is int and type(other) is int else EXACT.subtract(one, other)

@@ -13,10 +13,9 @@ from typing import Any
 
 from sqlalchemy import Connection, Table
 
+from surecount.outputs.measures import GUARDS, ROLES, TIMES
 from surecount.view.database import is_pooled
-from surecount.view.expressions import merged_pair
 from surecount.view.key_types import rank
-from surecount.view.measures import GUARDS, LATEST_TIME, ROLES
 from surecount.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, lite_number
 
 Rows = Iterable[tuple[Any, ...]]
@@ -80,10 +79,9 @@ def _merge(table: Table, name: str, *, in_postgres: bool) -> str:
         return f"{old} + {new}" if in_postgres else f"count_add({old}, {new})"
     role, field = table.c[name].info["part"]
     guard = GUARDS[role] and entry.column(str(GUARDS[role]), field)
-    time = entry.column(LATEST_TIME, field) if ROLES[role].by_time else None
-    return merged_pair(
-        ROLES[role], (old, new), _both(guard) if guard else None, _both(time) if time else None, in_postgres=in_postgres
-    )
+    time = TIMES[role] and entry.column(str(TIMES[role]), field)
+    guards, times = _both(guard) if guard else None, _both(time) if time else None
+    return ROLES[role].pair_sql((old, new), guards, times, in_postgres=in_postgres)
 
 
 def _both(column: str) -> tuple[str, str]:

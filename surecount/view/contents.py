@@ -33,6 +33,8 @@ def read_contents(pipeline: str, store: str, setting: config.Store) -> Iterator[
             connection = connection.execution_options(isolation_level="REPEATABLE READ")
         with database.begin(connection):
             knows_adjustments = inspect(connection).has_table(tables.adjusted.name, schema=tables.namespace.schema)
+            about = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
+            rounded = tables.positions.c["topic", "partition", "next_offset" if about.version < 5 else "rounded_until"]
             yield Contents(
                 store=store,
                 database=str(database),
@@ -43,7 +45,7 @@ def read_contents(pipeline: str, store: str, setting: config.Store) -> Iterator[
                     )
                     for one in read_missing(connection, tables)
                 ],
-                kept_since=connection.execute(select(tables.about.c.kept_since)).scalar_one() or "",
+                kept_since=about.kept_since or "",
                 rows=_rows(connection, tables),
                 books={
                     ((row.topic, row.partition), row.name): row.records
@@ -51,6 +53,7 @@ def read_contents(pipeline: str, store: str, setting: config.Store) -> Iterator[
                 },
                 adjusted=_adjusted(connection, tables) if knows_adjustments else {},
                 unshown=_unshown(connection, tables) if knows_adjustments else {},
+                rounded_until={(row[0], row[1]): row[2] or 0 for row in connection.execute(select(*rounded))},
             )
     finally:
         connection.close()

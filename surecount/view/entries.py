@@ -11,8 +11,8 @@ from types import NoneType
 from typing import Any
 
 from surecount.engine.spec import Aggregate
+from surecount.outputs.measures import OTHER_ROLES, READINGS, ROLES, Part
 from surecount.view.key_types import BY_CLASS, BY_NAME
-from surecount.view.measures import READINGS, Part
 from surecount.view.records import Shape, Wanted
 
 START, END, COUNT, LATE, LATE_BY, PARTIAL = "window_start", "window_end", "count", "late", "late_by_ms", "partial"
@@ -51,7 +51,7 @@ class Entry:
 
     def column(self, role: str, name: str) -> str | None:
         """The column of a part, or with the role ``sum`` that of a sum. None if the tables lack it."""
-        return self.sums.get(name) if role == "sum" else self.parts.get((role, name))
+        return self.parts.get((role, name)) if role in OTHER_ROLES else self.sums.get(name)
 
     def to_json(self) -> str:
         """Write shape and columns as JSON."""
@@ -97,7 +97,7 @@ class Entry:
             if role in READINGS and sum((reading, name) in wanted for reading in READINGS) == 1:
                 # The type is known. So a column that was named for one of two readings becomes the measure's own.
                 if one not in parts or parts[one] == _free(f"{role}_{name}", ()):
-                    parts[one] = free(f"latest_{name}")
+                    parts[one] = free(f"{ROLES[role].kind}_{name}")
             elif one not in parts and not (role in READINGS and any((r, name) in self.parts for r in READINGS)):
                 parts[one] = free(f"{role}_{name}")
         return replace(self, sums=sums, parts=parts)

@@ -9,10 +9,10 @@ from surecount.config import Pipeline
 from surecount.errors import DeniedError, SurecountError
 from surecount.kafka.admin import MissingError, NoBrokerError
 from surecount.kafka.reader import NoAnswerError
+from surecount.outputs.values import ms_of
 from surecount.view.database import TooLongError, UnavailableError
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.records import is_cut, shown_key
-from surecount.view.values import ms_of
 from surecount.waiting import WaitTimeoutError
 
 EXPLAIN_S = 20.0

@@ -33,10 +33,10 @@ from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import offset_of, open_consumer, partition_of
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
+from surecount.outputs.measures import parts_of
 from surecount.rejects.reading import Reject
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
-from surecount.view.measures import parts_of
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.store import FencedError, Position, Positions, Store, check_replaceable, drop_spare, read_progress
 from surecount.view.tables import moment_of

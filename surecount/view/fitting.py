@@ -6,8 +6,8 @@ from surecount import clock
 from surecount.engine import window_bounds
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, Aggregate
 from surecount.errors import SurecountError
+from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import local_time, span_window
-from surecount.view.values import format_ms, ms_of
 from surecount.view.windows import Windows
 
 _YEAR_MS = 366 * DAY_MS

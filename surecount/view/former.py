@@ -9,12 +9,12 @@ from sqlalchemy import Connection, select
 
 from surecount.config.zones import zone_names
 from surecount.engine.spec import Aggregate, Field, FieldType, Measure, Window
+from surecount.outputs.measures import KINDS
+from surecount.outputs.values import ms_of
 from surecount.view.entries import END, START, Entry, age_order
 from surecount.view.key_types import BY_CLASS
-from surecount.view.measures import KINDS
 from surecount.view.spans import span_window
 from surecount.view.tables import Tables
-from surecount.view.values import ms_of
 from surecount.view.windows import Windows
 
 

@@ -18,8 +18,11 @@ from surecount.view.entries import home_of, shape_of
 from surecount.view.records import Shape, Wanted
 from surecount.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
 
-VERSION = 4
-"""The version of the tables. 2 adds ``partial``, and null and boolean keys; 3 the other measures; 4 adjustments."""
+VERSION = 5
+"""The version of the tables.
+
+2 adds ``partial``, and null and boolean keys; 3 the other measures; 4 adjustments; 5 exact float sums.
+"""
 
 _GRANTS = text("""
     WITH objects (spare, rights) AS (
@@ -66,7 +69,7 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
         )
     check_version(found.version)
     if found.version < VERSION:
-        return _migrate(connection, tables)
+        return _migrate(connection, tables, found.version)
     return str(found.id)
 
 
@@ -79,18 +82,23 @@ def check_version(version: int) -> None:
         )
 
 
-def _migrate(connection: Connection, tables: Tables) -> str:
+def _migrate(connection: Connection, tables: Tables, version: int) -> str:
     """Bring older tables to this version, and return their new id. No row is rewritten.
 
-    An older view that still runs would ignore new measures and adjustments. It stops at its next write, because
-    the id has changed.
+    An older view that still runs would ignore new measures, adjustments and remainders. It stops at its next write,
+    because the id has changed.
     """
     about = tables.about
+    if connection.dialect.name == POSTGRES:  # in the order of a view that writes, which may be waited for
+        execute(connection, f"LOCK TABLE {_where(tables.positions)}")
     # A second view waits here, and finds it done.
     if connection.execute(update(about).where(about.c.version < VERSION).values(version=VERSION, id=_token())).rowcount:
-        tables.adjusted.create(connection)
-        for column in tables.books.c["adjusted", "voided"]:
-            _add_column(connection, tables.books, column)
+        if version < 4:
+            tables.adjusted.create(connection)
+            for column in tables.books.c["adjusted", "voided"]:
+                _add_column(connection, tables.books, column)
+        _add_column(connection, tables.positions, tables.positions.c.rounded_until)
+        connection.execute(update(tables.positions).values(rounded_until=tables.positions.c.next_offset))
         for old in read_entries(connection, tables).values():
             _change(connection, tables, old, old.with_partial().with_adjustment())
     return str(connection.scalar(select(about.c.id)))

@@ -1,6 +1,6 @@
 """Select the measures of an aggregate and their marks, merged over a group or as stored, and write them as JSON. Pure.
 
-Columns are called ``ROLE.FIELD``, as the parts of :mod:`surecount.view.measures`. Those of marks are called
+Columns are called ``ROLE.FIELD``, as the parts of :mod:`surecount.outputs.measures`. Those of marks are called
 ``MEMBER.KIND.FIELD``, and are 1 if the row has the mark.
 """
 
@@ -13,22 +13,22 @@ from typing import Any
 from sqlalchemy import ColumnElement, Table, case, cast, false, func, literal_column, null, or_, true
 
 from surecount.engine.spec import Aggregate, Measure
-from surecount.view.entries import Entry
-from surecount.view.expressions import is_any, merged_rows
-from surecount.view.measures import (
+from surecount.outputs.measures import (
     KINDS,
-    LATEST_TIME,
     LOWER_BOUND,
     NOT_MERGED,
     PARTIAL_MEASURES,
     READINGS,
     ROLES,
+    TIMES,
     UNSETTLED,
     mark_of,
     unsettled_of,
 )
+from surecount.outputs.values import number
+from surecount.view.entries import Entry
+from surecount.view.expressions import is_any, merged_rows
 from surecount.view.tables import Exact
-from surecount.view.values import number
 
 Columns = dict[str, ColumnElement[Any]]
 
@@ -78,7 +78,7 @@ def _stored(measure: Measure, table: Table, entry: Entry) -> Columns:
     """The columns that a table has of a measure, by role. Of the readings of a latest value, only that of its type."""
     kind = KINDS[measure.kind]
     roles = [*kind.needs(measure.field), mark_of(kind.name), unsettled_of(kind.name)]
-    if "latest" in kind.shown_roles and measure.field.type == "any":
+    if kind.time_role and measure.field.type == "any":
         roles += [role for role in READINGS if entry.column(role, measure.field.name)][:1]
     names = {role: entry.column(role, measure.field.name) for role in roles}
     return {role: table.c[name] for role, name in names.items() if name is not None and name in table.c}
@@ -87,7 +87,7 @@ def _stored(measure: Measure, table: Table, entry: Entry) -> Columns:
 def _shown_roles(measure: Measure, stored: Columns) -> dict[str, str | None]:
     """The stored role behind each shown one. None for a latest value of unknown type that has only been null."""
     reading = next((role for role in READINGS if role in stored), None)
-    return {role: reading if role == "latest" else role for role in KINDS[measure.kind].shown_roles}
+    return {role: role if role in ROLES else reading for role in KINDS[measure.kind].shown_roles}
 
 
 def _as_stored(measure: Measure, stored: Columns) -> tuple[Columns, Columns]:
@@ -104,9 +104,8 @@ def _merged(measure: Measure, stored: Columns) -> tuple[Columns, Columns]:
         if role is None:
             values[shown] = _nothing()
         else:
-            time = stored[LATEST_TIME] if ROLES[role].by_time else None
-            scale = 0 if role == "avg_count" else measure.field.scale
-            values[shown] = merged_rows(ROLES[role], stored[role], time, scale)
+            time = stored[timed] if (timed := TIMES[role]) else None
+            values[shown] = merged_rows(ROLES[role], stored[role], time, measure.field.scale)
     present, mark = func.count(stored[KINDS[measure.kind].presence]), stored.get(mark_of(measure.kind))
     is_partial = or_(present < func.count(), false() if mark is None else is_any(mark) == _ONE)
     marks: Columns = {PARTIAL_MEASURES: (present >= _ONE) & is_partial}

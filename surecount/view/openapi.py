@@ -7,8 +7,16 @@ from typing import Any
 from surecount import __version__
 from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate, Field
+from surecount.outputs.measures import (
+    AVERAGE_DECIMALS,
+    KINDS,
+    LOWER_BOUND,
+    NOT_MERGED,
+    PARTIAL_MEASURES,
+    ROLES,
+    UNSETTLED,
+)
 from surecount.view.key_types import BY_NAME
-from surecount.view.measures import AVERAGE_DECIMALS, LATEST_TIME, LOWER_BOUND, NOT_MERGED, PARTIAL_MEASURES, UNSETTLED
 from surecount.view.queries import MAX_CSV_ROWS, MAX_ROWS, UNITS
 from surecount.view.windows import Windows
 
@@ -198,16 +206,16 @@ def _measures(aggregate: Aggregate) -> dict[str, dict[str, Any]]:
 
 def _members(kind: str, field: Field) -> dict[str, dict[str, Any]]:
     value = _VALUES.get(field.type) or _decimal(field.scale)
-    if kind == "avg":
+    if KINDS[kind].ratio:
         nearest = {**_VALUES["float"], "description": "the double nearest to the exact quotient"}
         exact = {"type": ["object", "null"], "properties": {"sum": value, "count": _COUNT}}
         return {
-            "avg": _decimal(field.scale + AVERAGE_DECIMALS) if field.type == "decimal" else nearest,
-            "avg_of": exact,
+            kind: _decimal(field.scale + AVERAGE_DECIMALS) if field.type == "decimal" else nearest,
+            f"{kind}_of": exact,
         }
-    if kind == "latest":
-        return {"latest": value, LATEST_TIME: {**_TIME, "type": ["string", "null"]}}
-    return {kind: _VALUES["int"] if kind == "distinct" else value}
+    if time := KINDS[kind].time_role:
+        return {kind: value, time: {**_TIME, "type": ["string", "null"]}}
+    return {kind: _VALUES["int"] if ROLES[kind].is_count else value}
 
 
 def _decimal(scale: int) -> dict[str, Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from decimal import Decimal
 from hashlib import sha256
 from typing import Any
 
@@ -15,6 +14,9 @@ from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement
 from surecount.kafka.partition import named
 from surecount.kafka.reader import offset_of, partition_of
+from surecount.outputs.measures import KINDS, REMAINDER
+from surecount.outputs.totals import read_sums
+from surecount.outputs.values import format_ms, moment, ms_of
 from surecount.periods import later, rows
 from surecount.periods.rows import Totals
 from surecount.periods.shapes import has_key_of
@@ -26,14 +28,13 @@ from surecount.view.period_store import key_of, lines_for
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.snapshots import Answer, Range
 from surecount.view.spans import local_time
-from surecount.view.values import format_ms, moment, ms_of
 
 Row = dict[str, Any]
 Place = tuple[int, int, int]
 """What sorts rows: start, partition and offset."""
 
 _SLACK = 10_000
-_REPLACED = ("min", "max", "latest", "distinct")
+_REPLACED = [name for name, kind in KINDS.items() if not kind.is_additive]
 _COMPARE = "to see all that has changed, compare `surecount query` with `surecount query --period`"
 
 
@@ -128,7 +129,7 @@ def _place(after: str | None) -> Place | None:
 
 
 def _listed(output: Row, times: Mapping[str, str]) -> Row:
-    row = {name: value for name, value in output.items() if name != "aggregate"}
+    row = {name: value for name, value in output.items() if name not in ("aggregate", REMAINDER)}
     row |= {"start": moment(row["start"]), "end": moment(row["end"]), "at": row.get("at")}
     if (adjustment := row.get("adjustment")) is not None:
         del row["late_by_ms"]
@@ -175,10 +176,10 @@ def _of_statement(pipeline: Pipeline, close: Close, query: Query, span: Span) ->
     if not query.key and (span.begin, span.end) == (close.begin, close.end):
         stated = close.totals[span.aggregate]
         totals.count = stated["count"]
-        totals.sums = {name: Decimal(str(value)) for name, value in stated["sum"].items()}
+        totals.sums = read_sums(stated)
         totals.marked.update(stated.get("marked", {}))
         return totals
-    for row in map(rows.loads, lines_for(query, read_statement(pipeline, close))):
+    for row in map(rows.read, lines_for(query, read_statement(pipeline, close))):
         if span.has(row["aggregate"], rows.ms_of(row["start"])) and _has_key(query, row["key"]):
             totals.add(row)
     return totals

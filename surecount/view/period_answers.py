@@ -7,8 +7,8 @@ from typing import Any
 
 from surecount.journal.entries import Close, offsets
 from surecount.kafka.partition import named
+from surecount.outputs.values import format_ms
 from surecount.view.snapshots import Answer, AsOf
-from surecount.view.values import format_ms
 
 
 @dataclass(frozen=True, kw_only=True)

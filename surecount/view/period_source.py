@@ -15,14 +15,15 @@ from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
+from surecount.outputs.measures import KINDS, MARKS, typed_part
+from surecount.outputs.totals import Total
+from surecount.outputs.values import format_ms, ms_of, shown_text
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
 from surecount.view.layout import check_version, read_entries
-from surecount.view.measures import KINDS, LATEST_TIME, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED, mark_of, unsettled_of
 from surecount.view.records import Missing, shown_key
 from surecount.view.store import Position, read_missing, read_positions
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
-from surecount.view.values import format_ms, ms_of, number, shown_text
 
 _LONGEST_S = 6 * 3_600
 _ROWS_AT_ONCE = 5_000
@@ -42,11 +43,9 @@ class Source:
         """The keys and windows that start in a time, each with ``late``."""
         if (entry := self._entry(aggregate)) is not None:
             for stored in self._stored(self._tables.windows(entry), begin, end):
-                row = _row(aggregate, entry, stored) | {LATE: stored[LATE]}
-                if entry.partial and stored[entry.partial]:
-                    row.pop(PARTIAL_MEASURES, None)
-                    row["partial"] = True
-                yield row
+                total = _total(aggregate, entry, stored)
+                total.is_partial = bool(entry.partial and stored[entry.partial])
+                yield _identity(aggregate, entry, stored) | total.members() | {LATE: stored[LATE]}
 
     def corrections(self, aggregate: Aggregate, begin: int, end: int, ranges: Ranges) -> Iterator[dict[str, Any]]:
         """Their corrections at some offsets, each with ``partition`` and ``offset``. Adjustments lack ``total``."""
@@ -58,9 +57,12 @@ class Source:
             for (_, partition), (low, high) in ranges.items()
         )
         for stored in self._stored(table, begin, end, or_(false(), *within)):
-            row = _row(aggregate, entry, stored) | {LATE_BY: stored[LATE_BY]}
+            row, total = _identity(aggregate, entry, stored), _total(aggregate, entry, stored)
             if entry.adjustment and (adjustment := stored[entry.adjustment[0]]):
-                row["adjustment"] = {"id": adjustment, "reason": shown_text(stored[entry.adjustment[1]])}
+                about = {"id": adjustment, "reason": shown_text(stored[entry.adjustment[1]])}
+                row |= total.differences() | {LATE_BY: stored[LATE_BY], "adjustment": about}
+            else:
+                row |= total.members() | {LATE_BY: stored[LATE_BY]}
             yield row | {"partition": stored["partition"], "offset": stored["kafka_offset"]}
 
     def _entry(self, aggregate: Aggregate) -> Entry | None:
@@ -96,35 +98,22 @@ def opened(pipeline: str, setting: config.Store) -> Iterator[Source]:
         database.close()
 
 
-def _row(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[str, Any]:
-    """A measure that the row lacks is left out."""
-
-    def part(role: str, name: str) -> Any:
-        column = entry.column(role, name)
-        return None if column is None else stored[column]
-
-    row: dict[str, Any] = {
+def _identity(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[str, Any]:
+    return {
         "aggregate": aggregate.name,
         "key": {field.name: shown_key(stored[column]) for field, column in zip(aggregate.key, entry.key, strict=True)},
         "start": to_rfc3339(ms_of(stored[START])),
         "end": to_rfc3339(ms_of(stored[END])),
-        COUNT: stored[COUNT],
-        "sum": {},
     }
+
+
+def _total(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> Total:
+    """A measure that the row lacks is left out."""
+    parts = {}
     for measure in aggregate.measures:
-        kind, field, name = KINDS[measure.kind], measure.field, measure.field.name
-        if part(kind.presence, name) is None:
-            continue
-        values = [part(kind.needs(field)[0] if role == "latest" else role, name) for role in kind.shown_roles]
-        members: dict[str, Any]
-        if kind.name == "avg":
-            members = {"avg": {"sum": number(values[0], field), "count": int(values[1])} if any(values) else None}
-        else:
-            members = kind.shown(field, *values)
-        for member, value in members.items():
-            row.setdefault(member, {})[name] = to_rfc3339(ms_of(value)) if member == LATEST_TIME and value else value
-        marks = {PARTIAL_MEASURES: mark_of(kind.name), UNSETTLED: unsettled_of(kind.name)}
-        for mark, role in (marks | ({LOWER_BOUND: LOWER_BOUND} if kind.name == "distinct" else {})).items():
-            if part(role, name):
-                row.setdefault(mark, {})[kind.name] = sorted([*row.get(mark, {}).get(kind.name, ()), name])
-    return row | ({"partial": True} if PARTIAL_MEASURES in row else {})
+        kind, field = KINDS[measure.kind], measure.field
+        roles = [*kind.needs(field), *(roles[kind.name] for roles in MARKS.values() if kind.name in roles)]
+        cells = {role: stored[column] for role in roles if (column := entry.column(role, field.name))}
+        if cells.get(kind.presence) is not None:
+            parts |= {(role, field.name): typed_part(role, cell, field) for role, cell in cells.items()}
+    return Total.of_parts(stored[COUNT], parts)

@@ -11,17 +11,17 @@ from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
+from surecount.outputs.measures import parts_of
+from surecount.outputs.values import moment, ms_of
 from surecount.periods import rows
 from surecount.temporary import Folder
 from surecount.view.answers import Answer, Answers
 from surecount.view.database import Database
 from surecount.view.entries import shape_of
 from surecount.view.key_types import KeyValue
-from surecount.view.measures import PARTIAL_MEASURES, parts_of, read_parts, read_unsettled
 from surecount.view.queries import Query
 from surecount.view.records import Batch, Shape, Total, Wanted, is_cut, shown_key, stored_key
 from surecount.view.store import Store
-from surecount.view.values import amount, moment, ms_of
 
 _ROWS_AT_ONCE = 20_000
 _LONGEST_S = 600
@@ -88,7 +88,7 @@ def _fill(database: Database, pipeline: str, aggregate: Aggregate, lines: Iterat
             batch = Batch()
             for line in some:
                 try:
-                    _add(batch, rows.loads(line))
+                    _add(batch, rows.read(line))
                 except (ValueError, KeyError, TypeError, AttributeError):
                     for _ in lines:  # if the statement is damaged, its reader says so at the end
                         pass
@@ -102,8 +102,7 @@ def _fill(database: Database, pipeline: str, aggregate: Aggregate, lines: Iterat
 def _add(batch: Batch, row: Mapping[str, Any]) -> None:
     key = key_of(row["key"])
     shape = Shape(row["aggregate"], tuple((name, type(value)) for name, value in key.items()))
-    sums = {name: value if type(value) is int else amount(value) for name, value in row["sum"].items()}
-    parts = read_parts(row) | read_unsettled(row)
-    batch.sums.setdefault(shape, {}).update(dict.fromkeys([*sums, *parts]))
-    total = Total(row["count"], row["late"], sums, "partial" in row and PARTIAL_MEASURES not in row, parts)
+    total = Total.of(row)
+    total.late = row["late"]
+    batch.sums.setdefault(shape, {}).update(dict.fromkeys([*total.sums, *total.parts]))
     batch.totals.setdefault(shape, {})[tuple(key.values()), moment(row["start"]), moment(row["end"])] = total

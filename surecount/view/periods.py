@@ -16,6 +16,7 @@ from surecount.journal.parts import read_statement
 from surecount.journal.reading import read_journal
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.reader import NoAnswerError
+from surecount.outputs.values import format_ms
 from surecount.periods.shapes import aggregate_of
 from surecount.periods.statement import summary
 from surecount.periods.stored import NoPeriodError, period_in
@@ -26,7 +27,6 @@ from surecount.view.period_adjustments import read_adjustments
 from surecount.view.period_answers import PeriodAnswer, as_of
 from surecount.view.period_store import Loaded, lines_for, lines_of
 from surecount.view.queries import BadQueryError, Query
-from surecount.view.values import format_ms
 
 _FRESH_S = 5.0
 _KEPT = 4

@@ -14,9 +14,9 @@ from surecount.config import Pipeline
 from surecount.config.zones import check_zone
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
+from surecount.outputs.measures import KINDS
 from surecount.view.fitting import BadQueryError, check_bound, check_span
 from surecount.view.key_types import BY_NAME, KeyValue
-from surecount.view.measures import KINDS
 from surecount.view.records import UnreadableError, is_cut, key_text, stored_key
 from surecount.view.spans import UNITS, instant
 from surecount.view.tables import COUNT, LATE, moment_of

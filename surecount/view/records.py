@@ -1,39 +1,25 @@
-"""Read results and corrections, and merge them by window. Pure.
+"""Collect results and corrections by window, with their keys as databases hold them. Pure.
 
-Results and corrections are merged in the same way, so their order does not matter. All sums are exact: the sum of a
-float field is added as the decimal number that the record shows. Adjustments are only read here;
-:mod:`surecount.view.adjusted` merges them.
+Adjustments are only listed here; :mod:`surecount.view.adjusting` merges them.
 """
 
 from __future__ import annotations
 
 import hashlib
-import json
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from decimal import Decimal
 from functools import lru_cache
 from itertools import chain, repeat
 from types import NoneType
 from typing import Any, NamedTuple
 
-import orjson
-
-from surecount.engine.reasons import RejectedError
 from surecount.kafka.partition import TopicPartition
+from surecount.outputs.measures import Part, Parts
+from surecount.outputs.parsing import MALFORMED, Adjustment, parse, read_output
+from surecount.outputs.totals import Total
+from surecount.outputs.values import EXACT, Amount, UnreadableError, add, amount, format_ms, moment
 from surecount.view.key_types import BY_CLASS, KeyValue
-from surecount.view.measures import (
-    MEMBERS,
-    PARTIAL_MEASURES,
-    Part,
-    Parts,
-    merged,
-    read_average_changes,
-    read_parts,
-    read_unsettled,
-)
-from surecount.view.values import EXACT, Amount, UnreadableError, add, amount, format_ms, moment, ordered_text
 
 __all__ = [
     "BEFORE_START", "DELETED", "EXACT", "MAX_KEY_FIELDS", "Adjustment", "Amount", "Batch", "Booked", "Key", "Missing",
@@ -48,14 +34,7 @@ BEFORE_START = "deleted by Kafka before the view began"
 DELETED = "deleted by Kafka before the view read them"
 
 _MAX_INT64 = (1 << 63) - 1
-_MAX_COUNT = 1 << 48
-"""No job counts so many records in one window. A larger count would soon overflow the totals, which have 64 bits."""
 _INDEX_BYTES = 2_400
-_PLAIN_MEMBERS = 6
-"""A result with only count and sums has so many members. It is read without a look for other measures."""
-_ADJUSTMENT = "adjustment"
-_NOT_PLAIN = MEMBERS | {_ADJUSTMENT}
-_ID = re.compile(r"[a-z]+-[0-9]{1,18}")
 
 Key = tuple[KeyValue, ...]
 Wanted = str | Part
@@ -102,47 +81,6 @@ class Window:
     is_partial: bool = False
     parts: Parts = field(default_factory=dict)
     adjustment: Adjustment | None = None
-
-
-@dataclass(slots=True)
-class Adjustment:
-    """What an adjustment has besides its differences. ``reason`` is escaped as databases hold it.
-
-    ``total`` replaces the outputs before the offsets ``results`` and ``corrections``, which are listed by partition.
-    """
-
-    id: str
-    reason: str
-    total: Total | None = None
-    results: tuple[int, ...] = ()
-    corrections: tuple[int, ...] = ()
-
-
-@dataclass(slots=True)
-class Total:
-    """What a batch adds to a window. ``late`` is the part of ``count`` that came in corrections."""
-
-    count: int
-    late: int
-    sums: dict[str, Amount]
-    is_partial: bool = False
-    parts: Parts = field(default_factory=dict)
-
-    def add(self, other: Total) -> None:
-        """Merge another total into this one. A measure that only one has is dropped, unless this one is empty."""
-        if not self.count:
-            self.sums, self.parts = other.sums, other.parts
-        else:
-            sums, theirs = {}, other.sums  # a new dict: a correction may share the old one
-            for name, mine in self.sums.items():
-                if (more := theirs.get(name)) is not None:
-                    sums[name] = mine + more if type(mine) is int and type(more) is int else EXACT.add(mine, more)
-            self.sums = sums
-            if self.parts or other.parts:
-                self.parts = merged(self.parts, other.parts)
-        self.count += other.count
-        self.late += other.late
-        self.is_partial |= other.is_partial
 
 
 @dataclass(frozen=True)
@@ -210,7 +148,7 @@ class Batch:
         """Add a record. One that cannot be read is noted as missing."""
         self.ends[topic_partition] = offset + 1
         try:
-            window = read(value)
+            window, total = _read(value)
         except UnreadableError as error:
             self.missing.append(Missing(*topic_partition, offset, offset, str(error)))
             return
@@ -224,7 +162,6 @@ class Batch:
         if window.adjustment is not None:
             self._adjust(topic_partition, offset, window, window.adjustment)
             return
-        total = Total(count, count if is_late else 0, window.sums, window.is_partial, window.parts)
         at = window.key, window.start, window.end
         if (known := totals.setdefault(at, total)) is not total:
             known.add(total)
@@ -284,69 +221,26 @@ class Batch:
 
 def read(value: bytes | None) -> Window:
     """Read the value of a result, a correction or an adjustment. Raises UnreadableError."""
+    return _read(value)[0]
+
+
+def _read(value: bytes | None) -> tuple[Window, Total]:
     try:
-        record = _parse(value or b"")
-        if record.get("version", 1) != 1:
-            raise UnreadableError("it was written by a newer version of surecount; rebuild the view with that one")
-        key, sums, count, late_by_ms = record["key"], record["sum"], record["count"], record.get("late_by_ms")
+        record = parse(value or b"")
+        total, late_by_ms, adjustment = read_output(record)
+        key, sums, parts = record["key"], total.sums, total.parts
         shape = _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())), tuple(sums))
         start, end = moment(record["start"]), moment(record["end"])
-        is_in_range = type(count) is int and (
-            0 < count <= _MAX_COUNT or (abs(count) <= _MAX_COUNT and late_by_ms == 0 and bool(record.get(_ADJUSTMENT)))
-        )
-        if not (is_in_range and start < end):
-            raise UnreadableError("its count or its window is out of range")
-        if not (late_by_ms is None or (type(late_by_ms) is int and abs(late_by_ms) <= _MAX_INT64)):
-            raise UnreadableError("its late_by_ms is not an integer of 64 bits")
-        if type(is_partial := record.get("partial", False)) is not bool:
-            raise UnreadableError("its partial is not a boolean")
+        if start >= end:
+            raise UnreadableError("its window is out of range")
         values = tuple(map(stored_key, key.values(), repeat(len(key))))
-        amounts = {name: value if type(value) is int else amount(value) for name, value in sums.items()}
-        parts: Parts = {}
-        if len(record) > _PLAIN_MEMBERS and not _NOT_PLAIN.isdisjoint(record):
-            if (about := record.get(_ADJUSTMENT)) is not None:
-                parts = read_average_changes(record) | read_unsettled(about)
-                _check_names(*{name for _, name in parts})
-                return Window(shape, values, start, end, count, amounts, 0, False, parts, _adjustment(about))
-            parts = read_parts(record)
+        if parts:
             _check_names(*{name for _, name in parts})
-            is_partial = is_partial and not record.get(PARTIAL_MEASURES)
-    except (ValueError, KeyError, TypeError, AttributeError, ArithmeticError, RecursionError, RejectedError) as error:
+        if adjustment and adjustment.total:
+            _check_names(*adjustment.total.sums, *{name for _, name in adjustment.total.parts})
+    except MALFORMED as error:
         raise UnreadableError(f"it is not a result of surecount: {type(error).__name__}") from error
-    return Window(shape, values, start, end, count, amounts, late_by_ms, is_partial, parts)
-
-
-def _adjustment(about: dict[str, Any]) -> Adjustment:
-    if not _ID.fullmatch(about["id"]):
-        raise UnreadableError("its adjustment has no id of a journal entry")
-    adjustment = Adjustment(about["id"], ordered_text(about["reason"]))
-    if (total := about.get("total")) is not None:
-        count, parts = total["count"], read_parts(total)
-        results, corrections = tuple(about["as_of"]["results"]), tuple(about["as_of"]["corrections"])
-        if not ({*map(type, (count, *results, *corrections))} == {int} and 0 <= count <= _MAX_COUNT):
-            raise UnreadableError("the total of its adjustment has a count or an offset that is out of range")
-        sums = {name: value if type(value) is int else amount(value) for name, value in total["sum"].items()}
-        _check_names(*sums, *{name for _, name in parts})
-        is_partial = total.get("partial") is True and not total.get(PARTIAL_MEASURES)
-        adjustment.total = Total(count, 0, sums, is_partial, parts)
-        adjustment.results, adjustment.corrections = results, corrections
-    return adjustment
-
-
-def _parse(value: bytes) -> dict[str, Any]:
-    """Parse JSON with exact numbers. orjson is faster, but rounds those with a fraction or of more than 64 bits."""
-    try:
-        record: dict[str, Any] = orjson.loads(value)
-        is_plain = len(record) == _PLAIN_MEMBERS or _NOT_PLAIN.isdisjoint(record)
-        if not (float in map(type, record["sum"].values()) if is_plain else _has_float(record)):
-            return record
-    except orjson.JSONDecodeError:
-        pass
-    return _JSON.decode(value.decode())  # type: ignore[no-any-return]
-
-
-def _has_float(members: dict[str, Any]) -> bool:
-    return any(type(value) is float or (type(value) is dict and _has_float(value)) for value in members.values())
+    return Window(shape, values, start, end, total.count, sums, late_by_ms, total.is_partial, parts, adjustment), total
 
 
 def stored_key(value: KeyValue, fields: int) -> KeyValue:
@@ -407,10 +301,3 @@ def int64(value: int) -> int:
     if not -_MAX_INT64 - 1 <= value <= _MAX_INT64:
         raise UnreadableError("its key has an integer of more than 64 bits")
     return value
-
-
-def _refuse(constant: str) -> None:
-    raise UnreadableError(f"it has the value {constant}")
-
-
-_JSON = json.JSONDecoder(parse_float=Decimal, parse_constant=_refuse)

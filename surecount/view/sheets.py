@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from surecount.engine.spec import Aggregate
+from surecount.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
 from surecount.spreadsheet import Cell
 from surecount.view import queries
 from surecount.view.entries import PARTIAL
-from surecount.view.measures import LATEST_TIME, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
 from surecount.view.queries import Query
 from surecount.view.spans import local_time
 
@@ -18,7 +18,7 @@ Rows = Sequence[Row]
 
 _MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL)
 _LOCAL_START = "local_start"
-_DETAILS = {"avg": ("avg_sum", "avg_count"), "latest": (LATEST_TIME,)}
+_DETAILS = {name: (kind.time_role,) if kind.time_role else kind.ratio for name, kind in KINDS.items()}
 """The columns that CSV has beside a measure."""
 
 
@@ -54,7 +54,7 @@ def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> d
 def is_text(column: str, aggregate: Aggregate | None = None) -> bool:
     """Whether a column holds no amounts. For a latest value, ``aggregate`` tells that."""
     kind, _, name = column.partition(".")
-    if kind == "latest" and aggregate is not None:
+    if kind in KINDS and KINDS[kind].time_role and aggregate is not None:
         return any(field.name == name and field.type in ("string", "bool", "any") for field in aggregate.measured)
     return kind in ("start", "end", "key", _LOCAL_START, *_MARKS)
 
@@ -79,8 +79,9 @@ def cells_of(
 
 def _reader(column: str, zone: str, no_marks: Cell) -> Callable[[Row], Cell]:
     member, _, field = column.partition(".")
-    if member in _DETAILS["avg"]:
-        return lambda row: (row.get("avg_of", {}).get(field) or {}).get(member.removeprefix("avg_"))
+    kind, _, term = member.partition("_")
+    if kind in KINDS and member in KINDS[kind].ratio:
+        return lambda row: (row.get(f"{kind}_of", {}).get(field) or {}).get(term)
     if member in (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES):
         return lambda row: " ".join(marked(row, member)) or no_marks
     if member.startswith("local_"):

@@ -14,16 +14,16 @@ from sqlalchemy import Connection, literal_column, select
 
 from surecount.engine.reasons import RejectedError
 from surecount.errors import SurecountError
+from surecount.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
+from surecount.outputs.values import ms_of
 from surecount.view.entries import shape_of
 from surecount.view.fitting import check_range
-from surecount.view.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
 from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
 from surecount.view.records import Shape, format_ms, moment
 from surecount.view.spans import Run, runs
 from surecount.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
 from surecount.view.store import read_clock, read_missing, read_positions
 from surecount.view.tables import Entry, Tables
-from surecount.view.values import ms_of
 from surecount.view.windows import Windows
 
 _MAX_RUNS = 2_000

@@ -15,7 +15,7 @@ from surecount.config.zones import zone_info
 from surecount.engine import window_bounds
 from surecount.engine.spec import Window
 from surecount.engine.zone_clock import clock_of
-from surecount.view.values import format_ms, ms_of
+from surecount.outputs.values import format_ms, ms_of
 
 UNITS = ("window", "minute", "hour", "day", "week", "month", "year")
 """Spans of time to group by. A week begins on Monday."""

@@ -48,8 +48,10 @@ class ExactSum:
 
     def step(self, value: Stored) -> None:
         """Add a value."""
-        if value is not None:
-            self._sum = _number(value) if self._sum is None else add(self._sum, _number(value))
+        if type(value) is str:
+            self._sum = Decimal(value) if self._sum is None else EXACT.add(self._sum, Decimal(value))
+        elif type(value) is int:
+            self._sum = value if self._sum is None else add(self._sum, value)
 
     def finalize(self) -> Stored:
         """Return the sum."""

@@ -30,15 +30,15 @@ from sqlalchemy import (
 )
 
 from surecount.engine.reasons import RejectedError
+from surecount.outputs.measures import KINDS, PARTIAL_MEASURES
+from surecount.outputs.values import number, shown_text
 from surecount.view.entries import ADJUSTMENT, REASON
 from surecount.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, span_start
 from surecount.view.measure_columns import Columns, marks_in, members, selected
-from surecount.view.measures import PARTIAL_MEASURES
 from surecount.view.queries import BadQueryError, Query, not_mergeable
 from surecount.view.records import UnreadableError, amount, int64, moment, shown_key
 from surecount.view.spans import Run, leaves_span
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Exact, Moment
-from surecount.view.values import number, shown_text
 
 __all__ = ["Selection", "around", "corrections_of", "needs_runs", "number", "rows_of", "starts_of"]
 
@@ -99,23 +99,23 @@ class Selection:
 
 def _average_changes(query: Query, values: dict[str, Any]) -> dict[str, Any]:
     """An adjustment has the differences of an average's sum and count. Their quotient would mean nothing."""
-    fields = [one.field for one in query.aggregate.others if one.kind == "avg"]
-    changes = {
-        field.name: {"sum": number(values[f"avg_sum.{field.name}"], field), "count": int(count)}
-        for field in fields
-        if (count := values[f"avg_count.{field.name}"]) is not None
-    }
-    nothing = dict.fromkeys(field.name for field in fields)
-    return {"avg": nothing, "avg_of": nothing | changes} if fields else {}
+    members: dict[str, Any] = {}
+    for measure in (one for one in query.aggregate.others if KINDS[one.kind].ratio):
+        field = measure.field
+        total, count = (values[f"{role}.{field.name}"] for role in KINDS[measure.kind].ratio)
+        change = None if count is None else {"sum": number(total, field), "count": int(count)}
+        members.setdefault(measure.kind, {})[field.name] = None
+        members.setdefault(f"{measure.kind}_of", {})[field.name] = change
+    return members
 
 
 def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, runs: Sequence[Run] = ()) -> Selection:
     """Select the rows of a question from the windows of an aggregate. ``runs`` has its spans, if :func:`needs_runs`."""
     groups, numbers = _parts(query, table, entry, runs)
     columns = groups | numbers
-    if query.order and query.order.startswith("avg."):
-        field = query.order.removeprefix("avg.")
-        columns[query.order] = average(numbers[f"avg_sum.{field}"], numbers[f"avg_count.{field}"])
+    kind, _, field = (query.order or "").partition(".")
+    if kind in KINDS and (ratio := KINDS[kind].ratio):
+        columns[f"{kind}.{field}"] = average(*(numbers[f"{role}.{field}"] for role in ratio))
     if query.is_grouped and not query.is_order_mergeable:
         columns[_MOST_MERGED] = func.max(func.count()).over()
     order = tuple(dict.fromkeys([query.order, *groups] if query.order else groups))

@@ -18,9 +18,9 @@ from sqlalchemy import BigInteger, Boolean, Column, Index, Integer, MetaData, Nu
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.engine import Dialect
 
+from surecount.outputs.measures import ROLES, Holds, is_mergeable
 from surecount.view.entries import COUNT, END, LATE, LATE_BY, START, Entry, fitting, names_of, new_entry
 from surecount.view.key_types import BY_CLASS, POSTGRES
-from surecount.view.measures import ROLES, Holds, is_mergeable
 from surecount.view.records import Amount, format_ms
 
 __all__ = [
@@ -123,6 +123,7 @@ class Tables:
             Column("topic_id", Text, comment="Kafka's id of the topic; a recreated topic has another one"),
             Column("complete_ms", BigInteger, comment="all that was committed by this time is here; ms since 1970"),
             Column("closed_until", Moment, comment="the latest end of a window that was read"),
+            Column("rounded_until", BigInteger, comment="float sums before this offset were read as rounded decimals"),
             comment="How far the topics are read. They change in the same transaction as the other tables",
         )
         self.entries = self._table(

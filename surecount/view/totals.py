@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from typing import Any
 
 from surecount.engine.spec import Aggregate
+from surecount.outputs.measures import KINDS, LOWER_BOUND, ROLES, UNSETTLED
+from surecount.outputs.values import number
 from surecount.view.adjusted import Adjusted, Correction, Output, total_of
-from surecount.view.measures import KINDS, LOWER_BOUND, UNSETTLED, unsettled_of
 from surecount.view.records import Total
-from surecount.view.values import number
 
 __all__ = ["measures_of", "merged_outputs", "total_of"]
 
@@ -29,11 +29,11 @@ def measures_of(aggregate: Aggregate, total: Total) -> dict[str, Any]:
     row: dict[str, Any] = {"sum": {field.name: number(total.sums.get(field.name), field) for field in aggregate.sums}}
     for measure in aggregate.others:
         kind, field = KINDS[measure.kind], measure.field
-        roles = (kind.needs(field)[0] if role == "latest" else role for role in kind.shown_roles)
+        roles = (role if role in ROLES else kind.needs(field)[0] for role in kind.shown_roles)
         for member, value in kind.shown(field, *(total.parts.get((role, field.name)) for role in roles)).items():
             row.setdefault(member, {})[field.name] = value
-    for measure in aggregate.others:
-        if total.parts.get((unsettled_of(measure.kind), measure.field.name)):
-            row.setdefault(UNSETTLED, {}).setdefault(measure.kind, []).append(measure.field.name)
-    bounds = [name for name in row.get("distinct", ()) if total.parts.get((LOWER_BOUND, name))]
-    return row | {LOWER_BOUND: {"distinct": bounds}} if bounds else row
+    for mark in (UNSETTLED, LOWER_BOUND):
+        marked = total.marked(mark)
+        for measure in (one for one in aggregate.others if (one.kind, one.field.name) in marked):
+            row.setdefault(mark, {}).setdefault(measure.kind, []).append(measure.field.name)
+    return row

@@ -13,8 +13,8 @@ from surecount.config.describe import window_text
 from surecount.engine import window_bounds
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, Aggregate, Window
 from surecount.engine.zone_clock import clock_of
+from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import UNITS, span_window
-from surecount.view.values import format_ms, ms_of
 
 _LAST_MS = 253_402_300_799_999
 """The end of the year 9999."""

@@ -19,13 +19,13 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 import surecount as sc
-from surecount.amend.merging import Output, merge
 from surecount.amend.void import Voiding
 from surecount.amend.void_request import request
 from surecount.engine.times import to_rfc3339
 from surecount.history.ledger import history
 from surecount.journal.reading import read_journal
 from surecount.kafka import clients
+from surecount.outputs.merging import Output, merge
 from surecount.waiting import wait_until
 from tests.support.commands import run_for
 from tests.support.pipelines import Running, read_committed

@@ -8,9 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from surecount.amend import merging
 from surecount.amend.adjustments import Adjustments, difference
-from surecount.amend.merging import Total
 from surecount.amend.totals import Cell
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
@@ -27,6 +25,9 @@ from surecount.journal.entries import Close, Entry, Origin, Span, Taken, positio
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError
 from surecount.kafka.reader import Ranges
+from surecount.outputs import merging
+from surecount.outputs.measures import ADDITIVE
+from surecount.outputs.totals import Total
 from surecount.periods.shapes import shape_of
 from tests.support.audited_logs import LoggedJob
 from tests.support.metered_topics import FIELDS, Measures, Record
@@ -231,7 +232,7 @@ class JournaledJob(LoggedJob):
         for window in windows:
             new, was = self._total(self._counting(window)), old.get(window)
             if not (was and was.total.members() == new.members()):
-                adjustments.add(cell_of(window), difference(new, was.added if was else Total()), total=new)
+                adjustments.add(cell_of(window), difference(new, was.added if was else Total(0, 0, {})), total=new)
 
     def void(self, *ids: str, marks: bool = True) -> None:
         """Void events, settle windows, and take out slipped copies. A wrong void ``marks`` nothing as unsettled."""
@@ -260,7 +261,7 @@ class JournaledJob(LoggedJob):
         if window[0] < self.closed_until:
             adjustments.add(cell_of(window), change, total=rest)
         else:
-            changed = [n for n, v in rest.values.items() if n[0] not in merging.ADDITIVE and v != before.values[n]]
+            changed = [n for n, v in rest.values.items() if n[0] not in ADDITIVE and v != before.values[n]]
             adjustments.add(cell_of(window), change, is_open=True, unsettled=changed * marks)
 
     def close(self, name: str, first: int, end: int) -> None:

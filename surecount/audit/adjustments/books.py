@@ -12,7 +12,7 @@ from surecount.audit.adjustments.proof import Proof, prove
 from surecount.audit.adjustments.tally import Tally
 from surecount.audit.books.differences import Sums
 from surecount.audit.books.report import Books, Report
-from surecount.audit.measures.sums import sum_of
+from surecount.audit.measures import measures_of
 from surecount.audit.records import exact
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.recount import Recount
@@ -83,7 +83,7 @@ def _moved(books: Books, plan: AggregatePlan, moves: Counter[str], adjusted: Tal
 
 def _plus(plan: AggregatePlan, sums: Sums, adjusted: Tally) -> Sums:
     added = {}
-    for measure in (sum_of(one.field) for one in plan.measures if one.kind == "sum"):
+    for measure in (one for one in measures_of(plan) if one.is_in_books):
         name = measure.field.name
         number = measure.read(sums.get(name)) or 0
         number = exact.float_units(number) if measure.field.type == "float" else int(number)

@@ -1,4 +1,4 @@
-"""What the outputs of one key and window amount to at some positions. Pure."""
+"""What the outputs of one key and window amount to at some positions: the audit's only merge of them. Pure."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple
 
 from surecount.audit.adjustments.outputs import Adjustment, Shape, Stated, parse
 from surecount.audit.adjustments.tally import ADDITIVE, Name, Tally
+from surecount.audit.measures import CLASSES
 
 Topic = Literal["results", "corrections"]
 AsOf = Mapping[str, Sequence[int]]
@@ -51,12 +52,14 @@ class Merged(NamedTuple):
     - ``added``: the count, sums and averages of a consumer that only adds up
     - ``late``: the part of the count from the corrections topic
     - ``is_open``: all are adjustments of a window that may be open
+    - ``is_shown``: it is in answers, as it has a count, and more than adjustments without a total
     """
 
     answer: Stated
     added: Tally
     late: int
     is_open: bool
+    is_shown: bool = True
 
 
 def merged(outputs: Sequence[Output], horizon_ms: int) -> Merged:
@@ -77,20 +80,32 @@ def merged(outputs: Sequence[Output], horizon_ms: int) -> Merged:
             unsettled |= adjustment.unsettled
         else:
             is_judged = newest is not None and output.topic == "corrections"  # the total tells what is partial
-            parts.append(output.stated._replace(is_partial=False) if is_judged else output.stated)
+            parts.append(
+                output.stated._replace(is_partial=False, partial_measures=frozenset()) if is_judged else output.stated
+            )
             if newest and not output.stated.lower_bound and output.late_by_ms <= horizon_ms:
-                unsettled.update(name for name in output.stated.has if name[0] == "distinct")
+                unsettled.update(name for name in output.stated.has if CLASSES[name[0]].needs_sets)
+    answer = together(parts)
+    for change in changes:
+        answer.tally.add(change.tally)
+    answer.tally.errors = dict(added.errors)
+    late = sum(output.stated.tally.count for output in outputs if output.topic == "corrections")
+    is_open = all(one.adjustment and one.adjustment.is_open for one in outputs)
+    answer = answer._replace(unsettled=answer.unsettled | unsettled)
+    return Merged(answer, added, late, is_open, bool(parts and answer.tally.count))
+
+
+def together(parts: Sequence[Stated]) -> Stated:
+    """Merge results, corrections and totals. The outcome has the measures of all those that have records."""
     total = Tally()
-    for part in (*parts, *changes):
+    for part in parts:
         total.add(part.tally)
-    total.errors = dict(added.errors)
     with_records = [part.has for part in parts if part.tally.count] or [part.has for part in parts]
-    answer = Stated(
+    return Stated(
         total,
         frozenset.intersection(*with_records) if with_records else frozenset(),
         frozenset().union(*(part.lower_bound for part in parts)),
-        frozenset(unsettled).union(*(part.unsettled for part in parts)),
+        frozenset().union(*(part.unsettled for part in parts)),
         any(part.is_partial for part in parts),
+        frozenset().union(*(part.partial_measures for part in parts)),
     )
-    late = sum(output.stated.tally.count for output in outputs if output.topic == "corrections")
-    return Merged(answer, added, late, all(one.adjustment and one.adjustment.is_open for one in outputs))

@@ -8,18 +8,18 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from surecount.audit.adjustments.tally import ADDITIVE, Name, Tally, fields_of
-from surecount.audit.measures import KINDS
-from surecount.audit.measures.sums import sum_of
-from surecount.audit.outputs.results import KEY_FORMATS, MalformedError, load, window_start
-from surecount.audit.records import exact
+from surecount.audit.measures import KINDS, Measure
+from surecount.audit.measures.base import REMAINDER
+from surecount.audit.outputs.results import KEY_FORMATS, MalformedError, check_remainder, load, window_start
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.windows import windows_of
+from surecount.engine.spec import Field
 
 Window = tuple[str, tuple[str, ...], int, int, Key]
 """A key and window: the aggregate, the names of its key fields, start and end in ms, and the key."""
 
 _HEAD = ["aggregate", "key", "start", "end", "count", "sum"]
-_MEASURES = ["sum", "min", "max", "avg", "latest", "latest_time", "distinct"]
+_MEASURES = [member.name for measure in KINDS.values() for member in measure(Field("", "any")).members]
 _MARKS = ["lower_bound", "partial", "partial_measures", "unsettled"]
 _OF_ADJUSTMENT = ["id", "reason", "open", "unsettled", "total", "as_of"]
 _NONE: frozenset[Name] = frozenset()
@@ -33,6 +33,7 @@ class Stated(NamedTuple):
     lower_bound: frozenset[Name] = _NONE
     unsettled: frozenset[Name] = _NONE
     is_partial: bool = False
+    partial_measures: frozenset[Name] = _NONE
 
     @property
     def is_marked(self) -> bool:
@@ -52,62 +53,50 @@ class Adjustment:
     as_of: Mapping[str, list[int]]
 
 
-class Shape:
-    """Reads the outputs of one aggregate. Its methods raise MalformedError."""
+class Untyped:
+    """Reads outputs without knowing their aggregate, as a view does. Its methods raise MalformedError."""
 
-    def __init__(self, plan: AggregatePlan) -> None:
-        self.plan, self.fields = plan, fields_of(plan.measures)
-        self.key_names = tuple(field.path for field in plan.keys)
-        self._measures = {name: KINDS[name[0]](field) for name, field in self.fields.items()}
-        self._sums = {name: sum_of(field) for name, field in self.fields.items() if name[0] in ADDITIVE}
+    def _measure(self, name: Name) -> Measure | None:
+        return _of_any_type(name)
 
     def stated(self, members: Mapping[str, Any], *, is_strict: bool = False, is_change: bool = False) -> Stated:
         """Read the members from ``count`` on. Unless it ``is_strict``, it lacks the measures that cannot be read."""
         if type(count := members.get("count")) is not int:
             raise MalformedError(f"its count is {count!r}")
-        tally, has = Tally(count), []
-        for kind in KINDS:
-            if not isinstance(values := members.get(kind, {}), dict):
+        tally, has = Tally(count, {}, {}), []
+        for kind in filter(members.__contains__, KINDS):
+            if not isinstance(values := members[kind], dict):
                 raise MalformedError(f"its {kind} is {values!r}")
-            for field, value in values.items():
+            for field, written in values.items():
                 if self._put(tally, (kind, field), members, is_change=is_change):
                     has.append((kind, field))
                 elif is_strict:
-                    raise MalformedError(f"its {kind} of {field} is {value!r}, which the aggregate cannot have")
-        marks = _names(members.get("lower_bound")), _names(members.get("unsettled")), "partial" in members
-        return Stated(tally, frozenset(has), *marks)
+                    raise MalformedError(f"its {kind} of {field} is {written!r}, which the aggregate cannot have")
+        if members.keys().isdisjoint(_MARKS):
+            return Stated(tally, frozenset(has))
+        lower_bound, unsettled, partial = map(
+            _names, map(members.get, ("lower_bound", "unsettled", "partial_measures"))
+        )
+        return Stated(tally, frozenset(has), lower_bound, unsettled, "partial" in members, partial)
 
     def _put(self, tally: Tally, name: Name, members: Mapping[str, Any], *, is_change: bool) -> bool:
-        if (measure := self._measures.get(name)) is None:
+        try:
+            if (
+                not (measure := self._measure(name))
+                or (value := measure.read_from(members, is_change=is_change)) is None
+            ):
+                return False
+        except (KeyError, TypeError, AttributeError):
             return False
-        kind, field = name
-        written = members[kind][field]
-        if kind == "avg" and is_change:
-            is_pair = isinstance(written, dict) and [*written] == ["sum", "count"] and type(written["count"]) is int
-            total = self._sums[name].read(written["sum"]) if is_pair else None
-            value: Any = None if total is None else (total, written["count"])
-        elif kind == "latest":
-            times = members.get("latest_time")
-            value = measure.read(written, times[field]) if isinstance(times, dict) and field in times else None
-        else:
-            value = measure.read(written)
-        if value is None:
-            return False
-        if kind in ADDITIVE:
-            number, count = value if kind == "avg" else (value, 0)
-            if measure.field.type == "float":
-                number, tally.errors[name] = exact.float_units(number), exact.rounding(number or 0.0)
-            tally.values[name] = number, count
-        elif value:
-            tally.values[name] = value if kind == "distinct" else value[::-1] if kind == "latest" else value[0]
+        value, error = measure.tally(value)
+        if value is not None:
+            tally.values[name] = value
+        if error:
+            tally.errors[name] = error
         return True
 
-    def adjustment(self, members: Mapping[str, Any]) -> Adjustment:
-        """Read the member ``adjustment``, and check that the others are those of an adjustment."""
-        names = [*_HEAD, *(["avg"] if "avg" in members else []), "late_by_ms", "adjustment"]
-        if [*members] != names or members["late_by_ms"] != 0:
-            raise MalformedError(f"it has the fields {[*members]} instead of {names}, or late_by_ms is not 0")
-        said = _in_order(members["adjustment"], _OF_ADJUSTMENT, "adjustment")
+    def about(self, said: Mapping[str, Any]) -> Adjustment:
+        """Read the member ``adjustment``."""
         entry, reason, as_of = said.get("id"), said.get("reason"), said.get("as_of", {})
         if not (isinstance(entry, str) and isinstance(reason, str)) or said.get("open", True) is not True:
             raise MalformedError("its id, reason or open has the wrong type")
@@ -115,14 +104,44 @@ class Shape:
         if not (number.isascii() and number.isdigit() and len(number) < 19):
             raise MalformedError(f"its id is {entry!r}")
         total = None
-        if "total" in said or "as_of" in said:
-            rows = _in_order(as_of, ["results", "corrections"], "as_of").values()
-            if len(rows) != 2 or not all(isinstance(row, list) and {*map(type, row)} <= {int} for row in rows):
+        if "total" in said:
+            rows = [as_of.get("results"), as_of.get("corrections")]
+            if not all(isinstance(row, list) and {*map(type, row)} <= {int} for row in rows):
                 raise MalformedError(f"its as_of is {as_of!r}")
-            total = self.stated(_in_order(said.get("total"), ["count", *_MEASURES, *_MARKS], "total"), is_strict=True)
-            if "unsettled" in said or total.tally.count < 0:
-                raise MalformedError("its total has a negative count, or `unsettled` is outside of it")
+            total = self.stated(said["total"], is_strict=True)
         return Adjustment(entry, int(number), reason, "open" in said, _names(said.get("unsettled")), total, as_of)
+
+
+@lru_cache(maxsize=4096)
+def _of_any_type(name: Name) -> Measure:
+    return KINDS[name[0]](Field(name[1], "any"))
+
+
+class Shape(Untyped):
+    """Reads the outputs of one aggregate."""
+
+    def __init__(self, plan: AggregatePlan) -> None:
+        self.plan, self.fields = plan, fields_of(plan.measures)
+        self.key_names = tuple(field.path for field in plan.keys)
+        self._measures = {name: KINDS[name[0]](field) for name, field in self.fields.items()}
+
+    def _measure(self, name: Name) -> Measure | None:
+        return self._measures.get(name)
+
+    def adjustment(self, members: Mapping[str, Any]) -> Adjustment:
+        """Read the member ``adjustment``, and check that the others are those of an adjustment."""
+        differences = (name for name in (*ADDITIVE, REMAINDER) if name in members and name not in _HEAD)
+        names = [*_HEAD, *differences, "late_by_ms", "adjustment"]
+        if [*members] != names or members["late_by_ms"] != 0:
+            raise MalformedError(f"it has the fields {[*members]} instead of {names}, or late_by_ms is not 0")
+        check_remainder(members)
+        said = _in_order(members["adjustment"], _OF_ADJUSTMENT, "adjustment")
+        if "total" in said or "as_of" in said:
+            _in_order(said.get("as_of", {}), ["results", "corrections"], "as_of")
+            check_remainder(_in_order(said.get("total"), ["count", *_MEASURES, REMAINDER, *_MARKS], "total"))
+        if (adjustment := self.about(said)).total and ("unsettled" in said or adjustment.total.tally.count < 0):
+            raise MalformedError("its total has a negative count, or `unsettled` is outside of it")
+        return adjustment
 
 
 class Shapes:
@@ -179,4 +198,6 @@ def _names(mark: Any) -> frozenset[Name]:
     lists = mark.values() if isinstance(mark, dict) else [None]
     if not all(isinstance(fields, list) and {*map(type, fields)} == {str} for fields in lists):
         raise MalformedError(f"it has the mark {mark!r}")
+    if not mark.keys() <= KINDS.keys():
+        raise MalformedError(f"its mark {mark!r} names an unknown measure")
     return frozenset((kind, field) for kind, fields in mark.items() for field in fields)

@@ -54,7 +54,7 @@ def judge_period(context: Context, entry: Close, window: Window, sheet: Sheet, o
         return
     as_of = context.as_of(entry.positions)
     whole = context.merged([one for one in outputs if one.is_before(as_of)])
-    expected = int(is_frozen and not whole.is_open and whole.answer.tally.count != 0)
+    expected = int(is_frozen and whole.is_shown)
     wrong: Wrong | None = None
     if len(rows) != expected:
         wrong = f"the statement of {entry.name} has {len(rows)} rows for it instead of {expected}", ()

@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from surecount.audit.books.differences import Mismatch
-from surecount.audit.records import exact
-from surecount.audit.records.times import format_rfc3339
-from surecount.audit.records.values import type_of
+from surecount.audit.measures import CLASSES
 
 if TYPE_CHECKING:
     from surecount.engine.spec import Field, Measure
@@ -19,7 +17,7 @@ Name = tuple[str, str]
 Fields = Mapping[Name, "Field"]
 """The measures of an aggregate, in the order of results."""
 
-ADDITIVE = ("sum", "avg")
+ADDITIVE = tuple(kind for kind, measure in CLASSES.items() if measure.is_additive)
 
 
 def fields_of(measures: Iterable[Measure]) -> dict[Name, Field]:
@@ -29,11 +27,7 @@ def fields_of(measures: Iterable[Measure]) -> dict[Name, Field]:
 
 @dataclass(slots=True)
 class Tally:
-    """Some records, or some outputs. A measure without a value is not in ``values``, which has by kind:
-
-    - ``sum``, ``avg``: the sum as in ``exact``, and the number of values (0 for a sum)
-    - ``min``, ``max``: the value. ``latest``: its time, and the value.
-    - ``distinct``: the set of the values of records, or the number that outputs have
+    """Some records, or some outputs. A measure without a value is not in ``values``; its class describes one.
 
     ``errors`` has twice the rounding error that each sum of doubles may have.
     """
@@ -49,31 +43,16 @@ class Tally:
         """Count some rows. ``columns`` has the values for each of ``fields``."""
         tally = cls(len(rows))
         for (name, of), column in zip(fields.items(), columns, strict=True):
-            if not (values := [value for row in rows if (value := column[row]) is not None]):
-                continue
-            if (kind := name[0]) in ADDITIVE:
-                total = sum(map(exact.float_units, values)) if of.type == "float" else sum(values)
-                tally.values[name] = total, len(values) * (kind == "avg")
-            elif kind == "latest":
-                tally.values[name] = max((times[row], column[row]) for row in rows if column[row] is not None)
-            else:
-                tally.values[name] = {*values} if kind == "distinct" else (min if kind == "min" else max)(values)
+            if timed := [(times[row], value) for row in rows if (value := column[row]) is not None]:
+                tally.values[name] = CLASSES[name[0]].tally_of_records(of, timed)
         return tally
 
     def add(self, other: Tally) -> None:
         """Merge another one into this one. Sets may be shared afterwards."""
         self.count += other.count
         for name, theirs in other.values.items():
-            if (ours := self.values.get(name)) is None:
-                self.values[name] = theirs
-            elif (kind := name[0]) in ADDITIVE:
-                self.values[name] = ours[0] + theirs[0], ours[1] + theirs[1]
-            elif isinstance(ours, set):
-                ours |= theirs
-            else:
-                self.values[name] = (
-                    ours + theirs if kind == "distinct" else (min if kind == "min" else max)(ours, theirs)
-                )
+            plus, ours = CLASSES[name[0]].plus, self.values.get(name)
+            self.values[name] = theirs if ours is None else plus(ours, theirs)
         self.allow_for(other)
 
     def allow_for(self, other: Tally) -> None:
@@ -88,10 +67,7 @@ class Tally:
 
     def value(self, name: Name) -> Any:
         """The value of a measure as outputs would have it, but exact."""
-        value = self.values.get(name)
-        if name[0] == "distinct":
-            return len(value) if isinstance(value, set) else value or 0
-        return value or (0, 0) if name[0] in ADDITIVE else value
+        return CLASSES[name[0]].as_output(self.values.get(name))
 
     def agrees(self, other: Tally, name: Name) -> bool:
         """Whether both have the same value, as far as rounding lets them."""
@@ -103,15 +79,7 @@ class Tally:
 
     def shown(self, name: Name, of: Field) -> Any:
         """The value of a measure for people."""
-        kind, value = name[0], self.value(name)
-        if kind in ADDITIVE:
-            total = type_of(of).shown(value[0])
-            return total if kind == "sum" else {"sum": total, "count": value[1]}
-        if value is None or kind == "distinct":
-            return value
-        plain = value[1] if kind == "latest" else value
-        plain = exact.decimal_text(plain, of.scale) if of.type == "decimal" else plain
-        return {"value": plain, "time": format_rfc3339(value[0])} if kind == "latest" else plain
+        return CLASSES[name[0]].for_people(of, self.value(name))
 
 
 def mismatches(expected: Tally, found: Tally, fields: Fields, names: Iterable[Name]) -> Iterator[Mismatch]:

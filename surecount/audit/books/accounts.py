@@ -203,7 +203,7 @@ def _span(account: Account) -> Span | None:
 def amount_of(plan: AggregatePlan, total: Total) -> Amount:
     """A total as outputs would have it."""
     pairs = zip(measures_of(plan), total.sums, strict=True)
-    return Amount(total.count, {one.field.name: one.shown(value) for one, value in pairs if one.kind == "sum"})
+    return Amount(total.count, {one.field.name: one.shown(value) for one, value in pairs if one.is_in_books})
 
 
 def name_window(plan: AggregatePlan, start: int, key: Key) -> dict[str, Any]:

@@ -20,7 +20,7 @@ import pyarrow.json
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import SHORT_INT, Columns, ints
-from surecount.audit.measures.base import mask
+from surecount.audit.measures.base import REMAINDER, mask
 from surecount.audit.measures.extremes import TIME, times_of
 from surecount.audit.outputs.layouts import Layout, layouts_of
 from surecount.audit.outputs.results import (
@@ -39,6 +39,8 @@ MAX_COUNT = 1 << 50
 """Larger counts are wrong, and cut off, so that their sum does not wrap."""
 _FEW = 50
 """Fewer outputs are read one by one: that is faster than compiling a regular expression."""
+_DOUBLE = r"-?(?:0|[1-9][0-9]{0,17})(?:\.[0-9]{1,24}|(?:\.[0-9]{1,24})?e[+-]?[0-9]{1,3})"
+_EMPTY_REMAINDER = rf'"{REMAINDER}":.*\{{\}}'
 _NAME = r'\A\{"aggregate":"(?P<name>[^"]*)"'
 
 
@@ -160,6 +162,8 @@ class WindowReader:
             own = texts if len(rows) == len(values) else [column.take(rows) for column in texts]
             for index, layout, patterns in self._by_name.get(name, ()):
                 is_usual = repeats_key[rows] & (outputs.aggregates[rows] < 0)
+                if layout.remainders:
+                    is_usual &= ~mask(pc.match_substring_regex(own[1], _EMPTY_REMAINDER))
                 for column, pattern in zip(own, patterns, strict=True):
                     is_usual &= mask(pc.match_substring_regex(column, pattern))
                 if len(numbers := rows[is_usual]):
@@ -170,10 +174,11 @@ class WindowReader:
     def _usual(self, index: int, layout: Layout, numbers: Ints, table: Mapping[str, pa.Array]) -> OutputGroup:
         plan = self._plans[index]
         windows, starts = windows_of(plan), times_of(table["start"])
-        measures = {
-            at: measure.of_written(*(table[member.name].field(measure.field.name) for member in measure.members))
-            for at, measure in layout.measures.items()
-        }
+        measures = {}
+        for at, measure in layout.measures.items():
+            name = measure.field.name
+            lists = [table[REMAINDER].field(measure.kind).field(name)] if measure.has_remainder else []
+            measures[at] = measure.of_written(*(table[member.name].field(name) for member in measure.members), *lists)
         rows = Rows(
             starts,
             [table["key"].field(at).cast(type_of(key).arrow) for at, key in enumerate(plan.keys)],
@@ -192,14 +197,23 @@ class WindowReader:
         rest = [("end", TIME), ("count", "[1-9][0-9]{0,17}")]
         for name, members in layout.members.items():
             rest.append((name, _object((path, member.pattern) for path, member in members.items())))
-        late = [("late_by_ms", SHORT_INT)] if self._are_late else []
-        return rf"\A{_object(identity)}\z", rf"\A{_object([*identity, *rest, *late])}\z"
+        lists = {
+            kind: _some((name, rf"\[{_DOUBLE}(?:,{_DOUBLE})*\]") for name in names)
+            for kind, names in layout.remainders.items()
+        }
+        remainder = rf'(?:,"{REMAINDER}":{_some(lists.items())})?' if lists else ""
+        late = f',"late_by_ms":{SHORT_INT}' if self._are_late else ""
+        value = _object([*identity, *rest]).removesuffix(r"\}")
+        return rf"\A{_object(identity)}\z", rf"\A{value}{remainder}{late}\}}\z"
 
     def _parse(self, index: int, layout: Layout, lines: bytes) -> dict[str, pa.Array]:
         key = pa.struct([(key.path, KEY_FORMATS[key.type].arrow) for key in self._plans[index].keys])
         types = {"key": key, "start": pa.string(), "end": pa.string(), "count": pa.int64()}
         for name, members in layout.members.items():
             types[name] = pa.struct([(path, member.arrow) for path, member in members.items()])
+        if layout.remainders:
+            lists = {kind: dict.fromkeys(names, pa.list_(pa.float64())) for kind, names in layout.remainders.items()}
+            types[REMAINDER] = pa.struct({kind: pa.struct(fields) for kind, fields in lists.items()})
         schema = pa.schema({**types, "late_by_ms": pa.int64()})
         table = pyarrow.json.read_json(
             pa.BufferReader(lines),
@@ -229,3 +243,9 @@ def _literal(text: str) -> str:
 
 def _object(members: Iterable[tuple[str, str]]) -> str:
     return r"\{" + ",".join(f"{_literal(name)}:{pattern}" for name, pattern in members) + r"\}"
+
+
+def _some(members: Iterable[tuple[str, str]]) -> str:
+    """An object with some of the members, in their order. The parser refuses a wrong comma."""
+    named = [f"{_literal(name)}:{pattern}" for name, pattern in members]
+    return r"\{" + "".join(f"(?:,?{member})?" for member in named) + r"\}"

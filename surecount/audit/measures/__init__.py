@@ -1,6 +1,6 @@
 """What an aggregate computes for each key and window besides the count. No other module of the audit knows how.
 
-A new measure is a subclass of :class:`Measure`, and an entry in ``KINDS``.
+A new measure is a subclass of :class:`Measure`, and an entry in ``CLASSES``.
 """
 
 from __future__ import annotations
@@ -18,16 +18,11 @@ if TYPE_CHECKING:
     from surecount.audit.records.plans import AggregatePlan
     from surecount.engine.spec import Field
 
-__all__ = ["KINDS", "SHORT_INT", "Columns", "Marks", "Measure", "Sum", "ints", "measures_of"]
+__all__ = ["CLASSES", "KINDS", "SHORT_INT", "Columns", "Marks", "Measure", "Sum", "ints", "measures_of"]
 
-KINDS: Mapping[str, Callable[[Field], Measure]] = {
-    "sum": sum_of,
-    "min": Min,
-    "max": Max,
-    "avg": Average,
-    "latest": Latest,
-    "distinct": Distinct,
-}
+CLASSES: Mapping[str, type[Measure]] = {one.kind: one for one in (Sum, Min, Max, Average, Latest, Distinct)}
+KINDS: Mapping[str, Callable[[Field], Measure]] = {**CLASSES, Sum.kind: sum_of}
+"""What makes the measure of a field, in the order of results."""
 
 
 def measures_of(plan: AggregatePlan) -> list[Measure]:

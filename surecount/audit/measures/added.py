@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -30,7 +30,8 @@ class Added(Measure):
         super().__init__(inner.field)
         self._inner = inner
         self.kind, self.members, self.described = inner.kind, inner.members, inner.described
-        self.needs_sets = inner.needs_sets
+        self.needs_sets, self.has_remainder = inner.needs_sets, inner.has_remainder
+        self.is_in_books = inner.is_in_books
 
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:
         return {**self._inner.of_records(values, times), _SINCE: np.ones(len(values), np.int64)}
@@ -43,6 +44,9 @@ class Added(Measure):
 
     def read(self, *written: Any) -> Any:
         return self._inner.read(*written)
+
+    def read_from(self, output: Mapping[str, Any], *, is_change: bool = False) -> Any:
+        return self._inner.read_from(output, is_change=is_change)
 
     def of_outputs(self, values: Sequence[Any]) -> Columns:
         return self._inner.of_outputs(values)

@@ -2,6 +2,9 @@
 
 A measure turns records and outputs into columns. A table merges the columns of a window, those of its records apart
 from those of its outputs. Then the measure says whether both agree.
+
+The proofs of the journal and of a view merge single outputs. For these, a measure has a *tally*: a plain value, which
+its class describes. A field of the type ``any`` is read as a view does, by its spelling.
 """
 
 from __future__ import annotations
@@ -23,6 +26,8 @@ if TYPE_CHECKING:
 Columns = Mapping[str, Any]
 """The columns of one measure by name, as numpy or Arrow arrays. A missing column and a null stand for no value."""
 
+REMAINDER = "remainder"
+"""The member of outputs with what rounding has left out of float sums."""
 SHORT_INT = "(?:0|-?[1-9][0-9]{0,17})"
 """A regular expression for integers that certainly fit into 64 bits."""
 
@@ -62,6 +67,9 @@ class Measure(ABC):
     - ``is_cancellable``: whether records and outputs that agree can be left out, without an effect on the verdict on
       the rest of their window. Not so for a rounded sum or a minimum.
     - ``needs_sets``: whether it remembers values until the horizon
+    - ``is_additive``: whether adjustments have its difference. ``has_remainder``: whether it has a sum of floats.
+    - ``is_in_books``: whether the books show its total
+    - ``presence``: the column of a view that is NULL if an output lacks the measure
 
     Parts of a window that agree each must agree as a whole. So leaving them out never hides a difference.
     """
@@ -71,6 +79,10 @@ class Measure(ABC):
     described: str
     is_cancellable = False
     needs_sets = False
+    is_additive = False
+    has_remainder = False
+    is_in_books = False
+    presence: str
 
     def __init__(self, field: Field) -> None:
         self.field = field
@@ -91,13 +103,54 @@ class Measure(ABC):
     def read(self, *written: Any) -> Any:
         """The value that an output has, from the parsed JSON of each member. None if it breaks the contract."""
 
+    def read_from(self, output: Mapping[str, Any], *, is_change: bool = False) -> Any:  # noqa: ARG002
+        """Like :meth:`read`, from a parsed output. An adjustment ``is_change``. Raises KeyError or TypeError."""
+        return self.read(*(output[member.name][self.field.name] for member in self.members))
+
+    def tally(self, value: Any) -> tuple[Any, int]:
+        """The tally of a value of :meth:`read`, or None; and twice the rounding error that it may have."""
+        return value, 0
+
+    @classmethod
+    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:
+        """The tally of one or more event times and values."""
+        raise NotImplementedError
+
+    @classmethod
+    def plus(cls, ours: Any, theirs: Any) -> Any:
+        """Merge two tallies. ``ours`` may be changed."""
+        raise NotImplementedError
+
+    @classmethod
+    def as_output(cls, tally: Any) -> Any:
+        """The tally that outputs would have. None stands for no values."""
+        return tally
+
+    @classmethod
+    def for_people(cls, field: Field, tally: Any) -> Any:  # noqa: ARG003
+        """Write what :meth:`as_output` gives."""
+        return tally
+
+    @classmethod
+    def cells(cls, name: str, tally: Any) -> dict[str, Any]:
+        """The columns of a view for a tally, as ``COLUMN.FIELD``. NULL is left out."""
+        return {f"{cls.kind}.{name}": tally}
+
+    @classmethod
+    def of_cells(cls, name: str, cells: Mapping[str, Any]) -> Any:
+        """The tally of some :meth:`cells`."""
+        return cells.get(f"{cls.kind}.{name}")
+
     @abstractmethod
     def of_outputs(self, values: Sequence[Any]) -> Columns:
         """A row for each output, from the values of :meth:`read`."""
 
     @abstractmethod
     def of_written(self, *columns: pa.Array) -> Columns:
-        """A row for each output, from members that match their patterns. Raises ValueError if one may be wrong."""
+        """A row for each output, from members that match their patterns, and then from the lists of a remainder.
+
+        Raises ValueError if one may be wrong.
+        """
 
     def marked(self, columns: Columns, marks: Marks) -> Columns:  # noqa: ARG002
         """The columns of some outputs, with what their marks say."""

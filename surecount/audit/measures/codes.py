@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -111,10 +112,17 @@ class _Floats(_Numbers):
         return struct.unpack(">d", (bits ^ (1 << 63 if bits >> 63 else (1 << 64) - 1)).to_bytes(8))[0]
 
 
+class _Any(Codes):
+    """Values as a view has them: a double is its shortest text."""
+
+    def read(self, written: Any) -> Any:
+        return Decimal(repr(written)) if type(written) is float else written
+
+
 def codes_of(field: Field) -> Codes:
     """The codes of a field's type."""
-    if field.type in ("string", "bool"):
-        return Codes() if field.type == "string" else _Bools()
+    if field.type in ("string", "bool", "any"):
+        return {"string": Codes, "bool": _Bools, "any": _Any}[field.type]()
     return _Floats(field) if field.type == "float" else _Ints(field)
 
 

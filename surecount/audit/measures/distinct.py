@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -63,9 +64,12 @@ class _Sides(NamedTuple):
 
 
 class Distinct(Measure):
-    """An exact distinct count, or a lower bound that is checked from both sides."""
+    """An exact distinct count, or a lower bound that is checked from both sides.
 
-    kind, described, needs_sets = "distinct", "a number of values", True
+    Its tally is the set of the values of records, or the number that outputs have.
+    """
+
+    kind, presence, described, needs_sets = "distinct", "distinct", "a number of values", True
     members = (Member(kind, "(?:0|[1-9][0-9]{0,14})", pa.int64()),)
 
     def __init__(self, field: Field) -> None:
@@ -86,6 +90,18 @@ class Distinct(Measure):
 
     def read(self, *written: Any) -> int | None:
         return written[0] if type(written[0]) is int and 0 <= written[0] < _MOST else None
+
+    @classmethod
+    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
+        return {value for _, value in timed}
+
+    @classmethod
+    def plus(cls, ours: Any, theirs: Any) -> Any:
+        return operator.ior(ours, theirs) if isinstance(ours, set) else ours + theirs
+
+    @classmethod
+    def as_output(cls, tally: Any) -> Any:
+        return len(tally) if isinstance(tally, set) else tally or 0
 
     def of_outputs(self, values: Sequence[Any]) -> Columns:
         return {"found": np.array(values, np.int64)}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,7 +14,8 @@ import pyarrow.compute as pc
 from surecount.audit.books.differences import Mismatch
 from surecount.audit.measures.base import Columns, Measure, Member, ints, mask
 from surecount.audit.measures.codes import CODE, codes_of, joined, of_times
-from surecount.audit.records.times import format_rfc3339, parse_rfc3339
+from surecount.audit.records.exact import decimal_text
+from surecount.audit.records.times import format_rfc3339, parse_rfc3339, stored_time
 from surecount.audit.records.wide_ints import Ints, Mask
 
 if TYPE_CHECKING:
@@ -20,6 +23,9 @@ if TYPE_CHECKING:
     from surecount.engine.spec import Field
 
 _BEST, _FAILED = "best", "failed"
+_READINGS = ("latest_text", "latest_number", "latest_bool")
+ORDERED = {0: "\x01\x01", 1: "\x01\x02"}
+"""How a view escapes texts."""
 _MILLISECONDS = r"(?:\.(?:[1-9][0-9]{2}|0[1-9][0-9]|00[1-9]))?"
 TIME = rf'"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]{_MILLISECONDS}Z"'
 """A regular expression for a time as outputs spell it."""
@@ -33,10 +39,11 @@ def times_of(texts: pa.Array) -> Ints:
 class Max(Measure):
     """The greatest value. The column ``best`` has its code, and ``failed`` that of records which the job failed on.
 
-    The value of an output is a tuple, with nothing in it for null.
+    The value of an output is a tuple, with nothing in it for null. Its tally is the value itself.
     """
 
-    kind, _merge, _beats = "max", "max", "greater"
+    kind, presence, _merge, _beats = "max", "has_max", "max", "greater"
+    _pick: Any = max
 
     def __init__(self, field: Field) -> None:
         super().__init__(field)
@@ -54,6 +61,25 @@ class Max(Measure):
         if written[0] is None:
             return ()
         return None if (value := self._codes.read(written[0])) is None else (value,)
+
+    def tally(self, value: Any) -> tuple[Any, int]:
+        return value[0] if value else None, 0
+
+    @classmethod
+    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
+        return cls._pick(value for _, value in timed)
+
+    @classmethod
+    def plus(cls, ours: Any, theirs: Any) -> Any:
+        return cls._pick(ours, theirs)
+
+    @classmethod
+    def for_people(cls, field: Field, tally: Any) -> Any:
+        return decimal_text(tally, field.scale) if field.type == "decimal" and tally is not None else tally
+
+    @classmethod
+    def cells(cls, name: str, tally: Any) -> dict[str, Any]:
+        return {f"{cls.presence}.{name}": True} | ({} if tally is None else {f"{cls.kind}.{name}": Decimal(tally)})
 
     def of_outputs(self, values: Sequence[Any]) -> Columns:
         times = np.array([value[1] if len(value) > 1 else 0 for value in values], np.int64)
@@ -97,13 +123,17 @@ class Max(Measure):
 class Min(Max):
     """The least value."""
 
-    kind, _merge, _beats = "min", "min", "less"
+    kind, presence, _merge, _beats, _pick = "min", "has_min", "min", "less", min
 
 
 class Latest(Max):
-    """The value with the greatest event time, and of those the greatest. Its code has the time in front."""
+    """The value with the greatest event time, and of those the greatest. Its code has the time in front.
 
-    kind = "latest"
+    Its tally is the time and the value. A record does not tell whether ``"9.50"`` is a string or a decimal, so a tally
+    of the type ``any`` has the time as a view has it, and the value in each of its columns.
+    """
+
+    kind, presence = "latest", "has_latest"
 
     def __init__(self, field: Field) -> None:
         super().__init__(field)
@@ -118,7 +148,41 @@ class Latest(Max):
         if not value:
             return value if text is None else None
         ms = parse_rfc3339(text) if isinstance(text, str) else None
-        return (*value, ms) if ms is not None and ms >= 0 and format_rfc3339(ms) == text else None
+        is_time = ms is not None and (self.field.type == "any" or (ms >= 0 and format_rfc3339(ms) == text))
+        return (*value, ms) if is_time else None
+
+    def tally(self, value: Any) -> tuple[Any, int]:
+        if not value or self.field.type != "any":
+            return value[::-1] or None, 0
+        written, time = value[0], stored_time(value[1])
+        if not isinstance(written, str):
+            return (time, None, None, written) if isinstance(written, bool) else (time, None, Decimal(written), None), 0
+        is_decimal = re.fullmatch(r"-?\d{1,80}(\.\d{1,80})?", written, re.ASCII)
+        return (time, written.translate(ORDERED), Decimal(written) if is_decimal else None, None), 0
+
+    @classmethod
+    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
+        return max(timed)
+
+    @classmethod
+    def plus(cls, ours: Any, theirs: Any) -> Any:
+        if ours[0] != theirs[0]:
+            return ours if ours[0] > theirs[0] else theirs
+        return tuple(max({*pair} - {None}, default=None) for pair in zip(ours, theirs, strict=True))
+
+    @classmethod
+    def for_people(cls, field: Field, tally: Any) -> Any:
+        return tally and {"value": Max.for_people(field, tally[1]), "time": format_rfc3339(tally[0])}
+
+    @classmethod
+    def cells(cls, name: str, tally: Any) -> dict[str, Any]:
+        columns = zip((cls.presence, "latest_time", *_READINGS), (True, *(tally or ())), strict=False)
+        return {f"{column}.{name}": cell for column, cell in columns if cell is not None}
+
+    @classmethod
+    def of_cells(cls, name: str, cells: Mapping[str, Any]) -> Any:
+        time = cells.get(f"latest_time.{name}")
+        return time and (time, *[cells.get(f"{column}.{name}") for column in _READINGS])
 
     def of_written(self, *columns: pa.Array) -> Columns:
         values, texts = columns

@@ -24,6 +24,10 @@ class Layout:
                 self.members.setdefault(member.name, {})[measure.field.name] = member
         self.names = [(name, [*fields]) for name, fields in self.members.items()]
         """The names of the members and of their fields."""
+        self.remainders: dict[str, list[str]] = {}
+        """The fields that may have a remainder, by kind."""
+        for measure in (one for one in measures.values() if one.has_remainder):
+            self.remainders.setdefault(measure.kind, []).append(measure.field.name)
 
     def indexes(self, mark: Any) -> tuple[int, ...] | None:
         """The measures that a mark such as ``{"max":["f"]}`` names. None if it has others, or another order."""

@@ -10,6 +10,7 @@ from confluent_kafka import Message
 from surecount.audit.follow.output_columns import OutputGroup
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import Marks, measures_of
+from surecount.audit.measures.sums import exactly
 from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
@@ -26,11 +27,15 @@ class MarkRules:
         self._horizons = np.array([[version.pipeline.source.horizon] for version in versions])
         starts = [version.started_ms for version in versions[1:]]
         self._from = np.array([[NEVER], *([NEVER if ms is None else ms - MAX_CLOCK_SKEW_MS] for ms in starts)])
+        self._exact_from = versions[-1].exact_from_ms
         self._until = np.array([*([FOREVER if ms is None else ms + MAX_CLOCK_SKEW_MS] for ms in starts), [FOREVER]])
 
     def check(self, written: OutputGroup, messages: Sequence[Message], wrong: dict[int, str]) -> Rows:
         """Note in ``wrong`` what is wrong with single outputs. Returns their rows, with what the marks say."""
         index, rows, measures = written.aggregate, written.rows, self._measures[written.aggregate]
+        if self._exact_from is not None and any(measure.has_remainder for measure in measures):
+            is_exact = self._are_exact(written, messages, self._exact_from)
+            rows = rows._replace(measures=[exactly(columns, is_exact) for columns in rows.measures])
 
         has_marks = written.lower_bounds or written.partial_measures or written.is_partial.any()
         if not (has_marks or self._plans.all[index].added or any(measure.needs_sets for measure in measures)):
@@ -60,6 +65,13 @@ class MarkRules:
                 note(chosen, detail)
             columns[at] = measure.marked(columns[at], marks)
         return rows._replace(measures=columns)
+
+    def _are_exact(self, written: OutputGroup, messages: Sequence[Message], since_ms: int) -> Mask:
+        """Whether each output is certainly of a release that writes remainders."""
+        if since_ms == 0:
+            return np.ones(len(written.numbers), bool)
+        at = np.array([appended_at(messages[number]) for number in written.numbers.tolist()], np.int64)
+        return (since_ms + MAX_CLOCK_SKEW_MS <= at) & (at != FOREVER)
 
     def _writers(self, written: OutputGroup, messages: Sequence[Message]) -> Mask:
         """A row for each version: whether it may have written each output, by the time of its append.

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import orjson
 import pyarrow as pa
 
-from surecount.audit.measures import SHORT_INT, Measure
+from surecount.audit.measures import CLASSES, SHORT_INT, Measure
+from surecount.audit.measures.base import REMAINDER
 from surecount.audit.measures.codes import SIMPLE_STRING
 from surecount.audit.outputs.layouts import Layout, layouts_of
 from surecount.audit.records import strict_json, times
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 _STRINGS = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"')
 _WHITE_SPACE = re.compile(r"\s")
 _HEAD = ("aggregate", "key", "start", "end", "count", "sum")
-_TAIL = ("lower_bound", "late_by_ms", "partial", "partial_measures")
+_TAIL = (REMAINDER, "lower_bound", "late_by_ms", "partial", "partial_measures")
 _INT64_LIMIT = 1 << 63
 
 
@@ -67,8 +68,9 @@ class WindowOutput(NamedTuple):
     """A result or a correction.
 
     ``aggregate`` is an index, ``start`` and ``late_by_ms`` are in ms. ``sums`` has the value of each measure of its
-    ``layout``, which is an index, too. Sums are ints as in ``exact``. But a float sum is the double as written, or an
-    int beyond the range of a double. ``lower_bounds`` and ``partial_measures`` are indexes of the plan's measures.
+    ``layout``, which is an index, too. Sums are ints as in ``exact``. But a float sum without a remainder is the double
+    as written, or an int beyond the range of a double. ``lower_bounds`` and ``partial_measures`` are indexes of the
+    plan's measures.
     """
 
     aggregate: int
@@ -106,7 +108,8 @@ class OutputReader:
     def _read(self, key: bytes | None, value: bytes | None, *, is_late: bool) -> WindowOutput:
         record = load(value, "value")
         is_marked = record.get("partial") is True
-        applies = ("lower_bound" in record, is_late, is_marked, is_marked and "partial_measures" in record)
+        marks = ("lower_bound" in record, is_late, is_marked, is_marked and "partial_measures" in record)
+        applies = (REMAINDER in record, *marks)
         members = ["sum", *(name for name in record if name not in _HEAD and name not in _TAIL)]
         if [*record] != (names := [*_HEAD, *members[1:], *compress(_TAIL, applies)]):
             raise MalformedError(f"its value has the fields {list(record)} instead of {names}")
@@ -129,6 +132,7 @@ class OutputReader:
             raise MalformedError(f"its late_by_ms is {late_by!r}")
         key_values = _named(record["key"], self._key_names[index], "key")
         layout = self._layouts[index][number := self._layout_of(record, members, index)]
+        check_remainder(record)
         return WindowOutput(
             index,
             tuple(map(_key_value, plan.keys, key_values)),
@@ -251,10 +255,25 @@ def _key_value(field: Field, value: Any) -> Any:
 
 
 def _measured(measure: Measure, record: Mapping[str, Any]) -> Any:
-    written = [record[member.name][measure.field.name] for member in measure.members]
-    if (value := measure.read(*written)) is None:
+    if (value := measure.read_from(record)) is None:
+        written = [record[member.name][measure.field.name] for member in measure.members]
+        if measure.read(*written) is not None:
+            raise MalformedError(f"its remainder is not what rounding leaves out of its {measure}")
         raise MalformedError(f"its {measure} is {' and '.join(map(repr, written))}, not {measure.described}")
     return value
+
+
+def check_remainder(output: Mapping[str, Any]) -> None:
+    """Raise MalformedError unless a remainder names some sums and averages of its output, in their order."""
+    if REMAINDER not in output:
+        return
+    remainder = output[REMAINDER]
+    kinds = [kind for kind, measure in CLASSES.items() if measure.is_additive and isinstance(output.get(kind), dict)]
+    if isinstance(remainder, dict) and all(isinstance(fields, dict) and fields for fields in remainder.values()):
+        named = [(kind, name) for kind, fields in remainder.items() for name in fields]
+        if named and named == [(kind, name) for kind in kinds for name in output[kind] if (kind, name) in named]:
+            return
+    raise MalformedError(f"its remainder is {remainder!r}, not that of some of its measures in their order")
 
 
 def _marked(record: Mapping[str, Any], name: str, layout: Layout) -> tuple[int, ...]:

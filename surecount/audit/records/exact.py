@@ -26,6 +26,12 @@ class Thousandths(int):
     __slots__ = ()
 
 
+class Units(int):
+    """A float sum that is known exactly, in units of 2^-1074."""
+
+    __slots__ = ()
+
+
 def is_number(text: str) -> bool:
     """Whether a text is an optional sign, digits with an optional point, and an optional exponent."""
     return _NUMBER.fullmatch(text) is not None
@@ -82,6 +88,8 @@ def decimal_text(value: int, scale: int) -> str:
 
 def float_units(value: float) -> int:
     """Convert a finite double, or an int, to units of 2^-1074."""
+    if type(value) is Units:
+        return value
     numerator, denominator = value.as_integer_ratio()
     return numerator << (_FLOAT_BITS + 1 - denominator.bit_length())
 
@@ -99,7 +107,18 @@ def rounding(value: float | int) -> int:
 
     For a double that is the distance to its neighbour.
     """
-    return float_units(math.ulp(value)) if isinstance(value, float) else 2 * _ONE
+    return float_units(math.ulp(value)) if isinstance(value, float) else 0 if type(value) is Units else 2 * _ONE
+
+
+def with_remainder(value: float | int, remainder: object) -> Units | None:
+    """Add what rounding has left out of a sum. None unless each double is the nearest to what is still left."""
+    if type(remainder) is not list or {*map(type, remainder)} != {float} or not all(remainder):
+        return None
+    total = rest = float_units(value) + sum(map(float_units, remainder))
+    for part in (value, *remainder):
+        if not is_rounding_error(rest := rest - float_units(part), [part]):
+            return None
+    return Units(total)
 
 
 def is_rounding_error(residual: int, parts: list[float | int]) -> bool:

@@ -84,3 +84,12 @@ def days_before(year: int) -> int:
     """Days from 1970 to the first day of ``year``; negative for earlier years."""
     past = year - 1
     return year * 365 + past // 4 - past // 100 + past // 400 - 719_527
+
+
+@lru_cache(maxsize=4096)
+def stored_time(ms: int) -> str:
+    """A time in UTC with milliseconds, as a view has it, so that texts are ordered like times."""
+    if ms in (NEVER, FOREVER):
+        return "" if ms == NEVER else "~"
+    text = format_rfc3339(ms)
+    return text if "." in text else text.replace("Z", ".000Z")

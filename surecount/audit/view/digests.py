@@ -79,12 +79,10 @@ def _residue(number: int | Decimal) -> int:
     """The number in the field of integers modulo a prime, in which 1/10 is an integer, too."""
     if isinstance(number, int):
         return number % _PRIME
-    sign, digits, exponent = number.as_tuple()
-    assert isinstance(exponent, int)
-    whole = int("".join(map(str, digits)))
-    return (-whole if sign else whole) * _power_of_ten(exponent) % _PRIME
+    numerator, denominator = number.as_integer_ratio()
+    return numerator * _inverse(denominator) % _PRIME
 
 
 @lru_cache(maxsize=4096)
-def _power_of_ten(exponent: int) -> int:
-    return pow(10, exponent, _PRIME)
+def _inverse(denominator: int) -> int:
+    return pow(denominator, -1, _PRIME)

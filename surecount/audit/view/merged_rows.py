@@ -9,12 +9,12 @@ from __future__ import annotations
 import os
 import pickle
 from collections.abc import Iterator, Mapping, Sequence
-from decimal import Context, Decimal, Inexact
-from functools import reduce
 from typing import IO, Any
 
+from surecount.audit.adjustments.merging import Output, Topic, merged, together
+from surecount.audit.adjustments.outputs import Adjustment
 from surecount.audit.view.digests import RowKey
-from surecount.audit.view.row_keys import ALL_KEYS, WINDOWS, Source, of_all_keys
+from surecount.audit.view.row_keys import ALL_KEYS, WINDOWS, Source, cells_of, of_all_keys, stated_of
 
 Cells = Mapping[str, Any]
 """The values of a row by name, as :mod:`surecount.audit.view.row_keys` has them. NULL is left out."""
@@ -23,65 +23,28 @@ _Waiting = tuple[bool, RowKey, Cells, Source | None]
 
 _PARTS = 256
 _IN_MEMORY = 50_000
-_EXACT = Context(prec=10_000, Emax=999_999, Emin=-999_999, traps=[Inexact])
-_ADDED = ("count", "late", "late_by_ms", "sum", "avg_sum", "avg_count", "distinct")
-_LATEST = ("latest_text", "latest_number", "latest_bool")
-_NEEDS = {"min": "has_min", "max": "has_max", "lower_bound": "distinct", "latest_time": "has_latest"}
-_NEEDS |= dict.fromkeys(_LATEST, "has_latest")
-"""A column has a value only if every output has this one. Other columns need themselves."""
+_AT_ONCE = 1_000
 
 
-def merge(one: Cells, other: Cells) -> dict[str, Any]:
-    """Merge two outputs of a row."""
-    cells = {}
-    for name in one.keys() | other.keys():
-        column, dot, field = name.partition(".")
-        needed = f"{_NEEDS.get(column, column)}{dot}{field}"
-        if not (column.startswith(("partial_", "unsettled_")) or (needed in one and needed in other)):
-            continue
-        outputs = [one, other]
-        if column in _LATEST:
-            newest = max(output.get(f"latest_time.{field}", "") for output in outputs)
-            outputs = [output for output in outputs if output.get(f"latest_time.{field}", "") == newest]
-        values = [output[name] for output in outputs if name in output]
-        if column in _ADDED:
-            cells[name] = _EXACT.add(*map(Decimal, values))
-        elif values:
-            cells[name] = min(values) if column == "min" else max(values)
-    return cells
+def merge(one: Cells, other: Cells, *more: Cells) -> dict[str, Any]:
+    """Merge outputs of a row, or the rows of some keys."""
+    rows = (one, other, *more)
+    return cells_of(together([*map(stated_of, rows)])) | {"late": sum(cells.get("late", 0) for cells in rows)}
 
 
 def adjusted(outputs: Sequence[tuple[Cells, Source]], horizon_ms: int) -> dict[str, Any]:
-    """The row of a key and window with adjustments, by the rules of docs/journal.md. Empty if it must have none."""
-    late = sum(cells["late"] for cells, _ in outputs)
-    with_total = [source for _, source in outputs if source.total is not None]
-    newest = max(with_total, key=lambda source: int(str(source.entry).rpartition("-")[2]), default=None)
-    row: Cells | None = None
-    if newest is not None:
-        row = newest.total
-        outputs = [(cells, source) for cells, source in outputs if source is not newest and _follows(source, newest)]
-    for cells, source in outputs:
-        if source.entry is None:
-            is_in_doubt = newest is not None and (source.late_by_ms or 0) <= horizon_ms
-            fields = [name.removeprefix("distinct.") for name in cells if name.startswith("distinct.") and is_in_doubt]
-            marks = {f"unsettled_distinct.{one}": True for one in fields if not cells[f"lower_bound.{one}"]}
-            is_judged = newest is not None and source.late_by_ms is not None  # the total tells what is partial
-            kept = {name: cell for name, cell in cells.items() if not (is_judged and name.startswith("partial_"))}
-            of_empty = kept if row is not None and not row["count"] else {}  # no record in it lacks a measure
-            row = cells if row is None else of_empty | merge(row, kept | marks)
-    if row is None:
-        return {}
-    for cells, source in outputs:
-        if source.entry is not None:
-            row = {**row, **merge(row, cells)}
-    return {**row, "late": late} if row["count"] else {}
+    """The row of a key and window with adjustments. Empty if it must have none."""
+    whole = merged([_output(*one) for one in outputs], horizon_ms)
+    return cells_of(whole.answer) | {"late": whole.late} if whole.is_shown else {}
 
 
-def _follows(source: Source, newest: Source) -> bool:
-    """Whether an output is not in a total."""
-    assert newest.as_of is not None
-    offsets = dict(enumerate(newest.as_of["results" if source.late_by_ms is None else "corrections"]))
-    return source.offset >= offsets.get(source.partition, 0)
+def _output(cells: Cells, source: Source) -> Output:
+    stated, adjustment = stated_of(cells), None
+    if source.entry is not None:
+        number, total = int(source.entry.rpartition("-")[2]), stated_of(source.total) if source.total else None
+        adjustment = Adjustment(source.entry, number, "", False, stated.unsettled, total, source.as_of or {})
+    topic: Topic = "results" if source.late_by_ms is None else "corrections"
+    return Output(topic, source.partition, source.offset, stated, source.late_by_ms or 0, adjustment)
 
 
 class MergedRows:
@@ -118,8 +81,9 @@ class MergedRows:
             for is_found, row_key, cells, source in self._read(part):
                 if is_found:
                     found[row_key] = merge(found[row_key], cells) if row_key in found else cells
-                elif source is None and row_key in outputs:  # a window may have more keys than fit into memory
-                    outputs[row_key] = [(merge(outputs[row_key][0][0], cells), None)]
+                elif source is None and len(outputs.get(row_key, ())) >= _AT_ONCE:
+                    # A window may have more keys than fit into memory.
+                    outputs[row_key] = [(merge(cells, *(earlier for earlier, _ in outputs[row_key])), None)]
                 else:
                     outputs.setdefault(row_key, []).append((cells, source))
             for row_key in outputs.keys() | found.keys():
@@ -132,7 +96,8 @@ class MergedRows:
     def _expected(self, outputs: list[Any]) -> Cells:
         if any(source is not None and source.entry for _, source in outputs):
             return adjusted(outputs, self._horizon_ms)
-        return reduce(merge, (cells for cells, _ in outputs)) if outputs else {}
+        rows: list[Cells] = [cells for cells, _ in outputs] or [{}]
+        return merge(*rows) if len(rows) > 1 else rows[0]
 
     def _add(self, is_found: bool, row_key: RowKey, cells: Cells, source: Source | None = None) -> None:
         self._waiting[hash(row_key) % _PARTS + _PARTS * (row_key[0] == ALL_KEYS)].append(

@@ -14,26 +14,36 @@ The numbers of a row are ``count``, ``late`` and ``late_by_ms``, and its measure
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from functools import lru_cache
 from hashlib import sha256
 from typing import Any, NamedTuple
 
+from surecount.audit.adjustments.outputs import Stated, Untyped
+from surecount.audit.adjustments.tally import Tally
+from surecount.audit.measures import CLASSES
+from surecount.audit.measures.base import REMAINDER
+from surecount.audit.measures.extremes import ORDERED
+from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records import times
-from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.records.times import stored_time as stored_time
 from surecount.audit.view.digests import Numbers, RowKey
 
 WINDOWS, ALL_KEYS, CORRECTIONS = "windows", "windows of all keys", "corrections"
 
 ID, REASON = "adjustment.id", "adjustment.reason"
 """An adjustment has these in ``CORRECTIONS``."""
-OF_ONE_KEY = ("distinct.", "lower_bound.", "partial_distinct.", "unsettled_distinct.")
+_COUNTING = [kind for kind, measure in CLASSES.items() if measure.needs_sets]
+OF_ONE_KEY = ("lower_bound.", *(f"{mark}{kind}." for kind in _COUNTING for mark in ("", "partial_", "unsettled_")))
 """How the names of the numbers begin that ``ALL_KEYS`` lacks."""
 
 _KEY_BYTES = 2_400
-_ORDERED = {0: "\x01\x01", 1: "\x01\x02"}
+_PRESENT = {measure.presence: measure for measure in CLASSES.values()}
+_MARKS = {f"{mark}_{kind}": (mark, kind) for mark in ("partial", "unsettled") for kind in CLASSES}
+_MARKS |= {"lower_bound": ("lower_bound", _COUNTING[0])}
+_UNTYPED = Untyped()
+_DOUBLES, _DECIMALS = json.JSONDecoder(), json.JSONDecoder(parse_float=Decimal)
 
 
 class Source(NamedTuple):
@@ -54,29 +64,39 @@ class Sourced(dict[str, Any]):
     source: Source
 
 
-def rows_of(partition: int, offset: int, value: bytes | None) -> Iterator[tuple[RowKey, Numbers]]:
-    """What a record adds to each row. Nothing for a malformed record, which the audit of the jobs reports."""
+def rows_of(
+    partition: int, offset: int, value: bytes | None, *, is_rounded: bool = False
+) -> Iterator[tuple[RowKey, Numbers]]:
+    """What a record adds to each row. Nothing for a malformed record, which the audit of the jobs reports.
+
+    It ``is_rounded`` if a view of an earlier release has read it: a float sum as its text, and without its remainder.
+    """
     try:
-        record: dict[str, Any] = json.loads(value or b"", parse_float=Decimal)
+        record: dict[str, Any] = (_DECIMALS if is_rounded else _DOUBLES).decode((value or b"").decode())
+        about = record.get("adjustment")
+        for members in (record, about and about.get("total")) if is_rounded else ():
+            (members or {}).pop(REMAINDER, None)
         aggregate, key, late_by_ms = record["aggregate"], record["key"], record.get("late_by_ms")
         fields = [part for name, of_key in key.items() for part in (name, stored_key(of_key, len(key)))]
         window = stored_time(_ms(record["start"])), stored_time(_ms(record["end"]))
-        count = int(record["count"])
-        sums, about = _measures(record), record.get("adjustment")
+        stated = _UNTYPED.stated(record, is_strict=True, is_change=bool(about))
         source, told = Source(partition, offset, late_by_ms), {}
         if about:
-            sums |= _marks("unsettled", about.get("unsettled", {}))
-            told = {ID: about["id"], REASON: about["reason"].translate(_ORDERED)}
-            source = Source(partition, offset, late_by_ms, about["id"], *_total(about))
-    except (ValueError, KeyError, TypeError, AttributeError, ArithmeticError):
+            adjustment = _UNTYPED.about(about)
+            stated = stated._replace(unsettled=adjustment.unsettled)
+            told = {ID: adjustment.entry, REASON: adjustment.reason.translate(ORDERED)}
+            total, as_of = (cells_of(adjustment.total), {**adjustment.as_of}) if adjustment.total else (None, None)
+            source = Source(partition, offset, late_by_ms, adjustment.entry, total, as_of)
+        cells = cells_of(stated)
+    except (MalformedError, ValueError, KeyError, TypeError, AttributeError, ArithmeticError):
         return
-    numbers = Sourced(count=count, late=0 if late_by_ms is None else count, **sums)
+    numbers = Sourced(cells, late=0 if late_by_ms is None else cells["count"])
     numbers.source = source
     yield (WINDOWS, aggregate, *fields, *window), numbers
-    yield (ALL_KEYS, aggregate, *window), of_all_keys(numbers) if "distinct" in record else numbers
+    yield (ALL_KEYS, aggregate, *window), numbers if record.keys().isdisjoint(_COUNTING) else of_all_keys(numbers)
     if late_by_ms is not None:
         row_key = (CORRECTIONS, aggregate, partition, offset, *fields, *window)
-        yield row_key, {"count": count, "late_by_ms": late_by_ms, **sums, **told}
+        yield row_key, {**cells, "late_by_ms": late_by_ms, **told}
 
 
 def of_all_keys(numbers: Mapping[str, Any]) -> dict[str, Any]:
@@ -84,54 +104,33 @@ def of_all_keys(numbers: Mapping[str, Any]) -> dict[str, Any]:
     return {name: one for name, one in numbers.items() if not name.startswith(OF_ONE_KEY)}
 
 
-def _measures(record: dict[str, Any]) -> dict[str, Any]:
-    sums = {f"sum.{name}": one if type(one) is int else Decimal(one) for name, one in record["sum"].items()}
-    return sums if len(record) == 6 and "end" in record else sums | _other_measures(record)
+def cells_of(stated: Stated) -> dict[str, Any]:
+    """The count, the measures and the marks of a row."""
+    cells: dict[str, Any] = {"count": stated.tally.count}
+    for name in stated.has:
+        cells |= CLASSES[name[0]].cells(name[1], stated.tally.values.get(name))
+        if name[0] in _COUNTING:
+            cells[f"lower_bound.{name[1]}"] = name in stated.lower_bound
+    if stated.partial_measures or stated.unsettled:
+        marks = {"partial": stated.partial_measures, "unsettled": stated.unsettled}
+        cells |= {f"{mark}_{kind}.{field}": True for mark, names in marks.items() for kind, field in names}
+    return cells
 
 
-def _total(about: dict[str, Any]) -> tuple[dict[str, Any] | None, dict[str, list[int]] | None]:
-    """The numbers of an adjustment's total, and the offsets up to which it replaces outputs."""
-    int(about["id"].rpartition("-")[2])
-    if (total := about.get("total")) is None:
-        return None, None
-    as_of = {topic: [*map(int, about["as_of"][topic])] for topic in ("results", "corrections")}
-    return {"count": int(total["count"]), **_measures(total)}, as_of
-
-
-def _marks(mark: str, measures: Mapping[str, list[str]]) -> dict[str, Any]:
-    return {f"{mark}_{kind}.{name}": True for kind, names in measures.items() for name in names}
-
-
-def _other_measures(record: dict[str, Any]) -> dict[str, Any]:
-    """The measures of a record besides its sums, and their marks."""
-    cells: dict[str, Any] = {}
-    for kind in ("min", "max", "latest"):
-        cells |= {f"has_{kind}.{name}": True for name in record.get(kind, ())}
-    for kind in ("min", "max"):
-        cells |= {f"{kind}.{name}": Decimal(value) for name, value in record.get(kind, {}).items() if value is not None}
-    for name, value in record.get("avg", {}).items():
-        cells[f"avg_sum.{name}"] = Decimal(value["sum"]) if value else 0
-        cells[f"avg_count.{name}"] = int(value["count"]) if value else 0
-    for name, value in record.get("latest", {}).items():
-        if value is not None:
-            cells[f"latest_time.{name}"] = stored_time(_ms(record["latest_time"][name]))
-            cells |= {f"{reading}.{name}": one for reading, one in _readings(value).items()}
-    for name, count in record.get("distinct", {}).items():
-        cells[f"distinct.{name}"] = int(count)
-        cells[f"lower_bound.{name}"] = name in record.get("lower_bound", {}).get("distinct", ())
-    return (
-        cells | _marks("partial", record.get("partial_measures", {})) | _marks("unsettled", record.get("unsettled", {}))
-    )
-
-
-def _readings(value: Any) -> dict[str, Any]:
-    """The columns that may hold a latest value. A record does not tell whether ``"9.50"`` is a string or a decimal."""
-    if not isinstance(value, str):
-        return {"latest_bool": value} if isinstance(value, bool) else {"latest_number": Decimal(value)}
-    text = {"latest_text": value.translate(_ORDERED)}
-    return text | (
-        {"latest_number": Decimal(value)} if re.fullmatch(r"-?\d{1,80}(\.\d{1,80})?", value, re.ASCII) else {}
-    )
+def stated_of(cells: Mapping[str, Any]) -> Stated:
+    """Undo :func:`cells_of`."""
+    tally, has = Tally(cells["count"]), []
+    marked: dict[str, list[tuple[str, str]]] = {"lower_bound": [], "unsettled": [], "partial": []}
+    for name, cell in cells.items():
+        column, _, field = name.partition(".")
+        if measure := _PRESENT.get(column):
+            has.append((measure.kind, field))
+            if (value := measure.of_cells(field, cells)) is not None:
+                tally.values[measure.kind, field] = value
+        elif cell is True and column in _MARKS:
+            marked[_MARKS[column][0]].append((_MARKS[column][1], field))
+    lower_bound, unsettled, partial = map(frozenset, marked.values())
+    return Stated(tally, frozenset(has), lower_bound, unsettled, False, partial)
 
 
 def stored_key(value: str | int | bool | None, fields: int) -> str | int | bool | None:
@@ -148,15 +147,6 @@ def stored_key(value: str | int | bool | None, fields: int) -> str | int | bool 
         return escaped
     kept = data[: max(0, limit - 80)].decode(errors="ignore").rstrip("␀")
     return f"{kept}␀#{sha256(text.encode()).hexdigest()}"
-
-
-@lru_cache(maxsize=4096)
-def stored_time(ms: int) -> str:
-    """A time in UTC with milliseconds, so that texts are ordered like times."""
-    if ms in (NEVER, FOREVER):
-        return "" if ms == NEVER else "~"
-    text = times.format_rfc3339(ms)
-    return text if "." in text else text.replace("Z", ".000Z")
 
 
 @lru_cache(maxsize=4096)

@@ -67,6 +67,7 @@ class Contents:
     - ``rows``: all rows of all aggregates, to be read once.
     - ``books``: the rows of ``_books``; None if they are not to be compared. ``adjusted``: more of their columns.
     - ``unshown``: by aggregate, the records in ``_books`` less those in windows, because of adjustments.
+    - ``rounded_until``: the offsets up to which a view of an earlier release has read the partitions.
     """
 
     store: str
@@ -78,6 +79,7 @@ class Contents:
     books: Books | None = None
     adjusted: Adjusted = field(default_factory=dict)
     unshown: Mapping[str, int] = field(default_factory=dict)
+    rounded_until: Mapping[TopicPartition, int] = field(default_factory=dict)
 
     def has_read_before(self, topic_partition: TopicPartition, offset: int) -> bool:
         """Whether the view has taken any offset of a partition before this one."""
@@ -175,7 +177,8 @@ class TableAudit:
                     if row_key[-1] > reading.since:  # type: ignore[operator]
                         take_row(row_key, numbers)
             for at, message in self._records(starts, contents):
-                for row_key, numbers in rows_of(at[1], offset_of(message), message.value()):
+                is_rounded = (offset := offset_of(message)) < contents.rounded_until.get(at, 0)
+                for row_key, numbers in rows_of(at[1], offset, message.value(), is_rounded=is_rounded):
                     if row_key[0] == ALL_KEYS:
                         reading.booked[at, str(row_key[1])] += int(numbers["count"] or 0)
                     elif ID in numbers:

@@ -9,12 +9,12 @@ const MARKS = {
   unsettled: "An unsettled measure may still have void events, or count a value twice. Run surecount void --settle, or surecount recount.",
 };
 
-export const COUNT = { id: "count", text: "records", head: "#records", isNumber: true };
+export const COUNT = { id: "count", text: "records", head: "#records", isNumber: true, isMergeable: true };
 
 export const measuresOf = (aggregate) => KINDS.flatMap((kind) => (aggregate[kind] ?? []).map((name) => {
   const isNumber = kind !== "latest" || ["int", "decimal", "float"].includes(aggregate.types[name]);
   const text = `${kind}${["latest", "distinct"].includes(kind) ? "" : " of"} ${visible(name)}`;
-  return { id: `${kind}.${name}`, kind, name, text, isNumber, head: `${isNumber ? "#" : " "}${kind === "sum" ? name : `${kind} ${name}`}` };
+  return { id: `${kind}.${name}`, kind, name, text, isNumber, isMergeable: kind !== "distinct", head: `${isNumber ? "#" : " "}${kind === "sum" ? name : `${kind} ${name}`}` };
 }));
 
 export const valueOf = (row, { kind, name }) => (kind ? row[kind]?.[name] : row.count);

@@ -101,10 +101,10 @@ function windowCell(key, row) {
 // A distinct count has no total over keys, so its bars are those of the chosen key.
 async function showSeries() {
   const [one, asked, span, shown, chosen] = [aggregate(), question(), find("span").value, measure(), state.key];
-  const key = shown.kind === "distinct" ? chosen ?? [] : [];
+  const key = shown.isMergeable ? [] : chosen ?? [];
   const { rows, covers, next, error } = await ask(`v1/${one.name}`, [...key.map(keyParameter), ["group_by", span], ["limit", MOST_POINTS], ...range()])
     .catch((failure) => ({ rows: [], covers: {}, error: failure.message }));
-  if (asked !== question() || (shown.kind === "distinct" && chosen !== state.key)) return;
+  if (asked !== question() || (!shown.isMergeable && chosen !== state.key)) return;
   const withLate = shown === COUNT && rows.some((row) => row.late);
   find("series").setAttribute("aria-label", `Bars: ${shown.text} of ${one.name} for each ${span}. The table below has the numbers.`);
   const areWindows = span === "window";
@@ -144,7 +144,7 @@ async function showTop() {
   if (!one.key.length) return;
   if (asked === state.top.question && Date.now() < state.top.notBefore) return;
   // Only single windows have a distinct count to sort by.
-  const isByWindow = measure().kind === "distinct";
+  const isByWindow = !measure().isMergeable;
   const groups = isByWindow ? [] : one.key.map((field) => ["group_by", field]);
   const began = Date.now();
   const heads = [...keyHeads(one), ...(isByWindow ? [`window (${shownZone()})`] : []), ...measureHeads(one)];
@@ -183,7 +183,7 @@ function keyCells(one, row) {
 function choose(key) {
   state.key = key;
   showKey();
-  if (measure().kind === "distinct") showSeries();
+  if (!measure().isMergeable) showSeries();
 }
 
 async function showKey() {

@@ -13,12 +13,15 @@ import pytest
 
 from surecount import config
 from surecount.amend.adjustments import Adjustments
-from surecount.amend.merging import Output, Total, merge, parse
 from surecount.amend.recount_differences import Comparison, compare, differs, takes_away
 from surecount.amend.sorting import Sorted
 from surecount.amend.totals import cell_of, grouped
 from surecount.engine.times import to_rfc3339
 from surecount.journal.entries import Cut, Digest
+from surecount.outputs.merging import Output, merge
+from surecount.outputs.parsing import parse
+from surecount.outputs.totals import Total
+from tests.support.remainders import left_out
 
 PRICE = {"field": "price", "type": "decimal", "scale": 2}
 AGGREGATE = {
@@ -47,6 +50,7 @@ def measures(events: list[Event], known: list[Event]) -> dict[str, Any]:
         "max": {"n": max(one["n"] for one in events)}, "avg": {"n": {"sum": n, "count": len(events)}},
         "latest": {"price": str(latest)}, "latest_time": {"price": to_rfc3339(at)},
         "distinct": {"user": len({one["user"] for one in events} - {one["user"] for one in known})},
+        **({"remainder": {"sum": {"f": rest}}} if (rest := left_out([one["f"] for one in events])) else {}),
     }  # fmt: skip
 
 
@@ -114,9 +118,6 @@ def test_totals_equal_the_model_after_each_recount_and_a_second_one_changes_noth
 
         totals = {(parse(one.cell.key)["k"], one.cell.start): one.merged().total for one in topics.written()}
         expected = {cell: measures(some, []) for cell, some in by_cell(wanted).items()}
-        for cell in expected:
-            assert totals[cell].values["sum", "f"] == pytest.approx(expected[cell]["sum"]["f"], abs=1e-12)
-            totals[cell].values["sum", "f"] = expected[cell]["sum"]["f"]
         assert {cell: total.members() for cell, total in totals.items() if total.count} == expected
         outputs = [json.loads(value) for values in topics.values for value in values]
         assert sum(one["count"] for one in outputs) == len(wanted)
@@ -175,19 +176,22 @@ def test_a_total_is_merged_with_the_outputs_after_its_cut_in_any_order() -> None
     def output(offset: int, **members: Any) -> Output:
         return Output(True, 0, offset, json.dumps({"count": 1, "sum": {}, "late_by_ms": 1, **members}).encode())
 
+    def adjustment(offset: int, about: dict[str, Any], count: int = 1) -> Output:
+        return output(offset, count=count, late_by_ms=0, adjustment={"reason": "why", **about})
+
     def whole(number: int, count: int, as_of: int) -> dict[str, Any]:
         total = {"count": count, "sum": {}, "distinct": {"u": count}}
         return {"id": f"recount-{number}", "total": total, "as_of": {"results": [], "corrections": [as_of]}}
 
     outputs = [
         output(0, distinct={"u": 0}, lower_bound={"distinct": ["u"]}),
-        output(1, adjustment=whole(9, 2, 1)),
+        adjustment(1, whole(9, 2, 1)),
         output(2, distinct={"u": 1}),
-        output(3, adjustment=whole(10, 3, 2)),
-        output(4, count=-1, adjustment={"id": "void-11"}),
+        adjustment(3, whole(10, 3, 2)),
+        adjustment(4, {"id": "void-11"}, -1),
     ]
     for order in (outputs, outputs[::-1]):
         merged = merge(order, horizon_ms=10)
         assert merged.total.members() == {"count": 3, "sum": {}, "distinct": {"u": 4}, "unsettled": {"distinct": ["u"]}}
         assert (merged.late, merged.added.count, merged.is_open) == (3, 3, False)
-    assert merge([output(0, count=-1, adjustment={"id": "void-1", "open": True})], 10).is_open
+    assert merge([adjustment(0, {"id": "void-1", "open": True}, -1)], 10).is_open

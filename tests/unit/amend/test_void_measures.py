@@ -10,11 +10,12 @@ from typing import Any
 
 import pytest
 
-from surecount.amend.merging import Total
 from surecount.amend.void_measures import change, needs_others
 from surecount.audit.records.plans import AggregatePlan
 from surecount.engine.spec import Field, Measure
 from surecount.engine.times import to_rfc3339
+from surecount.outputs.totals import Total
+from tests.support.remainders import left_out
 
 N, PRICE, SECONDS = Field("n", "int"), Field("price", "decimal", 2), Field("seconds", "float")
 OTHERS = (
@@ -59,6 +60,7 @@ def result(events: list[Any]) -> dict[str, Any]:
         "latest": {"price": last and decimal(last[1])},
         "latest_time": {"price": last and to_rfc3339(last[0])},
         "distinct": {"n": len({*n})},
+        **({"remainder": {"sum": {"seconds": rest}, "avg": {"seconds": rest}}} if (rest := left_out(seconds)) else {}),
     }
 
 

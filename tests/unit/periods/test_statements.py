@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from surecount.amend.merging import Output, merge
 from surecount.cli.main import app
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.journal.entries import Close, Cut, decode, encode
 from surecount.journal.parts import lines_of
+from surecount.outputs.merging import Output, merge
 from surecount.periods import rows
 from surecount.periods.shapes import aggregate_of, shape_of
 from surecount.periods.sheet import csv_of
@@ -30,6 +30,7 @@ from surecount.view.answers import Answers
 from surecount.view.period_store import Loaded, lines_for
 from tests.support import measured_view
 from tests.support.filled_view import fill, shop
+from tests.support.remainders import left_out
 
 BEGIN = int(measured_view.BEGIN.timestamp()) * 1000
 QUESTIONS: list[dict[str, Any]] = [
@@ -115,10 +116,14 @@ def test_the_spelling_is_fixed_and_rows_without_records_or_with_another_key_are_
     assert [json.loads(line)["key"]["customer"] for line in lines] == ["bob", "é\n", "ada"]
     assert lines[2] == (
         b'{"aggregate":"per_customer","key":{"customer":"ada","shard":1},"start":"2026-01-31T23:00:00Z",'
-        b'"end":"2026-01-31T23:59:00Z","count":2,"late":-1,"sum":{"amount":%d,"tax":"0.10","weight":0.1}}\n' % 10**40
+        b'"end":"2026-01-31T23:59:00Z","count":2,"late":-1,"sum":{"amount":%d,"tax":"0.10","weight":0.1},'
+        b'"remainder":{}}\n' % 10**40
     )
-    totals = {"rows": 3, "count": 6, "late": -3, "sum": {"amount": 3 * 10**40, "tax": "0.30", "weight": 0.3}}
+    sums, remainder = {"amount": 3 * 10**40, "tax": "0.30", "weight": 3 * 0.1}, {"weight": left_out([0.1] * 3)}
+    totals = {"rows": 3, "count": 6, "late": -3, "sum": sums, "remainder": {"sum": remainder}}
     assert json.loads(head)["totals"] == {"per_customer": totals}
+    head, *lines = statement(shop({}, sum=["amount"]), some)
+    assert json.loads(head)["version"] == 1 and lines[2].endswith(b'"sum":{"amount":%d}}\n' % 10**40)
 
 
 @pytest.mark.parametrize("customer", [None, '"},"start":"', "a\0␀", "é" * 2_000])
@@ -146,7 +151,7 @@ def test_a_changed_statement_is_told_what_is_wrong() -> None:
         assert problem in check(lines, "it").problems[0]
     assert not check([], "it").is_valid
     with pytest.raises(NewerFormatError):
-        check([head.replace(b'"version":1', b'"version":2')], "it")
+        check([head.replace(b'"version":2', b'"version":3')], "it")
 
 
 def test_every_changed_byte_fails_verify_without_kafka(tmp_path: Path) -> None:

@@ -15,7 +15,6 @@ import pytest
 
 from surecount.amend import void_measures
 from surecount.amend.adjustments import Adjustments
-from surecount.amend.merging import to_json
 from surecount.amend.recount_differences import compare
 from surecount.amend.totals import Written
 from surecount.audit.records.plans import plan
@@ -25,6 +24,7 @@ from surecount.explain.answer import describe
 from surecount.explain.records import Question
 from surecount.explain.trail import Trail
 from surecount.history.versions import Past
+from surecount.outputs.parsing import to_json
 from surecount.periods.rows import dumps, fitted, loads
 from surecount.view.period_source import opened
 from tests.support.adjusted_view import CORRECTIONS, RESULTS, Topics

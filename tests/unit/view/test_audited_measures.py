@@ -16,9 +16,9 @@ from surecount.audit.view import merged_rows
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
 from surecount.history.deletions.retention import NO_EVIDENCE
+from surecount.outputs.measures import ROLES
 from surecount.view.contents import read_contents
 from surecount.view.database import Database
-from surecount.view.measures import ROLES
 from surecount.view.store import Store
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import encoded, event, events, measured, output, outputs

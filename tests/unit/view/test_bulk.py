@@ -42,12 +42,12 @@ def test_a_correction_is_added_to_the_result_or_comes_first(store: Store) -> Non
         [10**60, -1],
         [-(10**4_000), 1],
         [Decimal("12.30"), Decimal("-0.30")],
-        [Decimal("1E+308"), Decimal("5E-324")],
+        [1e308, 5e-324],
         [10**320, Decimal("0.1")],
     ],
 )
 def test_sums_are_exact(store: Store, sums: list[Any]) -> None:
-    texts = [str(one) if isinstance(one, int) or "E" in str(one) else f'"{one}"' for one in sums]
+    texts = [str(one) if isinstance(one, int | float) else f'"{one}"' for one in sums]
     for number, text in enumerate(texts):
         batch = batch_of(record(sum={"amount": "X"}).replace(b'"X"', text.encode()), begin=number)
         store.write(batch, {RESULTS: Position(number)} if number else {}, ends(batch))

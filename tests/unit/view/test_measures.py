@@ -13,8 +13,8 @@ import pytest
 from jsonschema import validate
 
 from surecount.engine.spec import Field
+from surecount.outputs.measures import quotient
 from surecount.view.answers import Answers
-from surecount.view.measures import quotient
 from surecount.view.openapi import document
 from surecount.view.queries import BadQueryError, parse
 from surecount.view.records import UnreadableError, read
