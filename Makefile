@@ -93,7 +93,7 @@ $(VENV)-docs/.installed: docs/requirements.lock
 	@$(VENV)-docs/bin/pip install --quiet --disable-pip-version-check --require-hashes -r docs/requirements.lock
 	@touch $@
 
-java/target/.fetched: java/pom.xml $(shell find java/src -name '*.java') surecount/ops/class_archive.py surecount/local/client/flink $(VENV)/.installed
+java/target/.fetched: java/pom.xml $(shell find java/src -name '*.java') surecount/private_parts.txt surecount/ops/class_archive.py surecount/local/client/flink $(VENV)/.installed
 	@$(BIN)/python deploy/wheel/jars.py
 	@echo "fetching the jars, and building our own …"
 	@rm -rf java/target

@@ -1,8 +1,8 @@
 """Generate the parts of the docs that follow from the code: ``python -m docs.generate``.
 
-These are ``docs/reference/settings.md``, ``commands.md`` and ``python.md``, the tables of checks in ``docs/doctor.md``
-and of metrics in ``docs/monitoring.md``, a copy of the changelog, the pictures in ``docs/screens/``, and the types in
-``surecount/settings.py``.
+These are ``docs/reference/settings.md``, ``commands.md``, ``python.md`` and ``private-parts.md``, the tables of checks
+in ``docs/doctor.md`` and of metrics in ``docs/monitoring.md``, a copy of the changelog, the pictures in
+``docs/screens/``, and the types in ``surecount/settings.py``.
 ``make docs`` runs this, and a test checks that the pages are up to date.
 """
 
@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 from typer.testing import CliRunner
 
 from docs import python_reference, screens, typed_settings
+from surecount import private_parts
 from surecount.cli.main import COMMANDS, app, load
 from surecount.config import reference
 from surecount.doctor import CHECKS
@@ -47,11 +49,20 @@ _COMMANDS = """# Commands
 `surecount --install-completion` completes commands, options and files with Tab, in bash, zsh, fish and PowerShell. It
 takes effect in the next shell. `surecount --show-completion` prints the script, to be installed by hand.
 """
+_PARTS = """# Private parts
+
+surecount uses these parts of Kafka, Flink and Beam, although they are no public API
+([why](../decisions/0030-replaced-internals.md)). If another version lacks one, a job fails at its start and names it.
+With `performance.replace_internals = false`, a job runs without the sections that are marked as optional.
+
+`KAFKA` stands for the connector's copy of Kafka's client, `org.apache.flink.kafka.shaded.org.apache.kafka`. `new` is a
+constructor, and `function:name` is an attribute or inner function that a Python function names.
+"""
 
 
 def pages() -> dict[Path, str]:
     """Return the text of each page and picture."""
-    texts = {HERE / "settings.md": _settings(), HERE / "commands.md": _commands()}
+    texts = {HERE / "settings.md": _settings(), HERE / "commands.md": _commands(), HERE / "private-parts.md": _parts()}
     texts[HERE.with_name("changelog.md")] = _NOTE + CHANGELOG.read_text(encoding="utf-8").replace("](docs/", "](")
     texts |= {typed_settings.FILE: typed_settings.text(), python_reference.PAGE: _NOTE + python_reference.text()}
     return texts | {DOCTOR: _doctor(), MONITORING: _monitoring()} | screens.pictures()
@@ -73,6 +84,22 @@ def _commands() -> str:
     walked = (words for name in sorted(COMMANDS) for words in _walk((name,), load(name)))
     sections = (f"\n## surecount {' '.join(words)}\n\n```text\n{_help(words)}\n```\n" for words in walked)
     return f"{_NOTE}{_COMMANDS}{''.join(sections)}"
+
+
+def _parts() -> str:
+    page = [f"{_NOTE}{_PARTS}"]
+    for heading, comment in re.findall(r"^\[(.*)]\n((?:# .*\n)+)", private_parts.FILE.read_text("utf-8"), re.MULTILINE):
+        language, section, *optional = heading.split()
+        page.append(
+            f"\n## {language.title()}: {section}{' (optional)' * len(optional)}\n\n{comment.replace('# ', '')}\n"
+        )
+        page.append(f"| {'class' if language == 'java' else 'module'} | members |\n|---|---|\n")
+        for owner, parts in groupby(private_parts.listed(language, section), lambda part: part.owner):
+            members = ", ".join(f"`{part.member.replace(',', ', ')}`" for part in parts if part.member)
+            page.append(
+                f"| `{owner.replace('org.apache.flink.kafka.shaded.org.apache.kafka', 'KAFKA')}` | {members} |\n"
+            )
+    return "".join(page)
 
 
 def _doctor() -> str:

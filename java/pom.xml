@@ -155,6 +155,15 @@
   </dependencies>
 
   <build>
+    <resources>
+      <resource>
+        <directory>../surecount</directory>
+        <targetPath>surecount</targetPath>
+        <includes>
+          <include>private_parts.txt</include>
+        </includes>
+      </resource>
+    </resources>
     <plugins>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>

@@ -23,6 +23,7 @@ from surecount.jobs.sinks import producer_properties as producer_properties  # a
 from surecount.jobs.sinks import sink as sink  # a released name
 from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
+from surecount.private_parts import java_class, java_of
 from surecount.udfs.decode import Decode
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
@@ -68,7 +69,7 @@ def read_batches(
     # A partition must not count as idle while its records wait in a batch.
     catch_up_ms = min(_CATCH_UP_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
     gather = batcher(pipeline, batch_time_ms).catchingUp(catch_up_ms)
-    batches = source._j_data_stream.transform("batches", BYTES.get_java_type_info(), gather)
+    batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 
 
@@ -179,7 +180,7 @@ def decode_batches(
     note_name = function.note_waiting() if isinstance(function, Decode) else None
     rows = bundled(batches, function, DECODED).name(uid).uid(uid)
     java = get_gateway().jvm.surecount
-    routed = rows._j_data_stream.transform(
+    routed = java_of(rows).transform(
         "watermarks", DECODED.get_java_type_info(), java.Decoded([*topics], watermarks).reporting(note_name)
     )
     routed.uid(f"{uid}_watermarks")
@@ -193,14 +194,14 @@ def key_by_bucket(*streams: DataStream) -> KeyedStream:
     """
     pieces = streams[0].union(*streams[1:]) if len(streams) > 1 else streams[0]
     key = Types.ROW([Types.INT()]).get_java_type_info()
-    keyed = pieces._j_data_stream.keyBy(get_gateway().jvm.KeyByKeySelector(), key)
+    keyed = java_of(pieces).keyBy(java_class(get_gateway().jvm, "KeyByKeySelector")(), key)
     return KeyedStream(keyed, BYTES, pieces)
 
 
 def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:
     """Split blocks into records with a Java function. Returns a Java stream for :func:`sink`, with side outputs."""
     java = get_gateway().jvm.surecount
-    return blocks._j_data_stream.transform(name, java.Outgoing.TYPE, java.WatchingProcess(function)).uid(name)
+    return java_of(blocks).transform(name, java.Outgoing.TYPE, java.WatchingProcess(function)).uid(name)
 
 
 def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:
@@ -213,4 +214,4 @@ def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, jo
     java = get_gateway().jvm.surecount
     built = java.Connectors.relaySource(properties, [*job.inputs], *start_and_end(arguments))
     stream = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), "source")
-    return stream.uid(with_recovery_number("1_kafka", arguments))._j_data_stream
+    return java_of(stream.uid(with_recovery_number("1_kafka", arguments)))

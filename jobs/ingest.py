@@ -24,6 +24,7 @@ from surecount.engine.event_times import OfRecords
 from surecount.jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
 from surecount.jobs.sinks import largest_record, sink
 from surecount.jobs.submission import Bundle, run
+from surecount.private_parts import java_of
 from surecount.udfs.bucket_state import SETTINGS
 from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed
 from surecount.udfs.deduplicate import Deduplicate
@@ -79,7 +80,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     )
     clean = split_blocks(admitted, java.Copies(), "copies")
     too_old = clean.getSideOutput(java.Outgoing.REJECTS)
-    rejects = DataStream(decoded.rejects).union(DataStream(replayed.rejects), DataStream(too_old))._j_data_stream
+    rejects = java_of(DataStream(decoded.rejects).union(DataStream(replayed.rejects), DataStream(too_old)))
 
     sink(rejects, pipeline, job, "rejects", topics.rejects, "16_sink", arguments)
     sink(clean, pipeline, job, "clean", topics.clean, "20_sink", arguments)

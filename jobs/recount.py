@@ -30,6 +30,7 @@ from surecount.engine.spec import SourceTopic
 from surecount.jobs.connectors import batcher, key_by_bucket, record_batch_properties, split_blocks
 from surecount.jobs.sinks import largest_record, producer_properties
 from surecount.jobs.submission import Bundle, run
+from surecount.private_parts import java_of
 from surecount.udfs.pyflink_patches import bundled, configured
 from surecount.udfs.recount import AddUp, DecodeAndSelect, KeepOneCopy
 from surecount.udfs.rows import BYTES, DECODED, MERGED
@@ -58,7 +59,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     task = Task.decode(Path(os.environ[VARIABLE]).read_bytes())
     pipeline = pipeline.with_found(topic for topic, *_ in task.raw)
     topics, java = pipeline.topics, get_gateway().jvm.surecount
-    environment._j_stream_execution_environment.getCheckpointConfig().disableCheckpointing()
+    java_of(environment).getCheckpointConfig().disableCheckpointing()
 
     # Judge each record as ingest and then the aggregate job would. Leave out void records, and other windows.
     spec = replace(pipeline.spec(), max_result_bytes=largest_record(pipeline, topics.results, topics.corrections))
@@ -110,14 +111,14 @@ def read_ranges(
     built = get_gateway().jvm.surecount.Recounts.source(properties, topics, [":".join(map(str, r)) for r in ranges])
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), name).uid(name)
     gather = batcher(pipeline, _BATCH_TIME_MS)
-    return DataStream(source._j_data_stream.transform("batches", BYTES.get_java_type_info(), gather)).uid(f"{name}_in")
+    return DataStream(java_of(source).transform("batches", BYTES.get_java_type_info(), gather)).uid(f"{name}_in")
 
 
 def decode(batches: DataStream, function: DecodeAndSelect, pipeline: Pipeline, name: str) -> DataStream:
     """Decode batches. The only watermark is that of the end of the input."""
     java, row = get_gateway().jvm.surecount, DECODED.get_java_type_info()
     rows = bundled(batches, function, DECODED, bundle(pipeline, 1)).name("decode").uid(f"{name}_decode")
-    routed = rows._j_data_stream.transform("route", row, java.Decoded([name], None)).uid(f"{name}_route")
+    routed = java_of(rows).transform("route", row, java.Decoded([name], None)).uid(f"{name}_route")
     return DataStream(routed.transform("active", row, java.Recounts.NeverIdle()).uid(f"{name}_active"))
 
 

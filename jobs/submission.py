@@ -19,6 +19,7 @@ from surecount.config import JobKind, Pipeline, load, parse
 from surecount.config.kept_rules import following
 from surecount.errors import SurecountError
 from surecount.jobs.sinks import max_uncommitted_ms
+from surecount.private_parts import java_class, java_of
 from surecount.udfs.decode import UNCOMMITTED
 from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
 from surecount.udfs.worker import MEMORY
@@ -82,11 +83,11 @@ def _await_savepoint(environment: StreamExecutionEnvironment) -> None:
 
 def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping[str, Bundle]) -> None:
     """Submit the job like ``environment.execute(name)``, with a bundle size for each Python operator."""
-    j_environment = environment._j_stream_execution_environment
+    j_environment = java_of(environment)
     # By default, PyFlink uploads flink-python.jar, 40 MB, with every job. surecount/flink/job_jars.py chooses instead.
     jars = json.loads(os.environ.get("SURECOUNT_JARS", "[]"))
-    j_environment.configure(_configuration({"pipeline.jars": json.dumps(jars) if jars else ""})._j_configuration)
-    get_gateway().jvm.org.apache.flink.python.util.PythonConfigUtil.configPythonOperator(j_environment)
+    j_environment.configure(java_of(_configuration({"pipeline.jars": json.dumps(jars) if jars else ""})))
+    java_class(get_gateway().jvm, "PythonConfigUtil").configPythonOperator(j_environment)
     _configure_operators(transformations(environment), bundles)
     graph = j_environment.getStreamGraph(True)
     graph.setJobName(name)
@@ -95,7 +96,7 @@ def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping
 
 def transformations(environment: StreamExecutionEnvironment) -> Iterator[Any]:
     """Return all operators of a job, as Flink's ``Transformation`` objects, without repetition."""
-    waiting = [*environment._j_stream_execution_environment.getTransformations()]
+    waiting = [*java_of(environment).getTransformations()]
     seen: set[int] = set()
     while waiting:
         operator = waiting.pop()

@@ -6,6 +6,7 @@ The stream then stays open, and both sides would wait forever. ``ChannelWatch.ja
 from __future__ import annotations
 
 import os
+import re
 import threading
 import traceback
 from collections.abc import Callable
@@ -14,13 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from surecount.engine.memory import LIMIT
+from surecount.private_parts import listed
 
-_LOOPS = {
-    ("grpc._channel", "channel_spin"),
-    ("grpc._channel", "consume_request_iterator"),
-    ("apache_beam.runners.worker.sdk_worker", "pull_responses"),
-    ("apache_beam.runners.worker.data_plane", "_read_inputs"),
-}
+_LOOPS = {(part.owner, re.split("[.:]", part.member)[-1]) for part in listed("python", "threads")}
 """The functions in which threads read and write channels, with their modules."""
 _SEEN_BY_JVM = ("CANCELLED", "UNAVAILABLE")
 """The status of a stream that has ended on both sides, as it also does when a job ends."""

@@ -1,9 +1,6 @@
 """Patches of PyFlink and Beam, for faster submissions and faster exchange with Python workers.
 
-No other module uses private parts of PyFlink's workers or of Beam. With ``performance.replace_internals = false``, a
-job runs without these patches.
-
-Functions for workers import Beam themselves. At the top of this module, that would delay each submission by a second.
+With ``performance.replace_internals = false``, a job runs without these patches.
 """
 
 from __future__ import annotations
@@ -18,9 +15,10 @@ from types import MappingProxyType
 from typing import Any
 
 from pyflink.common import TypeInformation
-from pyflink.datastream import DataStream, KeyedStream, ProcessFunction, data_stream
+from pyflink.datastream import DataStream, KeyedStream, ProcessFunction
 from pyflink.java_gateway import get_gateway
 
+from surecount.private_parts import java_class, java_of, listed, load, replace, require
 from surecount.udfs.channels import report_dead_threads
 
 SWITCH = "surecount.replace-internals"
@@ -31,9 +29,6 @@ A user's job lacks it. Its workers are not patched either, since they also run t
 
 _NO_SETTINGS: Mapping[str, str] = MappingProxyType({})
 
-_WORKER_PACKAGE = "pyflink.fn_execution"
-"""PyFlink's package for workers."""
-
 
 def plan_without_beam() -> None:
     """Let the client plan a job without importing Beam, which takes 0.7 s.
@@ -41,16 +36,17 @@ def plan_without_beam() -> None:
     The client needs one enumeration from PyFlink's package for workers, whose ``__init__`` imports Beam. Registering
     the package without running its ``__init__`` avoids that.
     """
-    spec = find_spec(_WORKER_PACKAGE)
-    assert spec is not None, "PyFlink is installed"
-    sys.modules.setdefault(_WORKER_PACKAGE, module_from_spec(spec))
+    package = next(part for part in listed("python", "planning") if not part.member)
+    if (spec := find_spec(package.owner)) is None:
+        raise package.missing()
+    sys.modules.setdefault(package.owner, module_from_spec(spec))
 
 
 def bundled(
     batches: DataStream, function: ProcessFunction, output: TypeInformation, settings: Mapping[str, str] = _NO_SETTINGS
 ) -> DataStream:
     """Like :func:`configured`, with an operator that can end a bundle early: ``BundledBatches.java``."""
-    return _process(batches, function, output, settings, get_gateway().jvm.surecount.BundledBatches)
+    return _process(batches, function, output, settings, ends_bundles=True)
 
 
 def configured(stream: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str]) -> DataStream:
@@ -59,15 +55,13 @@ def configured(stream: DataStream, function: Any, output: TypeInformation, setti
     PyFlink gives one configuration to all operators of a job, so they would also share one bundle size. It has no
     public way to give an operator a copy, or to choose its class.
     """
-    jvm, is_keyed = get_gateway().jvm, isinstance(stream, KeyedStream)
-    operator = jvm.ExternalPythonKeyedProcessOperator if is_keyed else jvm.ExternalPythonProcessOperator
-    return _process(stream, function, output, settings, operator)
+    return _process(stream, function, output, settings, ends_bundles=False)
 
 
 def _process(
-    stream: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str], operator: Any
+    stream: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str], *, ends_bundles: bool
 ) -> DataStream:
-    j_stream = stream._j_data_stream
+    j_stream = java_of(stream)
     j_environment = j_stream.getExecutionEnvironment()
     is_off = j_environment.getConfig().getGlobalJobParameters().toMap().get(SWITCH) == "false"
     configuration = j_environment.getConfiguration() if is_off else j_environment.getConfiguration().clone()
@@ -75,10 +69,11 @@ def _process(
         configuration.setString(name, value)
     if is_off:
         return stream.process(function, output)
-    from pyflink.fn_execution.flink_fn_execution_pb2 import UserDefinedDataStreamFunction as Kinds
-
-    kind = Kinds.KEYED_PROCESS if isinstance(stream, KeyedStream) else Kinds.PROCESS
-    j_function = data_stream._create_j_data_stream_python_function_info(function, kind)
+    jvm, is_keyed = get_gateway().jvm, isinstance(stream, KeyedStream)
+    theirs = java_class(jvm, "ExternalPythonKeyedProcessOperator" if is_keyed else "ExternalPythonProcessOperator")
+    operator = jvm.surecount.BundledBatches if ends_bundles else theirs
+    kind = load("UserDefinedDataStreamFunction.KEYED_PROCESS" if is_keyed else "UserDefinedDataStreamFunction.PROCESS")
+    j_function = load("_create_j_data_stream_python_function_info")(function, kind)
     j_output = output.get_java_type_info()
     ours = operator(configuration, j_function, j_stream.getType(), j_output)
     return DataStream(j_stream.transform("process", j_output, ours))
@@ -87,7 +82,7 @@ def _process(
 def prepare_worker(context: Any) -> None:
     """Let this Python worker report lost channels. Apply the patches to it, if the job parameter enables them.
 
-    Raises AttributeError if PyFlink or Beam lacks a patched attribute, as another version may.
+    Raises SurecountError if PyFlink or Beam then lacks a private part, as another version may.
     """
     report_dead_threads(context)
     if context.get_job_parameter(SWITCH, "") == "true":
@@ -96,16 +91,12 @@ def prepare_worker(context: Any) -> None:
 
 @cache
 def _replace_all() -> None:
+    require("threads")
+    require("patches")
     _disable_state_sampler()
     _commit_state_in_one_round_trip()
     _keep_freed_memory()
     _forget_removed_segments()
-
-
-def _replace(in_: Any, attributes: Mapping[str, Any]) -> None:
-    for name, ours in attributes.items():
-        getattr(in_, name)  # raises if another version lacks it
-        setattr(in_, name, ours)
 
 
 def _forget_removed_segments() -> None:
@@ -114,16 +105,14 @@ def _forget_removed_segments() -> None:
     It keeps the key forever if the entry was cached. Each segment has a new name, so a worker would grow with each
     batch.
     """
-    from pyflink.fn_execution.state_impl import CachedMapState
-
-    put: Callable[[Any, Any, tuple[bool, Any]], None] = CachedMapState.put
+    put: Callable[[Any, Any, tuple[bool, Any]], None] = load("CachedMapState.put")
 
     def put_or_forget(self: Any, key: Any, exists_and_value: tuple[bool, Any]) -> None:
         if not exists_and_value[0]:
             self.get_cached_keys().discard(key)
         put(self, key, exists_and_value)
 
-    _replace(CachedMapState, {"put": put_or_forget})
+    replace("CachedMapState.put", put_or_forget)
 
 
 def _keep_freed_memory() -> None:
@@ -148,11 +137,8 @@ def _commit_state_in_one_round_trip() -> None:
     PyFlink waits for the JVM's answer after the writes of each key and state. With 16 buckets, that took longer than
     the work of a small bundle. The JVM answers requests in order either way.
     """
-    from apache_beam.runners.worker.sdk_worker import _DeferredCall, _Future
-    from pyflink.fn_execution.state_impl import RemoteKeyedStateBackend
-
     thread_local = threading.local()
-    commit: Callable[[Any], None] = RemoteKeyedStateBackend.commit
+    commit: Callable[[Any], None] = load("RemoteKeyedStateBackend.commit")
 
     def commit_at_once(self: Any) -> None:
         thread_local.pending = pending = list[Callable[[], Any]]()
@@ -173,9 +159,9 @@ def _commit_state_in_one_round_trip() -> None:
 
         return get_later
 
-    _replace(RemoteKeyedStateBackend, {"commit": commit_at_once})
-    for kind in (_Future, _DeferredCall):
-        _replace(kind, {"get": later(kind.get)})
+    replace("RemoteKeyedStateBackend.commit", commit_at_once)
+    for name in ("_Future.get", "_DeferredCall.get"):
+        replace(name, later(load(name)))
 
 
 def _disable_state_sampler() -> None:
@@ -183,9 +169,7 @@ def _disable_state_sampler() -> None:
 
     Its thread sleeps for up to 200 ms. The end of each bundle waits until it wakes, and the job waits for that.
     """
-    from apache_beam.runners.worker import statesampler
-
-    track: Callable[[Any], None] = statesampler.set_current_tracker
+    track: Callable[[Any], None] = load("set_current_tracker")
 
     def start(self: Any) -> None:
         self.tracked_thread = threading.current_thread()
@@ -196,4 +180,5 @@ def _disable_state_sampler() -> None:
         track(None)
         self.finished = True
 
-    _replace(statesampler.StateSampler, {"start": start, "stop": stop})
+    replace("StateSampler.start", start)
+    replace("StateSampler.stop", stop)

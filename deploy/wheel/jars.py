@@ -20,6 +20,8 @@ from surecount.local.prerequisites import check_prerequisites  # noqa: E402
 FOLDERS = ("broker", "flink")
 """The folders of ``java/target`` that surecount needs to run."""
 _JAVA = PROJECT / "java"
+_PRIVATE_PARTS = PROJECT / "surecount" / "private_parts.txt"
+"""The jar has a copy of this list."""
 
 
 def check_tools() -> None:
@@ -36,6 +38,8 @@ def build(target: Path) -> None:
     print("fetching the jars, and building surecount's own …", flush=True)
     with tempfile.TemporaryDirectory(prefix="surecount-jars-") as folder:
         java = shutil.copytree(_JAVA, Path(folder) / "java", ignore=shutil.ignore_patterns("target"))
+        Path(folder, "surecount").mkdir()
+        shutil.copy(_PRIVATE_PARTS, Path(folder, "surecount"))
         command = ["mvn", "--batch-mode", "--quiet", "--strict-checksums", "-Dmaven.test.skip=true", "package"]
         if subprocess.run(command, cwd=java, check=False).returncode != 0:
             sys.exit(
@@ -49,7 +53,9 @@ def build(target: Path) -> None:
 def build_in_place() -> None:
     """Build the jars in ``java/target``, where a checkout looks for them, unless they are newer than their sources."""
     target = _JAVA / "target"
-    changed = max(source.stat().st_mtime for source in (_JAVA / "pom.xml", *_JAVA.glob("src/main/**/*")))
+    changed = max(
+        source.stat().st_mtime for source in (_JAVA / "pom.xml", _PRIVATE_PARTS, *_JAVA.glob("src/main/**/*"))
+    )
     is_current = any(jar.stat().st_mtime >= changed for jar in target.glob("flink/surecount-flink-*.jar"))
     if is_current and all((target / name).is_dir() for name in FOLDERS):
         return

@@ -27,6 +27,7 @@ from surecount.engine.spec import SourceTopic
 from surecount.errors import SurecountError
 from surecount.jobs.connectors import key_by_bucket, read_batches, split_blocks
 from surecount.jobs.sinks import largest_record, sink
+from surecount.private_parts import java_of
 from surecount.udfs import bucket_state
 from surecount.udfs.decode import DecodeAndCombine
 from surecount.udfs.pyflink_patches import bundled, configured
@@ -100,7 +101,7 @@ def read(
     - ``bounded``: end at the present end of the topics, and close all windows.
     - ``submitted``: leave it out. ``jobs/aggregate.py`` passes the arguments that it gets from ``surecount submit``.
     """
-    part = Part.of(environment._j_stream_execution_environment, pipeline, uid, bounded=bounded, submitted=submitted)
+    part = Part.of(java_of(environment), pipeline, uid, bounded=bounded, submitted=submitted)
     settings, job = part.pipeline, part.pipeline.aggregate_job
 
     # Gather records into batches: to call Python once per record would be too slow.
@@ -171,7 +172,7 @@ def aggregate(
         router = java.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
     else:
         router = java.StreamDecoded(None if stream_watermarks else marks, closing)
-    routed = rows._j_data_stream.transform("watermarks", DECODED.get_java_type_info(), router)
+    routed = java_of(rows).transform("watermarks", DECODED.get_java_type_info(), router)
     accepted = part.chained(rows, DataStream(routed), "decode_watermarks").name(part.uid("watermarks"))
     rejects = routed.getSideOutput(java.Outgoing.REJECTS)
 
@@ -183,7 +184,7 @@ def aggregate(
     part.named(merged, "windows").set_max_parallelism(settings.state.max_parallelism)
 
     # Tell the watermarks how far they may jump, so that checkpoints complete while many windows close.
-    reported = merged._j_data_stream.transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))
+    reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))
 
     # Python sends results and corrections in blocks. Split them into records in the JVM.
     results = split_blocks(part.chained(merged, DataStream(reported), "closing"), java.Results(), part.uid("unpack"))
@@ -217,4 +218,4 @@ def add_jars(environment: StreamExecutionEnvironment) -> None:
     """
     from surecount.datastream import hosting
 
-    hosting.add_jars(environment._j_stream_execution_environment)
+    hosting.add_jars(java_of(environment))

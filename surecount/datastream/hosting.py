@@ -23,6 +23,7 @@ from surecount.flink.job_jars import CONNECTOR, OURS, SURECOUNT_JAR, ZSTD
 from surecount.kafka import topics
 from surecount.kafka.record_limits import limits_of
 from surecount.local.layout import FLINK_JARS, how_to_install
+from surecount.private_parts import java_attribute
 
 _PYTHON = Path(sys.executable)
 _CLASSES = {
@@ -113,5 +114,5 @@ def _settings(j_environment: Any) -> Configuration:
 def _python_side(j_environment: Any) -> StreamExecutionEnvironment:
     """Wrap an environment without PyFlink's constructor, which would start another pool of workers."""
     environment = object.__new__(StreamExecutionEnvironment)
-    environment._j_stream_execution_environment = j_environment
+    setattr(environment, java_attribute(StreamExecutionEnvironment), j_environment)
     return environment

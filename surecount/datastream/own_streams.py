@@ -15,6 +15,7 @@ from surecount.datastream.parts import SOURCE, Part
 from surecount.errors import SurecountError
 from surecount.jobs.connectors import batcher, record_batch_properties
 from surecount.jobs.submission import Bundle
+from surecount.private_parts import java_of
 from surecount.udfs.pickles import Unpickle
 from surecount.udfs.pyflink_patches import configured
 from surecount.udfs.rows import BYTES
@@ -37,7 +38,7 @@ def gather(
         )
     if pipeline is None:
         raise SurecountError("aggregate() got a DataStream without a pipeline", "call aggregate(stream, pipeline)")
-    elements = stream._j_data_stream
+    elements = java_of(stream)
     part = Part.of(elements.getExecutionEnvironment(), _with_topic(pipeline), uid)
     settings, job, java = part.pipeline, part.pipeline.aggregate_job, get_gateway().jvm.surecount
     _check_needs_no_kafka(settings)
@@ -48,7 +49,7 @@ def gather(
         )
 
     def then(upstream: DataStream, operator: Any, name: str) -> DataStream:
-        downstream = upstream._j_data_stream.transform(name, BYTES.get_java_type_info(), operator)
+        downstream = java_of(upstream).transform(name, BYTES.get_java_type_info(), operator)
         return part.chained(upstream, DataStream(downstream), name)
 
     if elements.getType().equals(Types.PICKLED_BYTE_ARRAY().get_java_type_info()):
@@ -57,7 +58,7 @@ def gather(
         stream = then(unpickled, java.Pickles.Split(), "unpickled")
     properties = record_batch_properties(settings, job, job.inputs, part.arguments, uid=SOURCE, projected=True)
     of_batches = {name: value for name, value in properties.items() if name.startswith("surecount.record.batch.")}
-    record_batches = then(stream, java.StreamRecords(stream._j_data_stream.getType(), of_batches), "records")
+    record_batches = then(stream, java.StreamRecords(java_of(stream).getType(), of_batches), "records")
     operator = batcher(settings, settings.performance.batch_time)
     batches = then(record_batches, operator.withWatermarks() if with_watermarks else operator, "batches")
     # A task of its own: the user's operators do not wait for decoding, and a task keeps the values of one pipeline.

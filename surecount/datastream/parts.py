@@ -15,6 +15,7 @@ from surecount import config, pipelines
 from surecount.errors import SurecountError
 from surecount.jobs.connectors import IdleClock, watermarks
 from surecount.jobs.submission import Bundle
+from surecount.private_parts import java_of
 
 SOURCE = "1_kafka"
 """The uid of the source."""
@@ -67,7 +68,7 @@ class Part:
 
     def chained(self, upstream: DataStream, stream: DataStream, name: str) -> DataStream:
         """Like :meth:`named`, with the parallelism of ``upstream``, so that both run in one task."""
-        if (parallelism := upstream._j_data_stream.getParallelism()) != stream._j_data_stream.getParallelism():
+        if (parallelism := java_of(upstream).getParallelism()) != java_of(stream).getParallelism():
             stream.set_parallelism(parallelism)
         return self.named(stream, name)
 

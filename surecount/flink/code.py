@@ -21,7 +21,7 @@ from surecount.errors import SurecountError
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
     *("__init__.py", "clock.py", "credentials.py", "errors.py", "foreign_text.py", "released_names.py"),
-    *("user_modules.py", "pipelines.py", "settings.py"),
+    *("user_modules.py", "pipelines.py", "private_parts.*", "settings.py"),
     "client.py",  # it only works where surecount is installed, but a module with the user's functions may import it
     "_released/**/*.py",
     *("jobs/*.py", "udfs/*.py", "datastream/*.py"),

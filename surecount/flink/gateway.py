@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from pyflink import pyflink_gateway_server
 from pyflink.java_gateway import get_gateway
+
+from surecount import private_parts
 
 
 def start_jvm() -> Any:
@@ -17,7 +18,7 @@ def start_jvm() -> Any:
     The JVM gets the class path of that command line, so that it can use the same class archive
     (:mod:`surecount.local.jvm`). PyFlink would put the jars into another order.
     """
-    pyflink_gateway_server.construct_flink_classpath = _class_path
+    private_parts.replace("construct_flink_classpath", _class_path)
     return get_gateway().jvm
 
 

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 from surecount.flink import s3
 from surecount.flink.gateway import start_jvm
+from surecount.private_parts import java_class, java_member
 
 if TYPE_CHECKING:
     from surecount.flink.storage import Folder
@@ -41,10 +42,9 @@ _KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states",
 def main() -> None:
     """Start the JVM and answer requests."""
     jvm = start_jvm()
-    flink = jvm.org.apache.flink
-    configuration = flink.configuration.GlobalConfiguration.loadConfiguration()
-    plugins = flink.core.plugin.PluginUtils.createPluginManagerFromRootFolder(configuration)
-    flink.core.fs.FileSystem.initialize(configuration, plugins)
+    configuration = java_class(jvm, "GlobalConfiguration").loadConfiguration()
+    plugins = java_class(jvm, "PluginUtils").createPluginManagerFromRootFolder(configuration)
+    jvm.org.apache.flink.core.fs.FileSystem.initialize(configuration, plugins)
     print(sys.argv[1], flush=True)
     for line in sys.stdin:
         sys.stdout.write(json.dumps([_read(jvm, path) for path in json.loads(line)]) + "\n")
@@ -83,7 +83,7 @@ def _load(jvm: Any, path: str) -> tuple[Any, int]:
     stream = jvm.java.io.DataInputStream(file.getFileSystem().open(file))
     try:
         loader = jvm.java.lang.ClassLoader.getSystemClassLoader()
-        return flink.runtime.checkpoint.Checkpoints.loadCheckpointMetadata(stream, loader, path), at_ms
+        return java_class(jvm, "Checkpoints").loadCheckpointMetadata(stream, loader, path), at_ms
     finally:
         stream.close()
 
@@ -142,7 +142,7 @@ def _committables(jvm: Any, operator: Any, content: _Content) -> Iterator[tuple[
     for element in _elements(operator, _COMMITTER_STATE, content):
         collector = _collector_serializer(jvm).deserialize(*_versioned(element))
         for checkpoint in collector.getCheckpointCommittablesUpTo(_MAX_LONG).toArray():
-            pending = _accessible(checkpoint.getClass().getDeclaredMethod("getPendingRequests", None))
+            pending = java_member(jvm, "CheckpointCommittableManagerImpl.getPendingRequests()")
             for request in pending.invoke(checkpoint, None).toArray():
                 found = request.getCommittable()
                 yield found.getTransactionalId(), found.getProducerId(), found.getEpoch()
@@ -150,25 +150,16 @@ def _committables(jvm: Any, operator: Any, content: _Content) -> Iterator[tuple[
 
 @cache  # each part of a Java name is a request to the JVM
 def _split_serializer(jvm: Any) -> Any:
-    return jvm.org.apache.flink.connector.kafka.source.split.KafkaPartitionSplitSerializer()
+    return java_class(jvm, "KafkaPartitionSplitSerializer")()
 
 
 @cache
 def _collector_serializer(jvm: Any) -> Any:
     """Flink's serializer for the state of sink committers, with the connector's serializer for a transaction."""
-    name = "org.apache.flink.connector.kafka.sink.KafkaCommittableSerializer"
-    of_transaction = _accessible(jvm.java.lang.Class.forName(name).getDeclaredConstructor(None)).newInstance(None)
-    runtime = jvm.org.apache.flink.runtime.metrics.groups
-    unregistered = runtime.UnregisteredMetricGroups.createUnregisteredOperatorMetricGroup()
-    metrics = runtime.InternalSinkCommitterMetricGroup.wrap(unregistered)
-    committables = jvm.org.apache.flink.streaming.runtime.operators.sink.committables
-    return committables.CommittableCollectorSerializer(of_transaction, 0, 1, metrics)
-
-
-def _accessible(member: Any) -> Any:
-    """Make a package-private member accessible."""
-    member.setAccessible(True)
-    return member
+    of_transaction = java_member(jvm, "KafkaCommittableSerializer.new()").newInstance(None)
+    unregistered = java_class(jvm, "UnregisteredMetricGroups").createUnregisteredOperatorMetricGroup()
+    metrics = java_class(jvm, "InternalSinkCommitterMetricGroup").wrap(unregistered)
+    return java_class(jvm, "CommittableCollectorSerializer")(of_transaction, 0, 1, metrics)
 
 
 def _elements(operator: Any, name: str, content: _Content) -> Iterator[bytes]:

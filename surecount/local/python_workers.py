@@ -9,11 +9,12 @@ import psutil
 
 from surecount.local import fork_server
 from surecount.local.layout import Layout
+from surecount.private_parts import listed
 
 _SERVER = str(Path(fork_server.__file__).resolve())
-_MODULE = "pyflink.fn_execution.beam.beam_boot"
+_MODULE, _MAIN = (part.owner for part in listed("python", "stack"))
 # What the workers of Flink import, and the slowest libraries of surecount's own functions.
-_PRELOADED = ("pyflink.fn_execution.beam.beam_sdk_worker_main", "pyarrow.compute", "pyarrow.json", "orjson")
+_PRELOADED = (_MAIN, "pyarrow.compute", "pyarrow.json", "orjson")
 
 
 def write_command(layout: Layout) -> None:

@@ -86,7 +86,7 @@ REST = (
     Group("channels", 3, HALF, "cluster/test_lost_channels", f"udfs/ java/ {_ours('flink/lost_channels')}"),
     Group("submit", 5, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_topics_made_beforehand "
-          "cluster/test_benchmarks",
+          "job/test_private_parts cluster/test_benchmarks",
           f"{_STARTS} udfs/ benchmarks/peers/ benchmarks/meter/ {_ours('cli/submit cli/templates kafka/topic')}"),
     Group("ids", 1.5, THIRD, "job/test_day_sent_again", f"udfs/ {_ours('engine/id_ engine/page_tree')}"),
     Group("replay", 4, THIRD, "job/test_replay*", _ours("rejects/ cli/rejects")),

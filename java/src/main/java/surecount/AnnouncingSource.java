@@ -66,6 +66,7 @@ public final class AnnouncingSource<T>
      */
     AnnouncingSource(
             KafkaSource<T> source, Announcer<T> announcer, Map<String, String> moved, Map<String, String> properties) {
+        Internals.requireForKafka("source", properties);
         this.properties = new HashMap<>(properties);
         this.source = source;
         this.announcer = announcer;
@@ -80,6 +81,7 @@ public final class AnnouncingSource<T>
 
     @Override
     public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context) throws Exception {
+        Internals.requireForKafka("source", properties);
         // Each slot of a job has a reader.
         EnvironmentLog.silence();
         String clientId = properties.get("client.id.prefix") + "-" + context.getIndexOfSubtask();

@@ -32,6 +32,7 @@ public final class BundledBatches<T> extends ExternalPythonProcessOperator<byte[
 
     @Override
     public void open() throws Exception {
+        Internals.require("bundles", getClass().getClassLoader());
         pace = new Pace();
         super.open();
     }

@@ -3,7 +3,6 @@ package surecount;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -42,17 +41,39 @@ final class ChannelWatch {
         environment = task.getEnvironment();
     }
 
-    /** Watches the workers of all Python operators in a task, also those that open later. */
+    /**
+     * Watches the workers of all Python operators in a task, also those that open later. Throws IllegalStateException
+     * if Flink lacks a private part that the task needs.
+     */
     static ChannelWatch start(StreamTask<?, ?> task) {
         ChannelWatch watch = new ChannelWatch(task);
+        Internals.require("operators", ChannelWatch.class.getClassLoader());
+        try {
+            Internals.require("channels", watch.environment.getUserCodeClassLoader().asClassLoader());
+        } catch (IllegalStateException missing) {
+            if (watch.isRequired()) {
+                throw missing;
+            }
+            LOG.warn("The channels to Python are not watched: {}", missing.getMessage());
+            watch.isClosed = true;
+            return watch;
+        }
         OPEN.add(watch);
         watch.thread.setDaemon(true);
         watch.thread.start();
         return watch;
     }
 
+    /** With another version of PyFlink, the switch lets a job run without the watch. A user's job has no switch. */
+    private boolean isRequired() {
+        return "true".equals(task.getExecutionConfig().getGlobalJobParameters().toMap().get(SWITCH));
+    }
+
     /** Ends the watch, and discards broken workers. The task may have failed on one before the thread saw it. */
     void close() {
+        if (isClosed) {
+            return;
+        }
         isClosed = true;
         OPEN.remove(this);
         thread.interrupt();
@@ -80,10 +101,8 @@ final class ChannelWatch {
         } catch (InterruptedException closed) {
             // Nothing is left to watch.
         } catch (Throwable error) {
-            // With another version of PyFlink, the switch lets a job run without the watch.
-            Map<String, String> parameters = task.getExecutionConfig().getGlobalJobParameters().toMap();
             LOG.warn("Cannot watch the channels to Python", error);
-            if (!isClosed && (error instanceof Error || "true".equals(parameters.get(SWITCH)))) {
+            if (!isClosed && (error instanceof Error || isRequired())) {
                 environment.failExternally(error);
             }
         }

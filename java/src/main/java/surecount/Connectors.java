@@ -85,6 +85,7 @@ public final class Connectors {
             String transactionalIdPrefix,
             String guarantee,
             int maxBytes) {
+        Internals.requireForKafka("sink", properties);
         KafkaSink<byte[][]> sink = KafkaSink.<byte[][]>builder()
                 .setKafkaProducerConfig(of(properties))
                 .setDeliveryGuarantee(DeliveryGuarantee.valueOf(guarantee))

@@ -1,19 +1,76 @@
 package surecount;
 
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.lang.reflect.AccessibleObject;
+import java.lang.reflect.Executable;
 import java.lang.reflect.Field;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
-/** Reads and writes private fields of Flink, its Kafka connector and Beam, where they offer no other way. */
+/**
+ * The only way to private fields and methods of Kafka, Flink and Beam. It reaches those that {@code
+ * surecount/private_parts.txt} lists, and checks that they exist. That file describes its own format.
+ *
+ * <p>Classes are compared by name, and none is kept: PyFlink's jar may be in the class loader of a job.
+ */
 public final class Internals {
+
+    /** A class with an empty {@code member}, or one of its members. */
+    record Part(String owner, String member) {
+
+        @Override
+        public String toString() {
+            return member.isEmpty() ? owner : owner + "." + member;
+        }
+    }
+
+    private static final String FIX = "use the versions of Flink and its Kafka connector that surecount comes with";
+    private static final String OPTIONAL_FIX = ", or set performance.replace_internals = false";
+
+    /** The parts by their heading, such as {@code [java source]}. */
+    static final Map<String, List<Part>> PARTS = read();
 
     private Internals() {}
 
-    /** Returns a field of an object. Throws IllegalStateException if its version has no such field. */
+    /** Throws IllegalStateException with the names of all parts of a section that a class loader lacks. */
+    static void require(String section, ClassLoader loader) {
+        List<Part> optional = PARTS.get("[java " + section + " optional]");
+        List<Part> parts = optional == null ? PARTS.get("[java " + section + "]") : optional;
+        String missing = parts.stream()
+                .filter(part -> !exists(part, loader))
+                .map(Part::toString)
+                .collect(Collectors.joining(", "));
+        if (!missing.isEmpty()) {
+            throw missing(missing, FIX + (optional == null ? "" : OPTIONAL_FIX));
+        }
+    }
+
+    /** Like {@link #require}, for a source or sink whose Kafka clients have these properties. */
+    static void requireForKafka(String section, Map<?, ?> properties) {
+        require(section, Internals.class.getClassLoader());
+        if (properties.containsKey("security.protocol")) {
+            require("security", Internals.class.getClassLoader());
+        }
+    }
+
+    /** Returns a field of an object. Throws IllegalStateException if it is not listed, or missing. */
     @SuppressWarnings("unchecked")
     public static <T> T get(Object owner, String name) {
         try {
-            return (T) field(owner, name).get(owner);
+            return (T) listed(owner, name, type -> type.getDeclaredField(name)).get(owner);
         } catch (IllegalAccessException e) {
-            throw unsupported(owner, name, e);
+            throw new IllegalStateException(e);
         }
     }
 
@@ -30,28 +87,99 @@ public final class Internals {
     /** Sets a field of an object, which no other thread may know yet. Throws like {@link #get}. */
     public static void set(Object owner, String name, Object value) {
         try {
-            field(owner, name).set(owner, value);
+            listed(owner, name, type -> type.getDeclaredField(name)).set(owner, value);
         } catch (IllegalAccessException e) {
-            throw unsupported(owner, name, e);
+            throw new IllegalStateException(e);
         }
     }
 
-    private static Field field(Object owner, String name) {
+    /** Calls a method without parameters. Throws like {@link #get}. */
+    static void call(Object owner, String name) throws ReflectiveOperationException {
+        listed(owner, name + "()", type -> type.getDeclaredMethod(name)).invoke(owner);
+    }
+
+    /** Returns an object that passes all calls of an interface on, but gives one method a fixed argument. */
+    static <T> T withArgument(Class<T> type, T target, String name, Object argument) {
+        InvocationHandler handler = (proxy, method, arguments) -> {
+            try {
+                return method.invoke(target, method.getName().equals(name) ? new Object[] {argument} : arguments);
+            } catch (InvocationTargetException e) {
+                throw e.getCause();
+            }
+        };
+        return type.cast(Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, handler));
+    }
+
+    private interface Lookup<M> {
+        M in(Class<?> type) throws ReflectiveOperationException;
+    }
+
+    private static <M extends AccessibleObject> M listed(Object owner, String member, Lookup<M> lookup) {
         for (Class<?> type = owner.getClass(); type != null; type = type.getSuperclass()) {
-            for (Field field : type.getDeclaredFields()) {
-                if (field.getName().equals(name)) {
-                    field.setAccessible(true);
-                    return field;
+            Part part = new Part(type.getName(), member);
+            if (PARTS.values().stream().anyMatch(parts -> parts.contains(part))) {
+                try {
+                    M found = lookup.in(type);
+                    found.setAccessible(true);
+                    return found;
+                } catch (ReflectiveOperationException e) {
+                    throw missing(part.toString(), FIX);
                 }
             }
         }
-        throw unsupported(owner, name, null);
+        throw new IllegalStateException(
+                "private_parts.txt lists no " + member + " for " + owner.getClass().getName() + "; " + FIX);
     }
 
-    private static IllegalStateException unsupported(Object owner, String name, Exception cause) {
-        return new IllegalStateException(
-                owner.getClass().getName() + " has no usable field " + name
-                        + "; use the versions of Flink and its Kafka connector that surecount comes with",
-                cause);
+    private static boolean exists(Part part, ClassLoader loader) {
+        try {
+            Class<?> type = Class.forName(part.owner(), false, loader);
+            String member = part.member();
+            return member.isEmpty() || members(type, member.endsWith(")")).anyMatch(member::equals);
+        } catch (ClassNotFoundException | LinkageError e) {
+            return false;
+        }
+    }
+
+    /** Returns the fields of a class, or its constructors and methods, as the list writes them. */
+    private static Stream<String> members(Class<?> type, boolean areMethods) {
+        if (!areMethods) {
+            return Stream.of(type.getDeclaredFields()).map(Field::getName);
+        }
+        return Stream.of(type.getDeclaredConstructors(), type.getDeclaredMethods(), type.getMethods())
+                .flatMap(Stream::of)
+                .map(Internals::signature);
+    }
+
+    private static String signature(Executable method) {
+        return Stream.of(method.getParameterTypes())
+                .map(Class::getSimpleName)
+                .collect(Collectors.joining(",", (method instanceof Method ? method.getName() : "new") + "(", ")"));
+    }
+
+    private static IllegalStateException missing(String names, String fix) {
+        return new IllegalStateException("surecount needs private parts that are missing: " + names + "; " + fix);
+    }
+
+    private static Map<String, List<Part>> read() {
+        Map<String, List<Part>> sections = new HashMap<>();
+        try (InputStream file = Internals.class.getResourceAsStream("private_parts.txt")) {
+            List<Part> parts = null;
+            // An indented line continues the one before it.
+            String text = new String(file.readAllBytes(), StandardCharsets.UTF_8).replaceAll("\\R +", " ");
+            for (String line : text.split("\\R+")) {
+                if (line.startsWith("[")) {
+                    parts = sections.computeIfAbsent(line, heading -> new ArrayList<>());
+                } else if (!line.startsWith("#")) {
+                    List<String> words = List.of(line.split(" +"));
+                    for (String member : words.size() == 1 ? List.of("") : words.subList(1, words.size())) {
+                        parts.add(new Part(words.get(0), member));
+                    }
+                }
+            }
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+        return sections;
     }
 }

@@ -62,9 +62,7 @@ final class PythonWorker {
         // Beam would release it once more at the end, and fail.
         Internals.<Collection<?>>get(factory, "evictedActiveClients").remove(client);
         Channels.releaseSenders(Internals.at(client, "serverInfo.dataServer.service"));
-        var close = client.getClass().getMethod("close");
-        close.setAccessible(true);
-        close.invoke(client);
+        Internals.call(client, "close");
     }
 
     @Override

@@ -1,7 +1,6 @@
 package surecount;
 
 import java.io.IOException;
-import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -64,6 +63,7 @@ final class RecoveringSink
     @Override
     public StatefulSinkWriter<byte[][], KafkaWriterState> restoreWriter(
             WriterInitContext context, Collection<KafkaWriterState> state) throws IOException {
+        Internals.requireForKafka("sink", properties);
         JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader()); // every job has a sink
         return new GuardedWriter(KafkaWriters.restore(sink, context, state), Uncommitted.of(properties));
     }
@@ -75,6 +75,7 @@ final class RecoveringSink
 
     @Override
     public Committer<KafkaCommittable> createCommitter(CommitterInitContext context) {
+        Internals.requireForKafka("sink", properties); // it may repeat commits before the writer starts
         return new Recovering(sink.createCommitter(context));
     }
 
@@ -184,18 +185,13 @@ final class RecoveringSink
             return true;
         } catch (InterruptException e) {
             throw e; // the task is cancelled
-        } catch (KafkaException | ReflectiveOperationException e) {
+        } catch (KafkaException e) {
             return false;
         }
     }
 
     /** Sets what Kafka's producer itself sets when it begins a transaction. */
-    static void useVersion2(KafkaProducer<?, ?> producer) throws ReflectiveOperationException {
-        Field manager = KafkaProducer.class.getDeclaredField("transactionManager");
-        manager.setAccessible(true);
-        Object transactions = manager.get(producer);
-        Field isVersion2 = transactions.getClass().getDeclaredField("isTransactionV2Enabled");
-        isVersion2.setAccessible(true);
-        isVersion2.setBoolean(transactions, true);
+    static void useVersion2(KafkaProducer<?, ?> producer) {
+        Internals.set(Internals.get(producer, "transactionManager"), "isTransactionV2Enabled", true);
     }
 }

@@ -1,8 +1,5 @@
 package surecount;
 
-import java.lang.reflect.InvocationHandler;
-import java.lang.reflect.InvocationTargetException;
-import java.lang.reflect.Proxy;
 import java.time.Duration;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.ConsumerDelegate;
@@ -23,15 +20,7 @@ final class ShortPolls {
 
     /** Shortens the polls of a consumer that has not polled yet. */
     static void install(KafkaConsumer<?, ?> consumer) {
-        Object delegate = Internals.get(consumer, "delegate");
-        InvocationHandler handler = (proxy, method, arguments) -> {
-            try {
-                return method.invoke(delegate, method.getName().equals("poll") ? new Object[] {WAIT} : arguments);
-            } catch (InvocationTargetException e) {
-                throw e.getCause();
-            }
-        };
-        Class<?>[] types = {ConsumerDelegate.class};
-        Internals.set(consumer, "delegate", Proxy.newProxyInstance(types[0].getClassLoader(), types, handler));
+        ConsumerDelegate<?, ?> delegate = Internals.get(consumer, "delegate");
+        Internals.set(consumer, "delegate", Internals.withArgument(ConsumerDelegate.class, delegate, "poll", WAIT));
     }
 }

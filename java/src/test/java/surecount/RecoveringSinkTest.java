@@ -2,10 +2,8 @@ package surecount;
 
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.lang.reflect.Field;
 import java.util.Properties;
 import org.apache.flink.connector.kafka.sink.internal.FlinkKafkaInternalProducer;
-import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.internals.TransactionManager;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.junit.jupiter.api.Test;
@@ -22,9 +20,7 @@ class RecoveringSinkTest {
         try (var producer = new FlinkKafkaInternalProducer<byte[], byte[]>(properties, "id")) {
             producer.resumeTransaction(1, (short) 2);
             RecoveringSink.useVersion2(producer);
-            Field manager = KafkaProducer.class.getDeclaredField("transactionManager");
-            manager.setAccessible(true);
-            assertTrue(((TransactionManager) manager.get(producer)).isTransactionV2Enabled());
+            assertTrue(Internals.<TransactionManager>get(producer, "transactionManager").isTransactionV2Enabled());
         }
     }
 }
