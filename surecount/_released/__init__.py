@@ -37,6 +37,8 @@ MOVED = {
     "surecount.audit.offsets.topic_identity": "surecount.history.deletions.topic_identity",
     "surecount.engine.distinct_sets": "surecount._released.distinct_sets",
     "surecount.engine.kept_sets": "surecount._released.kept_sets",
+    "surecount.engine.measures.picks": "surecount.engine.measures.kinds",
+    "surecount.engine.measures.sums": "surecount.engine.measures.kinds",
     "surecount.engine.window_log": "surecount._released.window_log",
     "surecount.engine.window_manifest": "surecount._released.window_manifest",
     "surecount.explain.log": "surecount.history.log",

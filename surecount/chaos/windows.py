@@ -15,7 +15,7 @@ import orjson
 
 from surecount.audit.records import times
 from surecount.engine import window_bounds
-from surecount.engine.spec import Aggregate, Field
+from surecount.engine.spec import Aggregate, Measure
 from surecount.generator.answers import Answer
 from surecount.generator.field_types import type_of
 
@@ -95,7 +95,7 @@ class WindowReader:
         if not members and "lower_bound" not in record:
             return window
         measures = {kind: _measures(kind, of_kind, record, window) for kind, of_kind in members.items()}
-        lower_bound = _lower_bound(record, members.get("distinct", ()))
+        lower_bound = _lower_bound(record, self._aggregates[record["aggregate"]].with_sets if members else ())
         return window._replace(measures=measures, lower_bound=lower_bound, late_by_ms=late_by)
 
     def _find(self, name: str, start: int, end: int) -> int:
@@ -113,27 +113,28 @@ class WindowReader:
         return next((index for index, answer in own.items() if answer.start_ms <= start < answer.end_ms), min(own))
 
 
-def _members(aggregate: Aggregate) -> dict[str, list[Field]]:
-    """Return the members of a result that follow ``sum``, each with its fields."""
-    members: dict[str, list[Field]] = {}
+def _members(aggregate: Aggregate) -> dict[str, list[Measure]]:
+    """Return the members of a result that follow ``sum``, each with its measures."""
+    members: dict[str, list[Measure]] = {}
     for measure in aggregate.others:
-        for kind in ("latest", "latest_time") if measure.kind == "latest" else (measure.kind,):
-            members.setdefault(kind, []).append(measure.field)
+        for member in measure.members:
+            members.setdefault(member, []).append(measure)
     return members
 
 
-def _measures(kind: str, fields: Sequence[Field], record: Mapping[str, Any], window: Window) -> dict[str, Any]:
-    given, names = record[kind], [field.name for field in fields]
+def _measures(member: str, measures: Sequence[Measure], record: Mapping[str, Any], window: Window) -> dict[str, Any]:
+    given, names, kind = record[member], [measure.field.name for measure in measures], measures[0].kind
     if not isinstance(given, dict) or [*given] != names:
-        raise UnreadableError(f"{kind} is not an object with the fields {', '.join(names)}, in this order")
-    if kind == "latest_time" and any((given[name] is None) != (record["latest"][name] is None) for name in names):
-        raise UnreadableError("only one of latest and latest_time is null")
-    return {field.name: _measure(kind, field, given[field.name], window) for field in fields}
+        raise UnreadableError(f"{member} is not an object with the fields {', '.join(names)}, in this order")
+    if any((given[name] is None) != (record[kind][name] is None) for name in names):
+        raise UnreadableError(f"only one of {kind} and {member} is null")
+    return {one.field.name: _measure(member, one, given[one.field.name], window) for one in measures}
 
 
-def _measure(kind: str, field: Field, value: Any, window: Window) -> Any:
-    what, fewest = f"{kind} of {field.name}", 0 if field.optional else 1
-    if kind == "distinct":
+def _measure(member: str, measure: Measure, value: Any, window: Window) -> Any:
+    field, traits = measure.field, measure.traits
+    what, fewest = f"{member} of {field.name}", 0 if field.optional else 1
+    if traits.keeps_set:
         if type(value) is not int or not 0 <= value <= window.records:
             raise UnreadableError(f"{what} is not an integer from 0 to count")
         return value
@@ -141,11 +142,11 @@ def _measure(kind: str, field: Field, value: Any, window: Window) -> Any:
         if fewest:
             raise UnreadableError(f"{what} is null, though the field is required")
         return None
-    if kind == "latest_time":
+    if member == traits.time_member:
         if (ms := _parsed(value) if isinstance(value, str) else None) is None or not window.start <= ms < window.end:
             raise UnreadableError(f"{what} is not a time within the window")
         return ms
-    if kind == "avg":
+    if traits.has_count:
         is_pair = isinstance(value, dict) and [*value] == ["sum", "count"] and type(value["count"]) is int
         if not is_pair or not (fewest * window.records or 1) <= value["count"] <= window.records:
             raise UnreadableError(f"{what} is not an object with a sum, and the count of its values")
@@ -157,14 +158,16 @@ def _measure(kind: str, field: Field, value: Any, window: Window) -> Any:
     return value
 
 
-def _lower_bound(record: Mapping[str, Any], fields: Sequence[Field]) -> tuple[str, ...]:
+def _lower_bound(record: Mapping[str, Any], with_sets: Sequence[Measure]) -> tuple[str, ...]:
     if "lower_bound" not in record:
         return ()
-    given = record["lower_bound"]
-    names = given["distinct"] if isinstance(given, dict) and [*given] == ["distinct"] else None
-    if not isinstance(names, list) or not names or names != [field.name for field in fields if field.name in names]:
+    given, known = record["lower_bound"], dict[str, list[str]]()
+    for measure in with_sets if isinstance(given, dict) else ():
+        if isinstance(names := given.get(measure.kind), list) and measure.field.name in names:
+            known.setdefault(measure.kind, []).append(measure.field.name)
+    if not known or given != known:
         raise UnreadableError("lower_bound does not list fields of distinct")
-    return tuple(names)
+    return tuple(name for names in known.values() for name in names)
 
 
 @lru_cache(maxsize=4096)

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from surecount.config.zones import zone_info
-from surecount.engine.spec import Aggregate
+from surecount.engine.spec import Aggregate, Measure
 from surecount.foreign_text import visible
 from surecount.view.records import Total, UnreadableError, read
 from surecount.view.totals import measures_of, total_of
@@ -22,14 +22,14 @@ class _Measured:
     """The measures of a window. Distinct counts of keys cannot be added, so ``most`` has the largest of each field."""
 
     total: Total = field(default_factory=lambda: Total(0, 0, {}))
-    most: dict[str, int] = field(default_factory=dict)
+    most: dict[Measure, int] = field(default_factory=dict)
 
-    def add(self, value: bytes) -> None:
+    def add(self, aggregate: Aggregate, value: bytes) -> None:
         window = read(value)
         self.total.add(total_of(window))
-        for (role, name), count in window.parts.items():
-            if role == "distinct":
-                self.most[name] = max(count, self.most.get(name, 0))
+        for measure in aggregate.with_sets:
+            if (count := window.parts.get((measure.kind, measure.field.name))) is not None:
+                self.most[measure] = max(count, self.most.get(measure, 0))
 
 
 @dataclass
@@ -55,7 +55,7 @@ class ClosedWindows:
             result = json.loads(value or b"")
             window, count = (str(result["aggregate"]), str(result["start"])), int(result["count"])
             if window[0] in self.aggregates and self.aggregates[window[0]].others:
-                self._measured.setdefault(window, _Measured()).add(value or b"")
+                self._measured.setdefault(window, _Measured()).add(self.aggregates[window[0]], value or b"")
         except (ValueError, KeyError, TypeError, OverflowError, RecursionError, UnreadableError):
             self.unreadable += 1
             return
@@ -82,10 +82,10 @@ class ClosedWindows:
         row, (keys, _) = measures_of(aggregate, measured.total), self.windows[name, start]
         for measure in aggregate.measures:
             kind, of = measure.kind, measure.field.name
-            if kind != "distinct" or of not in measured.most:
-                yield f"{kind} {of} {_text(row[kind][of])}"
+            if measure in measured.most:
+                yield f"{kind} {of} {measured.most[measure]:,}" + (" at most in a key" if keys > 1 else "")
             else:
-                yield f"distinct {of} {measured.most[of]:,}" + (" at most in a key" if keys > 1 else "")
+                yield f"{kind} {of} {_text(row[kind][of])}"
 
     def settled(self) -> list[tuple[str, str, int, int]]:
         """Return aggregate, start, keys and count of windows whose results seem complete.

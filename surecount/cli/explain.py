@@ -14,6 +14,7 @@ import typer
 from surecount import config
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
 from surecount.cli.rows import print_csv, print_table
+from surecount.engine.spec import TRAITS
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.local.stack import DEFAULT_DIRECTORY
@@ -134,7 +135,7 @@ def _print_table(answer: _Answer) -> None:
     keys, fields = [name for name in _names(answer, "key") if name not in answer["key"]], _names(answer, "fields")
     ids = ["event_id"] if any(record["event_id"] is not None for record in records) else []
     # Texts and booleans may be measured, too. A decimal's digits are a text in JSON.
-    summed = {name for kind in ("sum", "min", "max", "avg") for name in answer["listed"].get(kind, ())}
+    summed = {name for kind in TRAITS if TRAITS[kind].needs_numbers for name in answer["listed"].get(kind, ())}
     texts, numbers = [name for name in fields if name not in summed], [name for name in fields if name in summed]
 
     def row(record: _Answer) -> list[Any]:
@@ -176,7 +177,7 @@ def _print_totals(answer: _Answer, *, to_error: bool, is_right: bool) -> None:
 def _figures(totals: _Answer) -> Iterator[str]:
     yield f"count {totals['count']:,}"
     for kind, values in totals.items():
-        for name, value in values.items() if kind not in ("count", "latest_time") else ():
+        for name, value in values.items() if kind in TRAITS else ():
             if isinstance(value, dict):
                 yield f"{kind} of {name} {value['sum']} / {value['count']:,}"
             else:

@@ -92,7 +92,7 @@ def _other_measures(aggregate: Aggregate) -> dict[str, list[str]]:
 
 
 def _sets(pipeline: Pipeline) -> str:
-    if not any(aggregate.distinct for aggregate in pipeline.aggregate):
+    if not any(aggregate.with_sets for aggregate in pipeline.spec().aggregates):
         return ""
     return (
         f", and each distinct value until source.horizon ({format_duration(pipeline.source.horizon)}) after its window"
@@ -132,7 +132,7 @@ def _long_horizon(pipeline: Pipeline) -> dict[str, str]:
     source = pipeline.source
     if source.horizon <= _LONG_HORIZON_MS or not _can_remember(pipeline):
         return {}
-    has_sets = any(aggregate.distinct for aggregate in pipeline.aggregate)
+    has_sets = any(aggregate.with_sets for aggregate in pipeline.spec().aggregates)
     sets = ", and later records make distinct a lower bound" if has_sets else ""
     return {
         "horizon": f"the ids of {format_duration(source.horizon)} need memory. With horizon = "

@@ -28,12 +28,12 @@ from surecount.cli.console import (
     progress,
     table,
 )
+from surecount.engine.spec import TRAITS
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.journal import advice
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import find_cluster
-from surecount.outputs.measures import ADDITIVE
 from surecount.outputs.parsing import to_json
 from surecount.outputs.totals import Total
 
@@ -176,12 +176,12 @@ def _changes(row: Difference) -> Iterator[str]:
     for kind, name in row.after.values:
         old, new = (one.get(kind, {}).get(name) for one in (before, after))
         if old != new:
-            yield f"{name if kind == 'sum' else f'{kind} {name}'} {_text(kind, old)} → {_text(kind, new)}"
+            yield f"{kind} {name} {_text(kind, old)} → {_text(kind, new)}"
     if row.before.is_marked:
         yield "now complete"
 
 
-def _text(kind: str, value: Any) -> str:
-    if kind in ADDITIVE and isinstance(value, dict):
+def _text(kind: Any, value: Any) -> str:
+    if isinstance(value, dict):
         return f"{value['sum']}/{value['count']}"
-    return value if isinstance(value, str) and kind != "latest" else to_json(value).decode()
+    return value if isinstance(value, str) and TRAITS[kind].needs_numbers else to_json(value).decode()

@@ -96,7 +96,7 @@ class Aggregate(Model):
     def _others(self, declared: Mapping[specs.Place, specs.Field]) -> Iterator[specs.Measure]:
         for kind, entry in self._entries():
             field = self._named(kind, entry, declared) if isinstance(entry, str) else _of_table(kind, entry)
-            if kind in ("min", "max", "avg") and field.type not in _NUMBERS:
+            if specs.TRAITS[kind].needs_numbers and field.type not in _NUMBERS:
                 raise ValueError(
                     f"aggregate {self.name!r}: {kind} needs numbers, but {field.name!r} is declared as {field.type}"
                 )
@@ -111,12 +111,8 @@ class Aggregate(Model):
             return replace(same, path=name, at=None)
         if same := declared.get(place):
             return replace(same, path=name, at=None, optional=False)
-        return specs.Field(name, _default_type(kind))
+        return specs.Field(name, specs.TRAITS[kind].default_type)
 
 
 def _of_table(kind: specs.MeasureKind, table: SumField) -> specs.Field:
-    return table.spec(_default_type(kind)) if isinstance(table, ValueField) else table.spec()
-
-
-def _default_type(kind: specs.MeasureKind) -> specs.ValueType:
-    return "string" if kind == "distinct" else "int"
+    return table.spec(specs.TRAITS[kind].default_type) if isinstance(table, ValueField) else table.spec()

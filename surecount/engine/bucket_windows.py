@@ -160,7 +160,7 @@ class BucketWindows:
             while (page := trees.rows.pop(until)) is not None:
                 page = WindowFormat(trees.family).merged(page).in_order()
                 if trees.sets:
-                    both = zip(trees.family.distinct, trees.sets, strict=True)
+                    both = zip(trees.family.with_sets, trees.sets, strict=True)
                     page = page.with_columns({measure.column: sets.count(page) for measure, sets in both})
                 state.closed = max(state.closed, int(page.times[-1]))
                 yield Emitted(page, self._marks(state, page, is_result=True))
@@ -179,7 +179,7 @@ class BucketWindows:
             is_known = page.times > forgotten
             state.forgotten = int(page.times[~is_known].max(initial=state.forgotten))
             counts = {}
-            for measure, sets, data in zip(trees.family.distinct, trees.sets, combined.values, strict=True):
+            for measure, sets, data in zip(trees.family.with_sets, trees.sets, combined.values, strict=True):
                 values = SetPage.decode(data)
                 sets.add(values.take(np.flatnonzero(values.times > until)))
                 new = sets.insert(values, (forgotten < values.times) & (values.times <= until))

@@ -143,7 +143,7 @@ def _combined(family: Family, chosen: _Chosen, buckets: int) -> Iterator[tuple[i
         listed, salts = listed.take(pa.array(order)), page.salts.take(order, axis=0)
         rows, owners = listed.flatten().to_numpy(), listed.value_parent_indices().to_numpy()
         keys = page.identities.take(order, axis=0) ^ salts
-        for measure in family.distinct:
+        for measure in family.with_sets:
             plain = distinct_values.Values.of(fields[measure.field.column], rows, owners, keys)
             salted = SetPage.of(plain, salts, page.members.take(order), page.times.take(order))
             values.append(distinct_values.encoded(salted.values, bounds))
@@ -162,8 +162,8 @@ def _group(family: Family, chosen: _Chosen, fields: dict[str, pa.Array]) -> tupl
     by = [*table]
     table["count"] = pa.array(np.ones(len(chosen.time_ms), np.int64))
     table |= {measure.column: measure.lift(fields, chosen.time_ms) for measure in measures.of(shape)}
-    grouped = partials.group(pa.table(table), by, shape, with_rows=bool(family.distinct))
+    grouped = partials.group(pa.table(table), by, shape, with_rows=bool(family.with_sets))
     starts, members = np.divmod(grouped.column("window").to_numpy(), size)
-    partial = grouped.drop_columns(["window", "rows"] if family.distinct else ["window"])
+    partial = grouped.drop_columns(["window", "rows"] if family.with_sets else ["window"])
     page = WindowPage.of(family, members, starts, window_bounds.ends(family.window, starts), partial)
-    return page, grouped.column("rows") if family.distinct else None
+    return page, grouped.column("rows") if family.with_sets else None

@@ -41,7 +41,7 @@ class Family:
         return _shape(self.members[0])
 
     @cached_property
-    def distinct(self) -> tuple[measures.Distinct, ...]:
+    def with_sets(self) -> tuple[measures.Measure, ...]:
         """The measures of :attr:`shape` that need sets."""
         return measures.distinct_of(self.shape)
 

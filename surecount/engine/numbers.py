@@ -88,6 +88,24 @@ def float_json(units: int) -> str:
         return str(round(Fraction(units, 1 << FLOAT_UNIT_BITS)))
 
 
+def float_remainder(units: int) -> list[float]:
+    """Return what :func:`float_json` leaves out, exactly, as a sum of doubles. Each is the nearest to the rest."""
+    try:
+        units -= _units(float_from_units(units))
+    except OverflowError:
+        units -= round(Fraction(units, 1 << FLOAT_UNIT_BITS)) << FLOAT_UNIT_BITS
+    doubles = []
+    while units:
+        doubles.append(float_from_units(units))
+        units -= _units(doubles[-1])
+    return doubles
+
+
+def _units(double: float) -> int:
+    numerator, denominator = double.as_integer_ratio()
+    return numerator << FLOAT_UNIT_BITS + 1 - denominator.bit_length()
+
+
 def to_bytes(value: int) -> bytes:
     """Encode an integer in two's complement, little-endian, in as few bytes as possible."""
     return value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True)

@@ -209,27 +209,30 @@ def _rests(emitted: Emitted) -> pa.Array:
     is_beyond = page.times <= emitted.forgotten
     parts: list[_Part] = [json_integers(page.partial.column("count"))]
     kinds: dict[str, list[_Part]] = {"sum": []}
+    lower_bounds: dict[str, list[pa.Array]] = {}
     for at, measure in enumerate(measures.of(page.family.shape)):
-        column = page.partial.column(measure.column)
-        if isinstance(measure, measures.Distinct) and is_beyond.any():
-            column = pa.array(column.to_numpy() * ~is_beyond)
+        column, names = page.partial.column(measure.column), _measure_names(page.family, at)
+        if measure in page.family.with_sets and is_beyond.any():
+            counts = column.to_numpy()
+            item = pc.if_else(pa.array((counts > 0) & is_beyond), _joined([",", names], page.members), _scalar(""))
+            lower_bounds.setdefault(measure.kind, []).append(item)
+            column = pa.array(counts * ~is_beyond)
         for kind, texts in measure.texts(column).items():
             of_kind = kinds.setdefault(kind, [])
-            of_kind += ("," * bool(of_kind), _measure_names(page.family, at), texts)
+            of_kind += ("," * bool(of_kind), names, ":", texts)
     for kind, of_kind in kinds.items():
         parts += (f',"{kind}":{{', *of_kind, "}")
-    if is_beyond.any():
-        parts.append(pa.array(_lower_bounds(page, is_beyond.tolist()), pa.string()))
+    if lower_bounds:
+        parts.append(_member("lower_bound", "{}", [_member(kind, "[]", items) for kind, items in lower_bounds.items()]))
     return _joined(parts, page.members)
 
 
-def _lower_bounds(page: WindowPage, are_beyond: list[bool]) -> Iterator[str]:
-    """Return each row's member ``lower_bound``: the ``distinct`` fields that had values, if their sets are gone."""
-    counts = (to_list(page.partial.column(measure.column)) for measure in page.family.distinct)
-    fields = [[one.field.name for one in measures.distinct_of(member)] for member in page.family.members]
-    for is_beyond, member, *of_row in zip(are_beyond, page.members.tolist(), *counts, strict=True):
-        names = [name for name, count in zip(fields[member], of_row, strict=True) if count and is_beyond]
-        yield f',"lower_bound":{orjson.dumps({"distinct": names}).decode()}' if names else ""
+def _member(name: str, brackets: str, items: Sequence[pa.Array]) -> pa.Array:
+    """Enclose each row's items as a member. An item begins with a comma or is empty, and so does the member."""
+    nothing = _scalar("")
+    inner = pc.utf8_slice_codeunits(pc.binary_join_element_wise(*items, nothing), 1)
+    enclosed = pc.binary_join_element_wise(_scalar(f',"{name}":{brackets[0]}'), inner, _scalar(brackets[1]), nothing)
+    return pc.if_else(pc.equal(inner, nothing), nothing, enclosed)
 
 
 def _key_names(family: Family, at: int) -> list[str]:
@@ -237,4 +240,4 @@ def _key_names(family: Family, at: int) -> list[str]:
 
 
 def _measure_names(family: Family, at: int) -> list[str]:
-    return [f"{orjson.dumps(member.measures[at].field.name).decode()}:" for member in family.members]
+    return [orjson.dumps(member.measures[at].field.name).decode() for member in family.members]

@@ -50,7 +50,7 @@ def large_copies(values: Int64s, keys: pa.Array, headers: pa.MapArray, limit: in
 def large_keys(aggregate: Aggregate, fields: Mapping[str, pa.Array], limit: int) -> Iterator[tuple[int, str]]:
     """Return the entries of ``fields`` whose key or ``latest`` text is too large for a result, each with a detail."""
     keys = [fields[field.column] for field in aggregate.key if field.type == "string"]
-    texts = [fields[one.field.column] for one in aggregate.others if (one.kind, one.field.type) == ("latest", "string")]
+    texts = [fields[one.field.column] for one in aggregate.others if one.holds_text]
     if not keys and not texts:
         return
     # A sum's name may be in partial_measures, too. That of another measure also in latest_time or lower_bound.

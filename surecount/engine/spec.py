@@ -10,8 +10,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from dataclasses import field as dataclass_field
 from functools import cached_property
-from typing import Literal, get_args
+from typing import Literal
 
+from surecount.engine.measure_traits import TRAITS as TRAITS
+from surecount.engine.measure_traits import MeasureKind as MeasureKind
+from surecount.engine.measure_traits import Traits as Traits
 from surecount.registry.schemas import Registry, Schema
 
 KeyType = Literal["string", "int", "bool"]
@@ -21,9 +24,8 @@ FieldType = Literal["string", "int", "decimal", "float", "bool", "any"]
 """``any`` is for a condition that only asks whether the field exists."""
 Rounding = Literal["half-even", "half-up"]
 TimeUnit = Literal["s", "ms", "us", "ns", "rfc3339", "iso8601"]
-MeasureKind = Literal["sum", "min", "max", "avg", "latest", "distinct"]
 
-MEASURE_KINDS: tuple[MeasureKind, ...] = get_args(MeasureKind)
+MEASURE_KINDS: tuple[MeasureKind, ...] = tuple(TRAITS)
 """The kinds of measures, in the order of results."""
 MAX_DIGITS = 38
 DAY_MS = 86_400_000
@@ -224,6 +226,21 @@ class Measure:
     kind: MeasureKind
     field: Field
 
+    @property
+    def traits(self) -> Traits:
+        """The description of its kind. Raises KeyError if the kind is unknown."""
+        return TRAITS[self.kind]
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The members of outputs in which it appears."""
+        return (self.kind, self.traits.time_member) if self.traits.time_member else (self.kind,)
+
+    @property
+    def holds_text(self) -> bool:
+        """Whether outputs have a text from a record, which may be of any length."""
+        return self.traits.pick is not None and self.field.type == "string"
+
 
 @dataclass(frozen=True)
 class Format:
@@ -296,6 +313,11 @@ class Aggregate:
     def measures(self) -> tuple[Measure, ...]:
         """Its measures, in the order of results."""
         return (*(Measure("sum", field) for field in self.sums), *self.others)
+
+    @cached_property
+    def with_sets(self) -> tuple[Measure, ...]:
+        """Its measures that keep sets of values."""
+        return tuple(measure for measure in self.others if measure.traits.keeps_set)
 
     @cached_property
     def measured(self) -> tuple[Field, ...]:

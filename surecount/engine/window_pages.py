@@ -43,7 +43,7 @@ class WindowPage:
         """Label the rows of a partial."""
         page = cls(family, np.stack([members, ends, ends - starts, np.zeros_like(members)]), partial)
         # With sets, a key's values lie where its row does.
-        page.labels[HASH] = page.identities[:, 0] >> np.uint64(32) if family.distinct else page.checksums
+        page.labels[HASH] = page.identities[:, 0] >> np.uint64(32) if family.with_sets else page.checksums
         return page
 
     def __len__(self) -> int:

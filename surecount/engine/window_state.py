@@ -82,7 +82,7 @@ class WindowState:
         if family.signature not in self.trees:
             used = {number for number, _ in self.trees.values()}
             free = next(number for number in count() if number not in used)
-            self.trees[family.signature] = free, [Root() for _ in range(1 + len(family.distinct))]
+            self.trees[family.signature] = free, [Root() for _ in range(1 + len(family.with_sets))]
         number, (rows, *sets) = self.trees[family.signature]
         return FamilyTrees(
             family,

@@ -78,11 +78,11 @@ class Answer:
 
 
 def _described(measures: Measures) -> Iterator[str]:
-    for kind in spec.MEASURE_KINDS:
+    for kind, traits in spec.TRAITS.items():
         for name, value in measures.get(kind, {}).items():
-            is_quotient = kind == "avg" and value is not None
+            is_quotient = traits.has_count and value is not None
             text = f"{_plain(value['sum'])} / {value['count']:,}" if is_quotient else _plain(value)
-            yield f"{kind}{'' if kind in ('latest', 'distinct') else ' of'} {name} {text}"
+            yield f"{kind}{' of' if traits.needs_numbers else ''} {name} {text}"
 
 
 def _plain(value: Any) -> str:
@@ -201,7 +201,7 @@ def _rounded(aggregate: spec.Aggregate, tally: Tally | None, by_key: dict[Key, l
         for number, one in enumerate(aggregate.sums, start=1)
         if any(row[number] % Fraction(type_of(one).step) for row in by_key.values())
     ]
-    inexact += [one.field for one in aggregate.others if one.kind == "avg" and tally and tally.is_inexact(one.field)]
+    inexact += [one.field for one in aggregate.others if one.traits.is_sum and tally and tally.is_inexact(one.field)]
     return f"the sums of {inexact[0].name} are rounded, so they depend on which records are late" if inexact else ""
 
 

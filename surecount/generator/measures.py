@@ -59,20 +59,24 @@ class Measuring:
 
     def _measure(self, measure: spec.Measure, groups: Sequence[Group]) -> Iterator[tuple[str, Any]]:
         field = measure.field
-        if measure.kind == "latest":
-            at_ms, value = max((one for group in groups for one in self._newest(field, group)), default=(0, None))
-            yield "latest", _typed(field, value)
-            yield "latest_time", None if value is None else self._last_ms - at_ms
-            return
-        values = self._values(field, groups)
-        if measure.kind == "distinct":
-            yield "distinct", values.different
-        elif measure.kind == "avg":
-            total = values.total * self._multiple
-            parts = {"sum": _typed(field, int(total) if total.denominator == 1 else float(total))}
-            yield "avg", {**parts, "count": values.count * self._multiple} if values.count else None
-        else:
-            yield measure.kind, _typed(field, values.least if measure.kind == "min" else values.greatest)
+        match measure.kind:
+            case "min":
+                yield measure.kind, _typed(field, self._values(field, groups).least)
+            case "max":
+                yield measure.kind, _typed(field, self._values(field, groups).greatest)
+            case "avg":
+                values = self._values(field, groups)
+                total = values.total * self._multiple
+                parts = {"sum": _typed(field, int(total) if total.denominator == 1 else float(total))}
+                yield measure.kind, {**parts, "count": values.count * self._multiple} if values.count else None
+            case "latest":
+                at_ms, value = max((one for group in groups for one in self._newest(field, group)), default=(0, None))
+                yield measure.kind, _typed(field, value)
+                yield "latest_time", None if value is None else self._last_ms - at_ms
+            case "distinct":
+                yield measure.kind, self._values(field, groups).different
+            case _:
+                raise ValueError(f"the generator cannot compute the measure {measure.kind!r}")
 
     def _values(self, field: spec.Field, groups: Sequence[Group]) -> _Values:
         if not self._plan.follows_key(spot(field)):

@@ -70,8 +70,7 @@ class Plan:
     @cached_property
     def period(self) -> int:
         """The number of rounds after which their values repeat. It is short if each round has to be read."""
-        kinds = {measure.kind for aggregate in self.spec.aggregates for measure in aggregate.others}
-        turns = _DISTINCT_TURNS if "distinct" in kinds else _TURNS
+        turns = _DISTINCT_TURNS if any(aggregate.with_sets for aggregate in self.spec.aggregates) else _TURNS
         return self.per_window if self.is_even else min(self.per_window, turns * len(self.shapes))
 
     def rounds(self, index: Ints) -> Ints:

@@ -20,8 +20,7 @@ def limits(pipeline: Pipeline, cluster: Cluster) -> dict[str, int]:
     """The limit in bytes of each output topic that takes less than a job could write, by itself or by its brokers."""
     # source.max_value does not bound a result: a transform may make any text, and those of `latest` may be from
     # different records.
-    measures = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
-    has_texts = any((measure.kind, measure.field.type) == ("latest", "string") for measure in measures)
+    has_texts = any(measure.holds_text for aggregate in pipeline.spec().aggregates for measure in aggregate.others)
     has_texts |= pipeline.source.transform is not None
     unbounded = (pipeline.topics.results, pipeline.topics.corrections) if has_texts else ()
     return {

@@ -26,9 +26,12 @@ def _value_bytes(field: Field, text_bytes: int) -> int:
 
 
 def _measure_bytes(measure: Measure, text_bytes: int) -> int:
-    total, value = _WIDE_SUM if measure.field.type == "float" else 8, _value_bytes(measure.field, text_bytes)
-    # A set has the hash of each key, with its window.
-    return {"sum": total, "avg": total + 8, "latest": value + 8, "distinct": 24}.get(measure.kind, value)
+    traits = measure.traits
+    if traits.keeps_set:
+        return 24  # A set has the hash of each key, with its window.
+    total = _WIDE_SUM if measure.field.type == "float" else 8
+    value = total if traits.is_sum else _value_bytes(measure.field, text_bytes)
+    return value + 8 * bool(traits.has_count or traits.time_member)
 
 
 def set_bytes(records: float, values: int | None, buckets: int) -> float:
@@ -45,9 +48,9 @@ def examples(aggregate: Aggregate, text_bytes: int) -> dict[str, dict[str, Any]]
     """Return the members of a result that follow its sums, with values of a usual size."""
     members: dict[str, dict[str, Any]] = {}
     for measure in aggregate.others:
-        name, value = measure.field.name, example(measure.field, text_bytes)
-        usual = {"avg": {"sum": value, "count": 10**4}, "distinct": 10**4}
-        members.setdefault(measure.kind, {})[name] = usual.get(measure.kind, value)
-        if measure.kind == "latest":
-            members.setdefault("latest_time", {})[name] = "2026-01-31T23:59:00.500Z"
+        name, traits = measure.field.name, measure.traits
+        value = 10**4 if traits.keeps_set else example(measure.field, text_bytes)
+        members.setdefault(measure.kind, {})[name] = {"sum": value, "count": 10**4} if traits.has_count else value
+        if traits.time_member:
+            members.setdefault(traits.time_member, {})[name] = "2026-01-31T23:59:00.500Z"
     return members

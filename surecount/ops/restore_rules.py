@@ -12,7 +12,7 @@ from types import MappingProxyType
 from surecount.config import Job, Pipeline
 from surecount.config.describe import field_text
 from surecount.config.topic_patterns import matches
-from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
+from surecount.engine.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, MeasureKind
 from surecount.errors import SurecountError
 from surecount.flink.accepted import ACCEPTABLE, NAMESAKE
 from surecount.flink.run_ledger import Run
@@ -331,14 +331,14 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
             if measure in added and _stored(added.pop(measure)) != _stored(was):
                 name, kind, _ = measure
                 yield Refusal(
-                    "aggregate_sum" if kind == "sum" else "aggregate_measure",
+                    TRAITS[kind].refusal,
                     f"aggregate {name!r} had the {kind} of {field_text(was)} in run {earlier.number}: a measure cannot "
                     "come back with another type",
                     "give its field that type, or another name",
                 )
 
 
-def _measured(pipeline: Pipeline) -> dict[tuple[str, str, str], Field]:
+def _measured(pipeline: Pipeline) -> dict[tuple[str, MeasureKind, str], Field]:
     """The field of each measure, by aggregate, kind and name."""
     aggregates = pipeline.spec().aggregates
     return {(one.name, its.kind, its.field.name): its.field for one in aggregates for its in one.measures}
@@ -359,7 +359,7 @@ def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: _Aggregates = _NON
             had, has = ([m.field for m in one.measures if m.kind == kind] for one in (before[name], aggregate))
             if not {*map(_stored, had)} <= {*map(_stored, has)}:
                 yield Refusal(
-                    "aggregate_sum" if kind == "sum" else "aggregate_measure",
+                    TRAITS[kind].refusal,
                     f"aggregate {name!r} had {kind} = {_fields(had)}, but now has {_fields(has)}: a measure can be "
                     "added, but not removed or given another type",
                     hint,

@@ -173,7 +173,7 @@ def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
     distinct = load.keys * -math.expm1(-batch / load.keys)
     aggregates = len(pipeline.aggregate)
     others = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
-    measuring = sum(DISTINCT_S if measure.kind == "distinct" else MEASURE_S for measure in others)
+    measuring = sum(DISTINCT_S if measure.traits.keeps_set else MEASURE_S for measure in others)
     return RECORD_S + size + measuring + AGGREGATE_S * (aggregates - 1) + PARTIAL_S * aggregates * distinct / batch
 
 
@@ -195,13 +195,12 @@ def distinct_bytes(pipeline: Pipeline, load: Load) -> int:
     for aggregate in _with_distinct(pipeline):
         kept = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
         records = load.rate * aggregate.window.longest_ms / 1000
-        fields = sum(measure.kind == "distinct" for measure in aggregate.others)
-        total += kept * fields * measure_sizes.set_bytes(records, load.values, pipeline.state.buckets)
+        total += kept * len(aggregate.with_sets) * measure_sizes.set_bytes(records, load.values, pipeline.state.buckets)
     return round(total)
 
 
 def _with_distinct(pipeline: Pipeline) -> list[Aggregate]:
-    return [one for one in pipeline.spec().aggregates if any(measure.kind == "distinct" for measure in one.others)]
+    return [one for one in pipeline.spec().aggregates if one.with_sets]
 
 
 def _windows(aggregate: Aggregate, behind_ms: int) -> int:

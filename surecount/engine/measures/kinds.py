@@ -1,18 +1,20 @@
-"""Measures that add up: ``sum``, ``avg`` and ``distinct``."""
+"""The job's class for each kind of measure."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar
 
 import numpy as np
+import orjson
 import pyarrow as pa
+import pyarrow.compute as pc
 
-from surecount.engine import decimals, numbers
-from surecount.engine.arrow_columns import WIDE, decimal128_words, to_list
+from surecount.engine import decimals, numbers, times
+from surecount.engine.arrow_columns import TYPES, WIDE, decimal128_words, only, to_list, to_mask
 from surecount.engine.measures.base import Grouped, Measure, Merge, json_integers, listing
 from surecount.engine.numbers import Int64s
-from surecount.engine.spec import MeasureKind
+from surecount.engine.spec import Field, MeasureKind
 
 
 class Sum(Measure):
@@ -106,6 +108,86 @@ class Distinct(Sum):
         return {self.kind: json_integers(column)}
 
 
+class _Picked(Measure):
+    """In partials it has the type of its field's column, and is null if there was no value."""
+
+    def type(self, *, is_wide: bool) -> pa.DataType:
+        return WIDE if is_wide else TYPES[self.field.type]
+
+    def lift(self, fields: Mapping[str, pa.Array], _time_ms: Int64s) -> pa.Array:
+        values = fields[self.field.column]
+        # -0.0 + 0.0 is 0.0. Otherwise the order of records would decide between the two.
+        return pc.add(values, 0.0) if self.field.type == "float" else values
+
+    def merge(self, column: pa.Array) -> Merge:
+        return Merge({"values": (column, self.kind)}, lambda grouped: grouped["values"])
+
+    def finish(self, column: pa.Array) -> list[str]:
+        values = to_list(column.drop_null())
+        match self.field.type:
+            case "int":
+                texts = [str(int(value)) for value in values]
+            case "decimal":
+                texts = [f'"{decimals.decimal_text(int(value), self.field.scale)}"' for value in values]
+            case "float":
+                texts = [*map(repr, values)]
+            case _:
+                texts = [orjson.dumps(value).decode() for value in values]
+        return _with_nulls(texts, column)
+
+
+class Least(_Picked):
+    """The least value."""
+
+    kind = "min"
+
+
+class Greatest(_Picked):
+    """The greatest value."""
+
+    kind = "max"
+
+
+class Latest(_Picked):
+    """The value with the greatest event time; of several, the greatest. In partials it is a struct of both."""
+
+    kind = "latest"
+
+    def type(self, *, is_wide: bool) -> pa.DataType:
+        return pa.struct([("time", pa.int64()), ("value", super().type(is_wide=is_wide))])
+
+    def lift(self, fields: Mapping[str, pa.Array], time_ms: Int64s) -> pa.Array:
+        values = super().lift(fields, time_ms)
+        return _timed(only(pa.array(time_ms), to_mask(values.is_valid())), values)
+
+    def merge(self, column: pa.Array) -> Merge:
+        time_ms, values = column.flatten()
+
+        def latest(grouped: Grouped) -> pa.Array:
+            rows, groups = grouped["rows"].flatten(), grouped["rows"].value_parent_indices()
+            # Null, and so kept, for the rows of a group without values: each group stays, in its place.
+            is_latest = pc.equal(time_ms.fill_null(-1).take(rows), grouped["time"].take(groups)).fill_null(True)
+            tied = pa.table({"group": groups.filter(is_latest), "value": values.take(rows.filter(is_latest))})
+            if tied.num_rows > len(grouped["time"]):
+                tied = tied.group_by("group", use_threads=False).aggregate([("value", "max")]).sort_by("group")
+            return _timed(grouped["time"], tied.drop_columns("group").column(0).combine_chunks())
+
+        return Merge({"time": (time_ms, "max"), "rows": listing(len(column))}, latest)
+
+    def finish(self, column: pa.Array) -> list[str]:
+        return super().finish(column.flatten()[1])
+
+    def members(self, column: pa.Array) -> dict[str, list[str]]:
+        time_ms = column.flatten()[0]
+        texts = [f'"{times.to_rfc3339(ms)}"' for ms in to_list(time_ms.drop_null())]
+        return {self.kind: self.finish(column), f"{self.kind}_time": _with_nulls(texts, time_ms)}
+
+
+KINDS: Mapping[MeasureKind, Callable[[Field, str], Measure]] = {
+    measure.kind: measure for measure in (Sum, Least, Greatest, Average, Latest, Distinct)
+}
+
+
 def _ones(values: pa.Array) -> pa.Array:
     """Return 1 for each value, and 0 for each null."""
     if not values.null_count:
@@ -159,3 +241,15 @@ def _sum_rows(column: pa.Array, rows: pa.Array) -> pa.Array:
 
 def _binary(values: Sequence[int]) -> pa.Array:
     return pa.array([numbers.to_bytes(value) for value in values], pa.binary())
+
+
+def _timed(time_ms: pa.Array, values: pa.Array) -> pa.Array:
+    return pa.StructArray.from_arrays([time_ms, values], ["time", "value"])
+
+
+def _with_nulls(texts: list[str], column: pa.Array) -> list[str]:
+    """Return the texts of a column's values, with ``null`` in the other rows."""
+    if not column.null_count:
+        return texts
+    left = iter(texts)
+    return [next(left) if is_valid else "null" for is_valid in to_list(column.is_valid())]
