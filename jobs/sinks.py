@@ -10,7 +10,7 @@ from typing import Any
 from pyflink.java_gateway import get_gateway
 
 from surecount.config import LARGEST_RECORD, Job, Pipeline
-from surecount.engine.sizes import room
+from surecount.engine.sizes import room, room_of_results
 from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
 
@@ -21,7 +21,8 @@ def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid
     # Windows may have keys from before sink.max_record was lowered. Write their results whole, if the topic takes them.
     limit = _allowed(topic) if kind in _SINKS_OF_RESULTS else largest_record(pipeline, topic) or LARGEST_RECORD
     properties = producer_properties(pipeline, limit)
-    written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, room(limit))
+    largest = room_of_results(limit) if kind in _SINKS_OF_RESULTS else room(limit)
+    written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, largest)
     outgoing.sinkTo(written).name(kind).uid(with_recovery_number(uid, arguments))
 
 

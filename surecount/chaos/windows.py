@@ -75,7 +75,8 @@ class WindowReader:
             raise UnreadableError(f"not an object with the fields {', '.join(_RESULT)}")
         name = record.get("aggregate")
         members = self._members.get(name, {}) if isinstance(name, str) else {}
-        fields = (*_RESULT, *members)
+        # The sums that have an answer need no rounding. The audit checks the remainders of the others.
+        fields = (*_RESULT, *members, *record.keys() & {"remainder"})
         if output == "corrections":
             fields += ("lower_bound", "late_by_ms") if "lower_bound" in record else ("late_by_ms",)
         elif record.get("partial") is True:

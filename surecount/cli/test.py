@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from difflib import unified_diff
@@ -29,6 +30,7 @@ from surecount.testing.written import writer
 RECORDS, EXPECTED = "records.jsonl", "expected.jsonl"
 _ENVELOPE = ("timestamp", "key", "headers", "topic", "partition")
 _FILTERED, _TOTAL, _OUTPUTS = '{"filtered": ', '{"total": ', ('{"result": ', '{"correction": ')
+_REMAINDER = re.compile(r', "remainder": \{"\w+": \{.*?\]\}\}')
 _STYLES = {"+": "green", "-": "red", "@": "cyan"}
 
 
@@ -95,7 +97,7 @@ def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | N
         return Case(file.parent.name, [])
     # Cases of earlier versions have blank lines as empty records, and expect their rejects.
     expects_empty = '"reason": "empty"' in "".join(wanted)
-    if expects_empty and run(pipeline, _read(file, pipeline, written, keep_blank=True)).lines() == wanted:
+    if expects_empty and _as_wanted(run(pipeline, _read(file, pipeline, written, keep_blank=True)), wanted) == wanted:
         return Case(file.parent.name, [])
     if update and found != wanted:
         expected.write_bytes("".join(line + "\n" for line in found).encode())
@@ -109,7 +111,7 @@ def _compared(pipeline: Pipeline, outcome: Outcome, wanted: list[str], *, update
     def expects(kind: str | tuple[str, ...]) -> bool:
         return any(line.startswith(kind) for line in wanted)
 
-    found = outcome.lines()
+    found = _as_wanted(outcome, wanted)
     if not update and not expects(_FILTERED):
         found = [line for line in found if not line.startswith(_FILTERED)]
     if expects(_TOTAL) and not expects(_OUTPUTS):
@@ -117,6 +119,13 @@ def _compared(pipeline: Pipeline, outcome: Outcome, wanted: list[str], *, update
     if expects(_TOTAL) or (update and any(aggregate.others for aggregate in pipeline.spec().aggregates)):
         found += [json.dumps({"total": total}, ensure_ascii=False) for total in outcome.totals()]
     return found
+
+
+def _as_wanted(outcome: Outcome, wanted: list[str]) -> list[str]:
+    """Return the lines of the output. One that a case expects without its remainder is returned without it."""
+    lines, known = outcome.lines(), set(wanted)
+    shortened = (_REMAINDER.sub("", line) for line in lines)
+    return [short if short in known else line for line, short in zip(lines, shortened, strict=True)]
 
 
 def _print(case: Case, *, update: bool) -> None:

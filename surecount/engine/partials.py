@@ -20,11 +20,14 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
+from surecount import _released
 from surecount.engine import measures, numbers
 from surecount.engine.arrow_columns import TYPES
 from surecount.engine.measures.base import listing
 from surecount.engine.spec import Aggregate
 from surecount.engine.store import UnknownVersionError
+
+__getattr__ = _released.names(partials="float_units merge sums")
 
 VERSION = 2
 _BITS_AT = 4
@@ -80,11 +83,6 @@ def converted(partial: pa.RecordBatch, was: Aggregate, now: Aggregate) -> pa.Rec
     return pa.record_batch(columns)
 
 
-def merge(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
-    """Merge partials into one that has each key once."""
-    return merged_by(concat(partials, aggregate), [], aggregate)[0]
-
-
 def concat(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
     """Concatenate partials."""
     names = [*(f"k{i}" for i in range(len(aggregate.key))), "count"]
@@ -137,17 +135,3 @@ def _group(
 
 def _whole(column: pa.ChunkedArray) -> pa.Array:
     return column.chunk(0) if column.num_chunks == 1 else column.combine_chunks()
-
-
-def sums(partial: pa.RecordBatch, aggregate: Aggregate) -> list[list[int]]:
-    """Return each sum column as Python integers."""
-    count = len(aggregate.sums)
-    return [measures.integers(partial.column(measure.column)) for measure in measures.of(aggregate)[:count]]
-
-
-def float_units(values: npt.NDArray[np.float64]) -> list[int]:
-    """Return finite doubles as integers in units of 2**-1074. Kept for programs that import it."""
-    (low, high), shift = numbers.float_parts(values)
-    return [
-        numbers.join_limbs([a, b]) << by for a, b, by in zip(low.tolist(), high.tolist(), shift.tolist(), strict=True)
-    ]

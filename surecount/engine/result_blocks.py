@@ -209,6 +209,7 @@ def _rests(emitted: Emitted) -> pa.Array:
     is_beyond = page.times <= emitted.forgotten
     parts: list[_Part] = [json_integers(page.partial.column("count"))]
     kinds: dict[str, list[_Part]] = {"sum": []}
+    remainders: dict[str, list[pa.Array]] = {}
     lower_bounds: dict[str, list[pa.Array]] = {}
     for at, measure in enumerate(measures.of(page.family.shape)):
         column, names = page.partial.column(measure.column), _measure_names(page.family, at)
@@ -217,13 +218,18 @@ def _rests(emitted: Emitted) -> pa.Array:
             item = pc.if_else(pa.array((counts > 0) & is_beyond), _joined([",", names], page.members), _scalar(""))
             lower_bounds.setdefault(measure.kind, []).append(item)
             column = pa.array(counts * ~is_beyond)
+        if (lists := measure.remainders(column)) is not None and lists.null_count < len(lists):
+            remainders.setdefault(measure.kind, []).append(
+                _joined([",", names, ":", lists], page.members).fill_null("")
+            )
         for kind, texts in measure.texts(column).items():
             of_kind = kinds.setdefault(kind, [])
             of_kind += ("," * bool(of_kind), names, ":", texts)
     for kind, of_kind in kinds.items():
         parts += (f',"{kind}":{{', *of_kind, "}")
-    if lower_bounds:
-        parts.append(_member("lower_bound", "{}", [_member(kind, "[]", items) for kind, items in lower_bounds.items()]))
+    for name, brackets, by_kind in (("remainder", "{}", remainders), ("lower_bound", "[]", lower_bounds)):
+        if by_kind:
+            parts.append(_member(name, "{}", [_member(kind, brackets, items) for kind, items in by_kind.items()]))
     return _joined(parts, page.members)
 
 

@@ -36,6 +36,11 @@ def room(limit: int) -> int:
     return limit - min(limit // 32, 1 << 20)
 
 
+def room_of_results(limit: int) -> int:
+    """Return how large a result may be with its remainders, which :func:`large_keys` does not count."""
+    return limit - limit // 64
+
+
 def large_copies(values: Int64s, keys: pa.Array, headers: pa.MapArray, limit: int) -> dict[int, str]:
     """Return a detail for each record that ingest cannot copy, by row. ``values`` are the lengths of the values."""
     of_headers = np.cumsum(_lengths(headers.keys) + _lengths(headers.items) + HEADER_BYTES)

@@ -195,14 +195,14 @@ def _even(plan: Plan, aggregate: spec.Aggregate, keys: int) -> list[Fraction]:
 
 
 def _rounded(aggregate: spec.Aggregate, tally: Tally | None, by_key: dict[Key, list[Fraction]]) -> str:
-    """Say why the sums in results and corrections need not add up to the exact sum, if that is so."""
+    """Say which sum no double holds exactly, if there is one."""
     inexact = [
         one
         for number, one in enumerate(aggregate.sums, start=1)
         if any(row[number] % Fraction(type_of(one).step) for row in by_key.values())
     ]
     inexact += [one.field for one in aggregate.others if one.traits.is_sum and tally and tally.is_inexact(one.field)]
-    return f"the sums of {inexact[0].name} are rounded, so they depend on which records are late" if inexact else ""
+    return f"the sums of {inexact[0].name} are rounded" if inexact else ""
 
 
 def _key_json(aggregate: spec.Aggregate, key: Key) -> str:

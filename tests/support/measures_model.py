@@ -59,9 +59,10 @@ def merged(outputs: Iterable[Mapping[str, Any]], aggregates: Iterable[Aggregate]
         for measure in by_name[output["aggregate"]].measures:
             kind, field = measure.kind, measure.field
             name, value = (kind, field.name), output.get(kind, {}).get(field.name)
+            left_out = sum(map(Fraction, output.get("remainder", {}).get(kind, {}).get(field.name, ())))
             match kind:
                 case "sum":
-                    row[name] = row.get(name, 0) + _value(value or 0, field)
+                    row[name] = row.get(name, 0) + _value(value or 0, field) + left_out
                 case "distinct":
                     row[name] = row.get(name, 0) + (value or 0)
                 case "min" | "max" if value is not None:
@@ -69,7 +70,7 @@ def merged(outputs: Iterable[Mapping[str, Any]], aggregates: Iterable[Aggregate]
                     row[name] = (min if kind == "min" else max)(row.get(name, value), value)
                 case "avg" if value is not None:
                     total, count = row.get(name, (0, 0))
-                    row[name] = (total + _value(value["sum"], field), count + value["count"])
+                    row[name] = (total + _value(value["sum"], field) + left_out, count + value["count"])
                 case "latest" if value is not None:
                     value = (milliseconds(output["latest_time"][field.name]), _value(value, field))
                     row[name] = max(row.get(name, value), value)

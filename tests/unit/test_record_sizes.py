@@ -14,7 +14,7 @@ from surecount import config, testing
 from surecount.audit.outputs.rejects import content_under
 from surecount.audit.records.sizes import usable
 from surecount.audit.records.truth import Truth
-from surecount.engine.sizes import room
+from surecount.engine.sizes import room, room_of_results
 from surecount.flink.run_ledger import config_of
 from surecount.history.ledger import versions
 from surecount.kafka.topic_rules import Topic
@@ -48,7 +48,8 @@ def test_the_setting_is_not_in_the_ledger_unless_it_is_set() -> None:
 @pytest.mark.parametrize("limit", [LIMIT, 1_048_588, 8 << 20, 33 << 20, 64 << 20])
 def test_a_record_fits_after_the_worst_compression(limit: int) -> None:
     assert room(limit) == usable(limit)
-    assert room(limit) * 65 // 64 <= limit
+    assert room(limit) <= room_of_results(limit)
+    assert room_of_results(limit) * 65 // 64 <= limit
 
 
 @pytest.mark.parametrize(("character", "escaped"), [("k", 1), ("é", 2), ('"', 2), ("\x01", 6), ("\x7f", 1), ("😀", 4)])
@@ -65,6 +66,25 @@ def test_job_and_audit_reject_the_same_keys_and_all_other_results_fit(character:
     assert set(rejected.values()) == {"record_too_large"}
     assert [row in rejected for row in (0, 6, 7, 8, 9)] == [False, True, False, True, True]
     assert max(2 * len(json.dumps(one, ensure_ascii=False).encode()) for one in outcome.results) < room(LIMIT)
+
+
+def test_the_longest_remainders_fit_beside_the_longest_key_and_reject_nothing() -> None:
+    floats = [{"field": name, "type": "float"} for name in "xy"]
+    aggregate = {"name": "a", "key": ["k"], "sum": floats, "avg": floats, "window": "1 h"}
+    source = {"topics": ["in"], "event_time": {"field": "ts"}}
+    settings = {"name": "shop", "source": source, "aggregate": [aggregate], "sink": {"max_record": "128 KiB"}}
+    shop, longest = config.parse(settings, "test"), 61_968
+    amounts = [-1.2345678901234567 * 2.0**exponent for exponent in range(1020, -1020, -54)]
+    values = [value(k="k" * length, x=amount, y=amount) for length in (longest, longest + 1) for amount in amounts]
+
+    outcome = testing.run(shop, [testing.Record(one) for one in values])
+
+    assert [reject.record for reject in outcome.rejects] == [*range(len(amounts), len(values))]
+    [result] = outcome.results
+    assert len(result["remainder"]["avg"]["y"]) == len(amounts) - 1
+    key = {name: result[name] for name in ("aggregate", "key", "start")}
+    size = sum(len(json.dumps(part, separators=(",", ":"))) for part in (key, result)) + 100
+    assert room(LIMIT) < size <= room_of_results(LIMIT)
 
 
 def test_latest_texts_from_different_records_fit_into_one_result() -> None:

@@ -73,6 +73,10 @@ class Measure(ABC):
             return {self.kind: json_integers(column)}
         return {member: pa.array(texts, pa.string()) for member, texts in self.members(column).items()}
 
+    def remainders(self, _column: pa.Array) -> pa.Array | None:
+        """Return what rounding has left out of each row as a JSON array, or null. None if it does not round."""
+        return None
+
     def empty(self, rows: int) -> pa.Array:
         """Return a column of partials for keys that had no value."""
         return pa.nulls(rows, self.type(is_wide=False))

@@ -47,6 +47,12 @@ class Sum(Measure):
                 return [*map(numbers.float_json, totals)]
         return [*map(str, totals)]
 
+    def remainders(self, column: pa.Array) -> pa.Array | None:
+        if self.field.type != "float" or column.type != pa.binary():
+            return None
+        rows = map(numbers.float_remainder, integers(column))
+        return pa.array([f"[{','.join(map(repr, doubles))}]" if doubles else None for doubles in rows], pa.string())
+
     def empty(self, rows: int) -> pa.Array:
         return pa.array(np.zeros(rows, np.int64))
 
@@ -79,6 +85,9 @@ class Average(Sum):
         totals, counts = column.flatten()
         rows = zip(super().finish(totals), to_list(counts), strict=True)
         return [f'{{"sum":{total},"count":{count}}}' if count else "null" for total, count in rows]
+
+    def remainders(self, column: pa.Array) -> pa.Array | None:
+        return super().remainders(column.flatten()[0])
 
     def empty(self, rows: int) -> pa.Array:
         zeros = super().empty(rows)

@@ -129,3 +129,18 @@ def test_records_have_keys_headers_and_origins_and_filtered_ones_may_be_left_out
     command(file, expect=0)
     expected.write_text(f"{reject}\n{first}\n{result}\n")
     assert f"+{second}" in command(file, expect=1)
+
+
+@pytest.mark.parametrize(("remainder", "code"), [(None, 0), ([-2.7755575615628914e-17], 0), ([1e-17], 1)])
+def test_a_remainder_is_compared_only_if_the_case_has_it(tmp_path: Path, remainder: object, code: int) -> None:
+    file, case = tmp_path / "shop.toml", tmp_path / "cases" / "floats"
+    file.write_text(
+        'name = "shop"\n[source]\ntopics = ["in"]\nevent_time = { field = "ts" }\n'
+        '[[aggregate]]\nname = "a"\nkey = []\nwindow = "1 h"\nsum = [{ field = "f", type = "float" }]'
+    )
+    case.mkdir(parents=True)
+    (case / "records.jsonl").write_text('{"ts": 1767225600000, "f": 0.1}\n{"ts": 1767225600000, "f": 0.2}')
+    result = {"aggregate": "a", "key": {}, "start": "2026-01-01T00:00:00Z", "end": "2026-01-01T01:00:00Z", "count": 2}
+    result |= {"sum": {"f": 0.30000000000000004}} | ({"remainder": {"sum": {"f": remainder}}} if remainder else {})
+    (case / "expected.jsonl").write_text(json.dumps({"result": result}))
+    command(file, expect=code)

@@ -1,0 +1,32 @@
+"""Functions of :mod:`surecount.engine.partials` that pages do not need."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+
+from surecount.engine import measures, numbers
+from surecount.engine.partials import concat, merged_by
+from surecount.engine.spec import Aggregate
+
+
+def merge(partials: Sequence[pa.RecordBatch], aggregate: Aggregate) -> pa.RecordBatch:
+    """Merge partials into one that has each key once."""
+    return merged_by(concat(partials, aggregate), [], aggregate)[0]
+
+
+def sums(partial: pa.RecordBatch, aggregate: Aggregate) -> list[list[int]]:
+    """Return each sum column as Python integers."""
+    count = len(aggregate.sums)
+    return [measures.integers(partial.column(measure.column)) for measure in measures.of(aggregate)[:count]]
+
+
+def float_units(values: npt.NDArray[np.float64]) -> list[int]:
+    """Return finite doubles as integers in units of 2**-1074."""
+    (low, high), shift = numbers.float_parts(values)
+    return [
+        numbers.join_limbs([a, b]) << by for a, b, by in zip(low.tolist(), high.tolist(), shift.tolist(), strict=True)
+    ]
