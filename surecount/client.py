@@ -160,7 +160,7 @@ class Client:
         checkpoint or for records.
         """
         from surecount.audit import audit
-        from surecount.ops.known_past import cluster_and_history
+        from surecount.ops.clusters import cluster_and_history
 
         _, past = cluster_and_history(self._pipeline, self._directory, self._flink, self._on_note)
         return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s)
@@ -288,7 +288,7 @@ class Client:
         It is refused while one of them is open, or if the audit finds a difference. Closing it again changes nothing.
         """
         from surecount.amend.close import Closer
-        from surecount.ops.known_past import cluster_and_history
+        from surecount.ops.clusters import cluster_and_history
         from surecount.periods import bounds
         from surecount.view import places
 

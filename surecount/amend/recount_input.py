@@ -60,4 +60,4 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
     return Input(lows, begins, indexed, ends, gaps, doubts)
 
 
-__getattr__ = _released.names(history_names="Trimmed")
+__getattr__ = _released.names(recount_input="Trimmed")

@@ -9,7 +9,7 @@ from hashlib import blake2b
 import numpy as np
 
 from surecount.audit.follow.inputs import Inputs
-from surecount.audit.offsets.config_versions import Plans
+from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.windows import windows_of
 from surecount.config import Kafka
 from surecount.history.cuts.alignment import Weight

@@ -23,9 +23,8 @@ from surecount.audit.follow.reading import OpenReader, read, read_given_up
 from surecount.audit.follow.residual_table import Forget, Verdict, window_hashes
 from surecount.audit.follow.running_recount import Findings, RunningRecount, identity
 from surecount.audit.follow.state import State
-from surecount.audit.offsets.config_versions import Plans, spread_ms
-from surecount.audit.offsets.read_ranges import Progress
-from surecount.audit.offsets.retention import judge_unread
+from surecount.audit.offsets.deleted_records import judge_unread
+from surecount.audit.offsets.version_plans import Plans, spread_ms
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.put_right import PutRight
 from surecount.audit.outputs.rejects import CHUNK, ChunkId, Reject
@@ -43,7 +42,7 @@ from surecount.history.deletions.retention import (
     read_times,
     trimmed,
 )
-from surecount.history.log import KafkaLog, Reader
+from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Span
 from surecount.kafka.partition import TopicPartition
@@ -93,7 +92,7 @@ class Recount:
         evidence: Evidence = NO_EVIDENCE,
         *,
         timeout_s: float,
-        on_progress: Progress | None = None,
+        on_progress: OnProgress | None = None,
         open_reader: OpenReader | None = None,
     ) -> None:
         self.read_times: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES

@@ -18,10 +18,9 @@ from surecount.audit.held_ids import earlier_horizons, held_from
 from surecount.audit.ingest import BEYOND_HORIZON, IngestJudge, RawRecords
 from surecount.audit.markers import Markers, id_digest
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
+from surecount.audit.offsets.deleted_records import deletion_notes, judge_unread
 from surecount.audit.offsets.matching import Columns
 from surecount.audit.offsets.origins import PathwayPartitions
-from surecount.audit.offsets.read_ranges import Progress
-from surecount.audit.offsets.retention import deletion_notes, judge_unread
 from surecount.audit.outputs.contents import (
     PREFIX,
     Headers,
@@ -51,7 +50,7 @@ from surecount.history.deletions.retention import (
     first_appended,
     trimmed,
 )
-from surecount.history.log import KafkaLog, Reader
+from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
@@ -79,7 +78,7 @@ class Upstream:
         evidence: Evidence = NO_EVIDENCE,
         *,
         timeout_s: float,
-        on_progress: Progress | None = None,
+        on_progress: OnProgress | None = None,
         open_reader: OpenReader | None = None,
         journal: Journal | None = None,
     ) -> None:
@@ -90,7 +89,7 @@ class Upstream:
         self._versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
         self._timeout_s = timeout_s
         self._on_progress = on_progress
-        self._open_reader = open_reader or self._open_topics
+        self._open_reader = open_reader or (lambda kafka, ranges: KafkaLog(kafka, timeout_s=timeout_s).reader(ranges))
 
     def ingest(self, cut: Cut, clean_read: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES) -> Report:
         """Judge ingest. ``clean_read`` tells when the aggregate job had read the clean topic's deleted records."""
@@ -277,10 +276,6 @@ class Upstream:
                 self._on_progress(done, total)
 
         return report
-
-    def _open_topics(self, kafka: Kafka, ranges: Ranges) -> Reader:
-        # No partition has a clock, so none is held back.
-        return KafkaLog(kafka, timeout_s=self._timeout_s).reader(ranges)
 
 
 class _RawIntake:

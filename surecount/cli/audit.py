@@ -26,7 +26,7 @@ from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.known_past import cluster_and_history
+from surecount.ops.clusters import cluster_and_history
 
 
 def audit(

@@ -14,7 +14,7 @@ from surecount.cli.periods import print_period
 from surecount.config import parse_duration
 from surecount.flink.code import check_decode
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.known_past import cluster_and_history
+from surecount.ops.clusters import cluster_and_history
 from surecount.periods import bounds
 from surecount.view import places
 

@@ -13,7 +13,7 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.explain.collecting import Topics
 from surecount.explain.search import Interval, Intervals, Probe, merged, size, split, turns, within, without
-from surecount.history.log import KafkaLog, Log, Offsets
+from surecount.history.log import KafkaLog, Offsets
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
@@ -59,7 +59,7 @@ class Reading:
         journal: Journal | None,
         cut: Cut | None,
         on_progress: Callable[[int, int], object] | None,
-        log: Log | None,
+        log: KafkaLog | None,
     ) -> None:
         self._pipeline, self._journal, self.cut, self._on_progress = pipeline, journal, cut, on_progress
         self._done = self._planned = 0

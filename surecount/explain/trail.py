@@ -17,7 +17,7 @@ from surecount.explain.reading import Reading
 from surecount.explain.records import Event, Gap, Question, Traced
 from surecount.explain.search import Intervals, Search, Steps
 from surecount.garbage import rare_garbage_collection
-from surecount.history.log import Log
+from surecount.history.log import KafkaLog
 from surecount.history.versions import Past
 from surecount.journal.entries import Cut, EventId, Origin, Positions, offsets
 from surecount.journal.log import Journal
@@ -50,7 +50,7 @@ class Trail:
         journal: Journal | None = None,
         cut: Cut | None = None,
         on_progress: Callable[[int, int], object] | None = None,
-        log: Log | None = None,
+        log: KafkaLog | None = None,
         steps: Steps = Steps(),  # noqa: B008  # it is immutable
         judge: type[Judge] = Judge,
     ) -> None:

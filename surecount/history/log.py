@@ -1,4 +1,4 @@
-"""The one interface by which tools read records and offsets, and its implementation on Kafka."""
+"""The one interface by which tools read records and offsets."""
 
 from __future__ import annotations
 
@@ -32,6 +32,8 @@ from surecount.kafka.reader import (
 from surecount.kafka.sifter import Sifter
 
 Offsets = Mapping[TopicPartition, int]
+OnProgress = Callable[[int, int], object]
+"""Called with the number of offsets read so far, and their total."""
 
 SAMPLE = 31
 """The number of records in a sample."""
@@ -66,43 +68,11 @@ class Reader(Protocol):
     def poll(self) -> list[Run]: ...
 
 
-class Log(Protocol):
-    """The topics of a cluster. All methods raise SurecountError."""
-
-    def partitions(self) -> Mapping[str, int]:
-        """The number of partitions of each topic."""
-
-    def bounds(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, int]]:
-        """The first offset and the last stable offset."""
-
-    def ends(self, partitions: Iterable[TopicPartition]) -> Offsets:
-        """The high watermarks."""
-
-    def at_time(self, partitions: Iterable[TopicPartition], ms: int) -> Offsets:
-        """The first offset with this timestamp or a later one. Partitions without one are left out."""
-
-    def committed(self, group: str, partitions: Iterable[TopicPartition]) -> Offsets:
-        """The offsets of a consumer group."""
-
-    def reader(self, ranges: Ranges, spread_ms: int = 0) -> Reader:
-        """Begin a long pass, in large batches. It holds back partitions that the caller reports as so far ahead."""
-
-    def read(self, ranges: Ranges) -> Iterator[Run]:
-        """The committed records of some ranges, for one of the many short passes of a search."""
-
-    def sample(self, ranges: Ranges) -> dict[TopicPartition, list[Message]]:
-        """The first few records of each range."""
-
-    def sifter(self) -> Sifter | None:
-        """Start a process that reads beside this one. None if that would save no time."""
-
-    def close(self) -> None:
-        """Close the clients."""
-
-
 class KafkaLog:
-    """A :class:`Log` in Kafka. Close it after ``read`` or ``sample``, whose consumers get librdkafka's ``settings``.
+    """The topics of a cluster. Its methods raise SurecountError.
 
+    All records pass through ``reader``, ``read``, ``sample`` or ``sifter``, so a subclass can leave some out.
+    Close it after ``read`` or ``sample``, whose consumers get librdkafka's ``settings``.
     ``partitions`` raises if one of the ``needed`` topics is hidden. ``on_poll`` may raise to end a search.
     """
 
@@ -123,12 +93,14 @@ class KafkaLog:
         return Admin(self._kafka)
 
     def partitions(self) -> Mapping[str, int]:
+        """The number of partitions of each topic."""
         return {name: len(topic.partitions) for name, topic in self._admin.metadata(self._needed).topics.items()}
 
     def bounds(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, int]]:
+        """The first offset and the last stable offset."""
         wanted = [*partitions]
         begins, stable = self.begins(wanted), self.stable(wanted)
-        return {partition: (begins[partition], stable[partition]) for partition in wanted}
+        return {partition: (begins[partition], max(begins[partition], stable[partition])) for partition in wanted}
 
     def begins(self, partitions: Iterable[TopicPartition]) -> Offsets:
         """The first offsets that Kafka still has."""
@@ -139,9 +111,11 @@ class KafkaLog:
         return self._offsets(partitions, _SPECS.latest(), stable=True)
 
     def ends(self, partitions: Iterable[TopicPartition]) -> Offsets:
+        """The high watermarks."""
         return self._offsets(partitions, _SPECS.latest())
 
     def at_time(self, partitions: Iterable[TopicPartition], ms: int) -> Offsets:
+        """The first offset with this timestamp or a later one. Partitions without one are left out."""
         offsets = self._offsets(partitions, _SPECS.for_timestamp(max(0, ms)))
         return {partition: offset for partition, offset in offsets.items() if offset >= 0}
 
@@ -149,14 +123,16 @@ class KafkaLog:
         return self._admin.offsets([ClientPartition(*partition) for partition in partitions], spec, committed=stable)
 
     def committed(self, group: str, partitions: Iterable[TopicPartition]) -> Offsets:
+        """The offsets of a consumer group."""
         wanted = [*partitions]
         return committed(self._kafka, group, wanted) if wanted else {}
 
     def reader(self, ranges: Ranges, spread_ms: int = 0) -> Reader:
+        """Begin a long pass, in large batches. It holds back partitions that the caller reports as so far ahead."""
         return TopicReader(self._kafka, ranges, spread_ms=spread_ms, timeout_s=self._timeout_s)
 
-    def scan(self, ranges: Ranges, on_progress: Callable[[int, int], object] = lambda *_: None) -> Iterator[list[Run]]:
-        """Make a long pass. ``on_progress`` gets the number of offsets read so far, and their total."""
+    def scan(self, ranges: Ranges, on_progress: OnProgress = lambda *_: None) -> Iterator[list[Run]]:
+        """The records of a long pass, as they come."""
         if ranges := {partition: (begin, end) for partition, (begin, end) in ranges.items() if begin < end}:
             total = sum(end - begin for begin, end in ranges.values())
             with self.reader(ranges) as reader:
@@ -170,12 +146,15 @@ class KafkaLog:
         return (message for runs in self.scan(ranges) for run in runs for message in run.messages)
 
     def read(self, ranges: Ranges) -> Iterator[Run]:
+        """The committed records of some ranges, for one of the many short passes of a search."""
         return self._runs(ranges, is_sample=False)
 
     def sample(self, ranges: Ranges) -> dict[TopicPartition, list[Message]]:
+        """The first few records of each range."""
         return {run.topic_partition: run.messages[:SAMPLE] for run in self._runs(ranges, is_sample=True)}
 
     def sifter(self) -> Sifter | None:
+        """Start a process that reads beside this one. None if that would save no time."""
         if (os.cpu_count() or 1) < 2:
             return None
         return Sifter(consumer_config(self._kafka, **_FOR_RANGES))
@@ -205,6 +184,7 @@ class KafkaLog:
         return consumer
 
     def close(self) -> None:
+        """Close the clients."""
         while self._consumers:
             self._consumers.popitem()[1][0].close()
 

@@ -10,6 +10,7 @@ from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog, Offsets
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import Ranges, offset_of
+from surecount.waiting import wait_until
 
 
 @dataclass(frozen=True)
@@ -61,6 +62,14 @@ class Partitions:
     def bounds(self) -> Bounds:
         """All three."""
         return Bounds(stable=self.stable(), end=self.ends(), begin=self.begins())
+
+    def await_stable(self, ends: Offsets, timeout_s: float, what: str) -> None:
+        """Wait until the transactions before ``ends`` are committed or aborted. Raises WaitTimeoutError."""
+
+        def undecided() -> str:
+            return ", ".join(open_transactions(self.stable(), ends))
+
+        wait_until(lambda: not undecided(), timeout_s, what, seen=undecided)
 
     def has_record(self, partition: TopicPartition, begin: int, end: int) -> bool:
         """Whether stable offsets hold a record. A group's offset may stay before markers and aborted records."""

@@ -108,7 +108,7 @@ def take_fingerprints(
 
     An offset outside its partition is replaced by the partition's end or beginning.
     """
-    bounds = _bounds(kafka, topic_partitions)
+    bounds = KafkaLog(kafka).bounds(topic_partitions)
     wanted = {
         topic_partition: max(bounds[topic_partition][0], min(offset, bounds[topic_partition][1]))
         for topic_partition, offset in topic_partitions.items()
@@ -149,7 +149,7 @@ def translate(
         for fingerprint in fingerprints
         if fingerprint.topic in known and fingerprint.partition in known[fingerprint.topic].partitions
     ]
-    bounds = _bounds(kafka, {fingerprint.topic_partition for fingerprint in there})
+    bounds = KafkaLog(kafka).bounds({fingerprint.topic_partition for fingerprint in there})
     inside = [
         fingerprint
         for fingerprint in there
@@ -190,12 +190,6 @@ def translate(
     for topic_partition, _, _ in _read(kafka, ranges):
         after[topic_partition] += 1
     return {fingerprint: replace(one, after=after[fingerprint.topic_partition]) for fingerprint, one in found.items()}
-
-
-def _bounds(kafka: Kafka, topic_partitions: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, int]]:
-    """The first offset and the last stable offset of each partition."""
-    bounds = KafkaLog(kafka).bounds(topic_partitions)
-    return {topic_partition: (low, max(low, high)) for topic_partition, (low, high) in bounds.items()}
 
 
 def _read(kafka: Kafka, ranges: Ranges) -> Iterator[tuple[TopicPartition, int, str]]:

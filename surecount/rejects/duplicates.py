@@ -19,11 +19,11 @@ from surecount.config import Pipeline
 from surecount.engine import failures, reasons, times
 from surecount.engine.id_log import Ids
 from surecount.errors import SurecountError
-from surecount.kafka import topics
+from surecount.history.partitions import Partitions
 from surecount.kafka.reader import Ranges, partition_of
 from surecount.rejects.event_ids import EventIds, words
 from surecount.rejects.reading import OnProgress, Reject, committed_ranges, read, read_messages
-from surecount.waiting import WaitTimeoutError, wait_until
+from surecount.waiting import WaitTimeoutError
 
 IN_CLEAN = "the clean topic already has its event"
 IN_REPLAY = "an earlier replay has sent its event"
@@ -131,18 +131,13 @@ class Duplicates:
     def _settled_ranges(self) -> Ranges:
         """Return the committed ranges of the clean topic, once ingest has committed what it has written so far."""
         pipeline, topic = self._pipeline, self._pipeline.topics.clean
-        written = topics.offsets(pipeline.kafka, [topic])
-
-        def settled() -> Ranges:
-            ranges = committed_ranges(pipeline, topic)
-            return ranges if all(ranges[partition][1] >= end for partition, (_, end) in written.items()) else {}
-
+        clean = Partitions(pipeline.kafka, [topic])
         try:
             wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S)
-            return wait_until(settled, wait_s, f"a commit in {topic}")
+            clean.await_stable(clean.ends(), wait_s, f"a commit in {topic}")
         except WaitTimeoutError:
             self.gaps.append(f"an open transaction hides the newest records of {topic}")
-            return committed_ranges(pipeline, topic)
+        return committed_ranges(pipeline, topic)
 
     def _search_replayed(self, ids: EventIds, on_progress: OnProgress) -> None:
         """Search the records of earlier replays, which ingest may not have read yet."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import heapq
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,6 +17,7 @@ from surecount.engine.headers import PREFIX, as_sent
 from surecount.engine.spec import MAIN_PATHWAY, MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog
+from surecount.history.log import OnProgress as OnProgress
 from surecount.journal.entries import Origin
 from surecount.kafka import topics
 from surecount.kafka.reader import Ranges, offset_of, partition_of
@@ -26,8 +27,6 @@ REASONS = frozenset(value for name, value in vars(reasons).items() if name.isupp
 _STALLED_S = 30.0
 
 Headers = tuple[tuple[str, bytes | None], ...]
-OnProgress = Callable[[int, int], None]
-"""Called with the number of offsets read so far, and the total."""
 
 
 def no_progress(_done: int, _total: int) -> None:

@@ -20,16 +20,14 @@ from surecount.flink.bounded import wait_for_end
 from surecount.flink.code import check_decode, users_files
 from surecount.flink.rest import Flink
 from surecount.history.log import KafkaLog
+from surecount.history.partitions import Partitions, between
 from surecount.kafka import clients, topics
-from surecount.kafka.reader import Ranges
 from surecount.local.flink import quickly_compiled
 from surecount.local.stack import Stack
 from surecount.ops.submit import submit
 from surecount.rejects.reading import Reject as StoredReject
-from surecount.rejects.reading import committed_ranges
 from surecount.testing import Outcome, Record, Reject, run
 from surecount.testing.written import writer
-from surecount.waiting import wait_until
 
 _STALLED_S = 60.0
 _SENT_S = 30.0
@@ -162,15 +160,10 @@ def _outcome(pipeline: Pipeline, sent: int, filtered: dict[str, list[int]]) -> O
 
 def _read(pipeline: Pipeline, topic: str) -> list[Message]:
     """Read all records of a topic after the jobs have ended."""
-
-    def decided() -> Ranges | None:
-        # A broker may confirm a commit before it has written the transaction marker.
-        ranges = committed_ranges(pipeline, topic)
-        return ranges if ranges == topics.offsets(pipeline.kafka, [topic]) else None
-
-    ranges = wait_until(decided, _STALLED_S, f"the end of all transactions in {topic}")
-    assert ranges is not None
-    return [*KafkaLog(pipeline.kafka).messages(ranges)]
+    # A broker may confirm a commit before it has written the transaction marker.
+    partitions = Partitions(pipeline.kafka, [topic])
+    partitions.await_stable(ends := partitions.ends(), _STALLED_S, f"the end of all transactions in {topic}")
+    return [*KafkaLog(pipeline.kafka).messages(between(partitions.begins(), ends))]
 
 
 def _objects(messages: Iterable[Message]) -> list[dict[str, Any]]:

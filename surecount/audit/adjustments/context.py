@@ -18,8 +18,8 @@ from surecount.audit.adjustments.records import Batch, Numbers
 from surecount.audit.adjustments.sheets import Sheets
 from surecount.audit.adjustments.tally import Fields, fields_of
 from surecount.audit.follow.inputs import Inputs
-from surecount.audit.offsets.config_versions import Plans
 from surecount.audit.offsets.origins import Origins
+from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.rejects import is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError

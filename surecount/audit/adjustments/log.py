@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
-from surecount.audit.offsets.read_ranges import Progress
 from surecount.history.cuts.consistent_cut import bounds_of
-from surecount.history.log import KafkaLog, Reader
+from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.journal.entries import Close
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement
@@ -26,7 +25,7 @@ _BATCH = 5_000
 class Log:
     """The topics of a pipeline on its own cluster. Tests have a subclass. ``on_batch`` is called while it reads."""
 
-    def __init__(self, pipeline: Pipeline, timeout_s: float, on_progress: Progress | None = None) -> None:
+    def __init__(self, pipeline: Pipeline, timeout_s: float, on_progress: OnProgress | None = None) -> None:
         self._pipeline, self._timeout_s = pipeline, timeout_s
         self._on_progress = on_progress or (lambda _done, _total: None)
         self.on_batch: Callable[[], object] = lambda: None

@@ -13,7 +13,7 @@ from surecount.audit.books.report import Books, Span
 from surecount.audit.follow.output_columns import Outputs
 from surecount.audit.follow.residual_table import Account, Rows, Total, Verdict
 from surecount.audit.measures import measures_of
-from surecount.audit.offsets.config_versions import Plans
+from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.put_right import PutRight, replacing
 from surecount.audit.outputs.rejects import Reject, RejectDigests
 from surecount.audit.outputs.result_order import ResultOrder

@@ -15,7 +15,7 @@ from surecount.audit.follow.reading import read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store
-from surecount.audit.offsets.retention import judge_unread
+from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.records.times import format_rfc3339
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut, find_cut

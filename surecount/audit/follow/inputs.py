@@ -11,7 +11,7 @@ from confluent_kafka import Message
 
 from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import measures_of
-from surecount.audit.offsets.config_versions import Plans
+from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject, content_under

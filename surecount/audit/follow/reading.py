@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from surecount.audit.follow.running_recount import RunningRecount
-from surecount.audit.offsets.read_ranges import Progress, input_is_next
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
 from surecount.garbage import rare_garbage_collection
-from surecount.history.log import Reader
+from surecount.history.log import OnProgress, Reader
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
@@ -24,7 +23,12 @@ _LARGE_BYTES = 16 << 20
 
 
 def read(
-    recount: RunningRecount, sources: Ranges, outputs: Ranges, open_reader: OpenReader, now_ms: int, on_batch: Progress
+    recount: RunningRecount,
+    sources: Ranges,
+    outputs: Ranges,
+    open_reader: OpenReader,
+    now_ms: int,
+    on_batch: OnProgress,
 ) -> None:
     """Read input and outputs side by side, so that few windows are open at once. Both were written before ``now_ms``.
 
@@ -78,3 +82,13 @@ def _batch(reader: Reader, records: int) -> list[Run]:
         count += sum(len(run.messages) for run in more)
         size += sum(run.size for run in more) if records > _BATCH else 0
     return runs
+
+
+def input_is_next(sources: Reader, outputs: Reader, spread_ms: int) -> bool:
+    """Whether to read input next. It is read ahead of the outputs by the event time in which results follow."""
+    if sources.done or outputs.done:
+        return not sources.done
+    ahead, behind = sources.clock, outputs.clock
+    if ahead is None or behind is None:
+        return ahead is None
+    return ahead <= behind + spread_ms

@@ -27,7 +27,7 @@ from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import JournalState, State
 from surecount.audit.follow.watermark import KnownWatermark
 from surecount.audit.measures.value_sets import PARTS, ValueSets
-from surecount.audit.offsets.config_versions import Plans, spread_ms
+from surecount.audit.offsets.version_plans import Plans, spread_ms
 from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.given_up import RecordId, given_up_notes
 from surecount.audit.outputs.marks import MarkRules

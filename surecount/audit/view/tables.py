@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 from surecount import clock
 from surecount.audit.books.differences import NAMED, Difference
 from surecount.audit.books.report import Report, ViewBooks
-from surecount.audit.offsets.read_ranges import Progress
 from surecount.audit.records.times import NEVER
 from surecount.audit.view.books import (
     Adjusted,
@@ -33,7 +32,7 @@ from surecount.audit.view.row_keys import ALL_KEYS, ID, rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, first_appended
-from surecount.history.log import KafkaLog
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of
@@ -120,7 +119,7 @@ class TableAudit:
     """Compares databases with the results and corrections of a pipeline. ``timeout_s`` limits each wait for records."""
 
     def __init__(
-        self, pipeline: Pipeline, evidence: Evidence, *, timeout_s: float, on_progress: Progress | None = None
+        self, pipeline: Pipeline, evidence: Evidence, *, timeout_s: float, on_progress: OnProgress | None = None
     ) -> None:
         self._pipeline, self._evidence, self._log = pipeline, evidence, KafkaLog(pipeline.kafka, timeout_s=timeout_s)
         self._on_progress = on_progress

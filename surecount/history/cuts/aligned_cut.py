@@ -152,12 +152,7 @@ def _caught_up(progress: Progress, timeout_s: float, on_note: OnNote, on_wait: O
         samples[:] = [progress.sample()]
         if unread := progress.unread(samples[0], ends):
             on_note(f"{name} does not run, and what it has not read is left out: {'; '.join(unread)}")
-
-    def undecided() -> list[str]:
-        return open_transactions(progress.outputs.stable(), samples[0].written_ends)
-
-    what = f"the transactions of {name} to be committed"
-    wait_until(lambda: not undecided(), timeout_s, what, seen=lambda: ", ".join(undecided()))
+    progress.outputs.await_stable(samples[0].written_ends, timeout_s, f"the transactions of {name} to be committed")
     return samples[0]
 
 

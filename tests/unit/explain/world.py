@@ -39,7 +39,7 @@ def pipeline(*, ids: bool, source: Mapping[str, Any] | None = None, **aggregate:
 
 
 class MemoryLog:
-    """The interface of :class:`surecount.history.log.Log`."""
+    """The interface of :class:`surecount.history.log.KafkaLog`."""
 
     def __init__(self) -> None:
         self.records: dict[TopicPartition, list[Message]] = defaultdict(list)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sqlite3
 import tracemalloc
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -12,6 +13,7 @@ from confluent_kafka import Message
 
 from surecount.config import parse
 from surecount.errors import SurecountError
+from surecount.history.log import KafkaLog
 from surecount.rejects import duplicates
 from surecount.rejects.duplicates import IN_CLEAN, IN_REPLAY, REPEATED, open_duplicates
 from surecount.rejects.event_ids import EventIds
@@ -46,7 +48,11 @@ def kafka(monkeypatch):
 
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr(duplicates, "committed_ranges", lambda _, topic: ranges(topic))
-    monkeypatch.setattr(duplicates.topics, "offsets", lambda _, names: ranges(names[0], held.uncommitted))
+    monkeypatch.setattr(KafkaLog, "partitions", lambda _: Counter(topic for topic, _ in ranges("shop.clean")))
+    monkeypatch.setattr(KafkaLog, "stable", lambda _, of: {at: end for at, (_, end) in ranges(of[0][0]).items()})
+    monkeypatch.setattr(
+        KafkaLog, "ends", lambda log, of: {at: end + held.uncommitted for at, end in log.stable(of).items()}
+    )
     monkeypatch.setattr(duplicates, "_LONGEST_WAIT_S", 0)
     return held
 

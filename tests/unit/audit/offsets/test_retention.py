@@ -15,7 +15,7 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from surecount.audit.books.report import Report
-from surecount.audit.offsets.retention import judge_unread
+from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.recount import Recount
 from surecount.config import Pipeline, parse
 from surecount.history.cuts.consistent_cut import Cut, Unread

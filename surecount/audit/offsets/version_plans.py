@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from surecount import _released
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
@@ -107,6 +106,3 @@ def spread_ms(pipeline: Pipeline, plans: Plans) -> int:
     """
     spread: int = min(windows_of(plan).longest_ms for plan in plans.all) + pipeline.source.out_of_orderness
     return spread
-
-
-__getattr__ = _released.names(history_names="ConfigVersions LostAtStart NO_PAST Past")

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount import config
-from surecount.audit.offsets.config_versions import Plans
+from surecount.audit.offsets.version_plans import Plans
 from surecount.config import Pipeline
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run

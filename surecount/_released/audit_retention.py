@@ -1,7 +1,7 @@
-"""Names that have moved to :mod:`surecount.history` from modules that remain."""
+"""The former ``surecount.audit.offsets.retention``."""
 
 # ruff: noqa: F401
-from surecount.history.deletions.inputs import Trimmed
+from surecount.audit.offsets.deleted_records import deletion_notes, judge_unread
 from surecount.history.deletions.retention import (
     MAX_CLOCK_SKEW_MS,
     NO_EVIDENCE,
@@ -11,10 +11,9 @@ from surecount.history.deletions.retention import (
     Reach,
     ReadTime,
     ReadTimeFinder,
-    appended_at,
-    first_appended,
     read_times,
     trimmed,
 )
 from surecount.history.log import Offsets
-from surecount.history.versions import NO_PAST, ConfigVersions, LostAtStart, Moment, Past
+from surecount.history.versions import Moment
+from surecount.kafka.markers import may_be_markers

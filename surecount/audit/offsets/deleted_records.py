@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from surecount import _released
 from surecount.audit.books.differences import Difference
 from surecount.history.cuts.consistent_cut import Unread
 from surecount.kafka.markers import may_be_markers
@@ -47,9 +46,3 @@ def judge_unread(
         else:
             notes.append(f"{where}: {span}: deleted unread, but they may be transaction markers only")
     return lost, notes
-
-
-__getattr__ = _released.names(
-    history_names="Evidence MAX_CLOCK_SKEW_MS Moment NO_EVIDENCE NO_READ_TIMES Offsets Reach ReadTime ReadTimeFinder "
-    "UNKNOWN_READ_TIME read_times trimmed"
-)
