@@ -53,7 +53,7 @@ class Total(totals.Total):
         return Total()._become(totals.Total.empty(aggregate))
 
     @staticmethod
-    def of(members: Mapping[str, Any]) -> Total:  # type: ignore[override]
+    def of(members: Mapping[str, Any]) -> Total:
         """Read a result, a correction, the differences of an adjustment, or its ``total``."""
         parts = totals.read_differences(members)
         total = totals.Total.of({"sum": {}, **members, "avg": {}})
@@ -124,3 +124,13 @@ def spelled(number: Any) -> Any:
 def names_in(mark: Mapping[str, list[str]] | None) -> frozenset[Name]:
     """The measures of a mark such as ``{"max": ["tokens"]}``."""
     return frozenset((kind, name) for kind, names in (mark or {}).items() for name in names)
+
+
+def difference(new: totals.Total, old: totals.Total) -> totals.Total:
+    """The count, sums and averages of ``new``, less those of ``old``. What ``old`` lacks is 0."""
+    return new.minus(old)
+
+
+def differences(change: totals.Total) -> dict[str, Any]:
+    """The members of an adjustment that are differences."""
+    return change.differences()

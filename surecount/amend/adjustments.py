@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import Any, Self
 
+from surecount import _released
 from surecount.amend.totals import Cell
 from surecount.config import Pipeline
 from surecount.engine import times
@@ -18,11 +19,7 @@ from surecount.outputs.parsing import to_json
 from surecount.outputs.totals import Total
 
 _time = lru_cache(maxsize=4096)(times.to_rfc3339)
-
-
-def difference(new: Total, old: Total) -> Total:
-    """The count, sums and averages of ``new``, less those of ``old``. What ``old`` lacks is 0."""
-    return new.minus(old)
+__getattr__ = _released.names(merging="difference differences")
 
 
 class Adjustments:
@@ -82,8 +79,3 @@ class Adjustments:
         for line in self._file:
             head, _, rest = line[:-1].partition(b"\t")
             yield head, rest
-
-
-def differences(change: Total) -> dict[str, Any]:
-    """The members of an adjustment that are differences."""
-    return change.differences()

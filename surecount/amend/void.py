@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Any
 
 from surecount import clock
-from surecount.amend.adjustments import Adjustments, differences
+from surecount.amend.adjustments import Adjustments
 from surecount.amend.replays import check_no_replay
 from surecount.amend.totals import Cell
 from surecount.amend.void_measures import Change
@@ -67,7 +67,7 @@ class Plan:
                 "key": parse(cell.key),
                 "start": to_rfc3339(cell.start),
                 "end": to_rfc3339(cell.end),
-                **differences(change.difference),
+                **change.difference.differences(),
                 "open": cell.end > self.entry.cut.closed_until,
                 "unsettled": by_kind(change.unsettled),
             }

@@ -11,7 +11,6 @@ import typer
 
 from surecount import config
 from surecount.amend import recount as recounting
-from surecount.amend.adjustments import differences
 from surecount.amend.recount import Observer, Options, Recounted
 from surecount.amend.recount_differences import Difference
 from surecount.amend.recount_plan import Plan
@@ -165,7 +164,7 @@ def _print_differences(found: Recounted) -> None:
 
 def _signed(change: Total) -> Iterator[str]:
     yield f"count {change.count:+,}"
-    for name, value in differences(change)["sum"].items():
+    for name, value in change.differences()["sum"].items():
         yield f"{name} {'' if str(value).startswith('-') else '+'}{value}"
 
 

@@ -10,9 +10,10 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.explain.accounts import Accounts
 from surecount.explain.lateness import lateness
 from surecount.explain.records import Event
-from surecount.explain.totals import Name, Totals
+from surecount.explain.totals import Totals
 from surecount.explain.written import Group, Written
 from surecount.kafka.partition import TopicPartition
+from surecount.outputs.measures import Name
 
 
 class Difference(NamedTuple):

@@ -17,7 +17,7 @@ from typing import Any, ClassVar, NoReturn
 
 from surecount.engine.spec import Aggregate, Field, MeasureKind
 from surecount.engine.times import to_rfc3339
-from surecount.outputs.roles import Holds, Role, Rule
+from surecount.outputs.roles import RULES, Holds, Role, Rule
 from surecount.outputs.values import (
     EXACT,
     Amount,
@@ -171,7 +171,8 @@ class _Max(Kind):
         return {self.name: Role(self.name, self.rule, "number", f"{self.rule} value of {{}}"), **self._has()}
 
     def read(self, name: str, value: Any, record: Mapping[str, Any]) -> dict[Part, Any]:  # noqa: ARG002
-        return self.parts(name, value if value is None or type(value) is int else amount(value))
+        picked = value if value is None or type(value) is int else amount(value)
+        return {(self.name, name): picked, (self.presence, name): True}
 
     def parts(self, name: str, value: Any) -> dict[Part, Any]:
         return {(self.name, name): value, (self.presence, name): True}
@@ -200,9 +201,12 @@ class _Avg(Additive):
         }
 
     def read(self, name: str, value: Any, record: Mapping[str, Any]) -> dict[Part, Any]:
-        parts = self.read_difference(name, value, record)
-        _count(parts["avg_count", name])
-        return parts
+        total, count = (0, 0) if value is None else (value["sum"], _count(value["count"]))
+        is_plain = type(total) is int and REMAINDER not in record
+        return {
+            ("avg_sum", name): total if is_plain else self._summand(name, total, record),
+            ("avg_count", name): count,
+        }
 
     def read_difference(self, name: str, value: Any, record: Mapping[str, Any]) -> dict[Part, Any]:
         if value is None:
@@ -357,11 +361,12 @@ ROLES: dict[str, Role] = {name: role for kind in KINDS.values() for name, role i
 }
 OTHER_ROLES = ROLES.keys() - {"sum"}
 """The roles besides that of sums."""
+_RULES = {name: RULES[role.rule] for name, role in ROLES.items()}
 GUARDS = {name: None if role.is_mark else KINDS[role.kind].presence for name, role in ROLES.items()}
 """For each role, the one that must be in both rows for a merged row to have it."""
 TIMES = {name: KINDS[role.kind].time_role if role.by_time else None for name, role in ROLES.items()}
 """For each role, the one whose time decides between two values."""
-MARKS = {
+MARKS: dict[str, dict[str, str]] = {
     LOWER_BOUND: {ROLES[LOWER_BOUND].kind: LOWER_BOUND},
     PARTIAL_MEASURES: {kind: mark_of(kind) for kind in KINDS},
     UNSETTLED: {kind: unsettled_of(kind) for kind in KINDS},
@@ -394,11 +399,10 @@ def merged(one: Parts, other: Parts) -> dict[Part, Any]:
         if (guard := GUARDS[name]) is not None and not ((guard, field) in one and (guard, field) in other):
             continue
         mine, theirs = one.get(part), other.get(part)
-        times = (one[time, field] or "", other[time, field] or "") if (time := TIMES[name]) else ("", "")
-        if times[0] != times[1]:
-            parts[part] = mine if times[0] > times[1] else theirs
+        if (time := TIMES[name]) and (my_time := one[time, field] or "") != (their_time := other[time, field] or ""):
+            parts[part] = mine if my_time > their_time else theirs
         else:
-            parts[part] = ROLES[name].merged(mine, theirs)
+            parts[part] = theirs if mine is None else mine if theirs is None else _RULES[name](mine, theirs)
     return parts
 
 

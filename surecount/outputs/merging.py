@@ -138,7 +138,7 @@ def merge_parsed(outputs: Sequence[tuple[int, int, Parsed]], horizon_ms: int, de
         merging.take(partition, offset, output)
         part, late_by_ms, adjustment = output
         if late_by_ms is not None:
-            corrections.append(Correction(partition, offset, late_by_ms, adjustment and adjustment.id, part))
+            corrections.append(Correction(partition, offset, late_by_ms, adjustment.id if adjustment else None, part))
         added = added.joined(part)
     whole = merging.total(corrections, horizon_ms)
     for part in (*merging.later_results().values(), *(one.total for one in corrections if merging.is_later(one))):
@@ -147,7 +147,7 @@ def merge_parsed(outputs: Sequence[tuple[int, int, Parsed]], horizon_ms: int, de
     total.sums, total.parts = _as_rounded(total.sums, added.sums), _as_rounded(total.parts, added.parts)
     left_out = since.values.keys() - total.values.keys() - since.unsettled
     lacking = {name: since.values[name] for name in left_out}
-    replaced_by = merging.newest and merging.newest.id
+    replaced_by = merging.newest.id if merging.newest else None
     return Merged(total, added.minus(nothing), added.late, whole is None, replaced_by, lacking)
 
 

@@ -16,7 +16,7 @@ Rule = Literal["add", "least", "greatest"]
 Holds = Literal["number", "text", "time", "flag"]
 Pair = tuple[str, str]
 
-_RULES: dict[Rule, Callable[[Any, Any], Any]] = {"add": add, "least": min, "greatest": max}
+RULES: dict[Rule, Callable[[Any, Any], Any]] = {"add": add, "least": min, "greatest": max}
 _DIGITS = 11
 """SQLite adds numbers of so few digits itself. No sum of 90 million of these overflows."""
 _PG_TIME = "to_char({1}, 'YYYYMMDDHH24MISSMS')"
@@ -60,10 +60,6 @@ class Role:
     by_time: bool = False
     is_mark: bool = False
     is_count: bool = False
-
-    def merged(self, one: Any, other: Any) -> Any:
-        """Merge two values."""
-        return other if one is None else one if other is None else _RULES[self.rule](one, other)
 
     def pair_sql(self, values: Pair, guards: Pair | None, times: Pair | None, *, in_postgres: bool) -> str:
         """SQL that merges two values. It gives NULL if one of the ``guards`` is."""

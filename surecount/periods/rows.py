@@ -64,7 +64,7 @@ def fitted(aggregate: Aggregate, row: Row) -> dict[str, Any]:
     members = {name: row[name] for name in ("aggregate", "key", "start", "end", "count", "late")} | {"sum": {}}
     remainder: dict[str, Any] = {}
     for measure in aggregate.measures:
-        kind, name = measure.kind, measure.field.name
+        kind, name = str(measure.kind), measure.field.name
         if name in row.get(kind, ()):
             for member in filter(None, (kind, KINDS[kind].time_role)):
                 members.setdefault(member, {})[name] = row[member][name]

@@ -17,24 +17,13 @@ from surecount.view.tables import lite_number
 
 Output = tuple[int, int, Window]
 """A result, correction or adjustment, after its partition and offset."""
-__getattr__ = _released.names(view_merging="plus")
+__getattr__ = _released.names(view_merging="Correction plus")
 
 
 def total_of(window: Window) -> Total:
     """Return a result or a correction as a total, to which others can be added."""
     late = 0 if window.late_by_ms is None else window.count
     return Total(window.count, late, window.sums, window.is_partial, window.parts)
-
-
-class Correction(merging.Correction):
-    """A correction as its table has it."""
-
-    @classmethod
-    def of(cls, output: Output) -> Correction:
-        """Convert a record of the corrections topic."""
-        partition, offset, window = output
-        adjustment = window.adjustment.id if window.adjustment else None
-        return cls(partition, offset, window.late_by_ms or 0, adjustment, total_of(window))
 
 
 @dataclass(slots=True)
@@ -53,7 +42,7 @@ class Adjusted(merging.Merging):
         partition, offset, window = output
         self.take(partition, offset, (total_of(window), window.late_by_ms, window.adjustment), is_merged=is_merged)
 
-    def lacks_results(self, corrections: Iterable[Correction]) -> bool:
+    def lacks_results(self, corrections: Iterable[merging.Correction]) -> bool:
         """Whether a result from after the newest total was read before it, and is not listed. The counts tell that.
 
         A closed window gets a further result only from a job that was started without its state.
@@ -64,7 +53,7 @@ class Adjusted(merging.Merging):
         replaced = newest.total.count - sum(one.total.count for one in corrections if not self.is_later(one))
         return self.in_results > replaced + sum(one.count for one in self.later_results().values())
 
-    def merged(self, corrections: Sequence[Correction], horizon_ms: int) -> Total | None:
+    def merged(self, corrections: Sequence[merging.Correction], horizon_ms: int) -> Total | None:
         """The row of the key and window, given all its corrections and adjustments. None if it has no row."""
         row = self.total(corrections, horizon_ms)
         return row if row and row.count else None

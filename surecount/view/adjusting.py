@@ -18,8 +18,9 @@ import orjson
 from sqlalchemy import ColumnElement, Connection, case, delete, func, insert, literal_column, select
 
 from surecount.outputs.measures import GUARDS, ROLES, TIMES, Part, is_mergeable
+from surecount.outputs.merging import Correction
 from surecount.outputs.values import Amount, minus
-from surecount.view.adjusted import Adjusted, Correction, Output
+from surecount.view.adjusted import Adjusted, Output
 from surecount.view.expressions import is_any, merged_rows
 from surecount.view.records import Batch, Key, Shape, Total
 from surecount.view.row_sets import RowSet

@@ -15,7 +15,7 @@ from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
-from surecount.outputs.measures import KINDS, MARKS, typed_part
+from surecount.outputs.measures import KINDS, MARKS, Part, typed_part
 from surecount.outputs.totals import Total
 from surecount.outputs.values import format_ms, ms_of, shown_text
 from surecount.view.database import Database
@@ -109,7 +109,7 @@ def _identity(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[st
 
 def _total(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> Total:
     """A measure that the row lacks is left out."""
-    parts = {}
+    parts: dict[Part, Any] = {}
     for measure in aggregate.measures:
         kind, field = KINDS[measure.kind], measure.field
         roles = [*kind.needs(field), *(roles[kind.name] for roles in MARKS.values() if kind.name in roles)]

@@ -18,7 +18,8 @@ from sqlalchemy import BigInteger, Boolean, Column, Index, Integer, MetaData, Nu
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.engine import Dialect
 
-from surecount.outputs.measures import ROLES, Holds, is_mergeable
+from surecount.outputs.measures import ROLES, is_mergeable
+from surecount.outputs.roles import Holds
 from surecount.view.entries import COUNT, END, LATE, LATE_BY, START, Entry, fitting, names_of, new_entry
 from surecount.view.key_types import BY_CLASS, POSTGRES
 from surecount.view.records import Amount, format_ms

@@ -2,26 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Any
 
+from surecount import _released
 from surecount.engine.spec import Aggregate
 from surecount.outputs.measures import KINDS, LOWER_BOUND, ROLES, UNSETTLED
 from surecount.outputs.values import number
-from surecount.view.adjusted import Adjusted, Correction, Output, total_of
+from surecount.view.adjusted import total_of as total_of
 from surecount.view.records import Total
 
-__all__ = ["measures_of", "merged_outputs", "total_of"]
-
-
-def merged_outputs(outputs: Iterable[Output], horizon_ms: int) -> Total | None:
-    """Merge all outputs of one key and window, adjustments too, in any order. None if it is in no answer."""
-    adjusted, corrections = Adjusted(), []
-    for output in outputs:
-        adjusted.add(output)
-        if output[2].late_by_ms is not None:
-            corrections.append(Correction.of(output))
-    return adjusted.merged(corrections, horizon_ms)
+__getattr__ = _released.names(view_merging="merged_outputs")
 
 
 def measures_of(aggregate: Aggregate, total: Total) -> dict[str, Any]:

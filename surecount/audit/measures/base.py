@@ -105,7 +105,7 @@ class Measure(ABC):
 
     def read_from(self, output: Mapping[str, Any], *, is_change: bool = False) -> Any:  # noqa: ARG002
         """Like :meth:`read`, from a parsed output. An adjustment ``is_change``. Raises KeyError or TypeError."""
-        return self.read(*(output[member.name][self.field.name] for member in self.members))
+        return self.read(*[output[member.name][self.field.name] for member in self.members])
 
     def tally(self, value: Any) -> tuple[Any, int]:
         """The tally of a value of :meth:`read`, or None; and twice the rounding error that it may have."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import operator
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -97,7 +96,10 @@ class Distinct(Measure):
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:
-        return operator.ior(ours, theirs) if isinstance(ours, set) else ours + theirs
+        if not isinstance(ours, set):
+            return ours + theirs
+        ours |= theirs
+        return ours
 
     @classmethod
     def as_output(cls, tally: Any) -> Any:

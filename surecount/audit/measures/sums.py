@@ -75,7 +75,8 @@ class Sum(Measure):
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:
-        return _add(ours[0], theirs[0]), ours[1] + theirs[1]
+        is_decimal = type(ours[0]) is Decimal or type(theirs[0]) is Decimal
+        return _EXACT.add(ours[0], theirs[0]) if is_decimal else ours[0] + theirs[0], ours[1] + theirs[1]
 
     @classmethod
     def as_output(cls, tally: Any) -> Any:
@@ -206,10 +207,6 @@ class _AnySum(Sum):
 def exactly(columns: Columns, is_exact: Mask) -> Columns:
     """The columns of some outputs, with no room for rounding in those that are known to be exact."""
     return {name: column * ~is_exact if name.startswith(_ERROR) else column for name, column in columns.items()}
-
-
-def _add(one: Any, other: Any) -> Any:
-    return _EXACT.add(one, other) if type(one) is Decimal or type(other) is Decimal else one + other
 
 
 def sum_of(field: Field) -> Sum:

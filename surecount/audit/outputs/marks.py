@@ -71,7 +71,8 @@ class MarkRules:
         if since_ms == 0:
             return np.ones(len(written.numbers), bool)
         at = np.array([appended_at(messages[number]) for number in written.numbers.tolist()], np.int64)
-        return (since_ms + MAX_CLOCK_SKEW_MS <= at) & (at != FOREVER)
+        are_exact: Mask = (since_ms + MAX_CLOCK_SKEW_MS <= at) & (at != FOREVER)
+        return are_exact
 
     def _writers(self, written: OutputGroup, messages: Sequence[Message]) -> Mask:
         """A row for each version: whether it may have written each output, by the time of its append.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import pickle
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import IO, Any
 
 from surecount.audit.adjustments.merging import Output, Topic, merged, together
@@ -121,13 +122,16 @@ class MergedRows:
 def _as_read(cells: Cells, columns: set[str]) -> dict[str, Any]:
     """Of two readings of a latest value, the database needs only one."""
     kept = dict(cells)
-    for name in cells:
-        if name.startswith("latest_number.") and (text := name.replace("number", "text", 1)) in cells:
-            if name not in columns:
-                del kept[name]
-            elif text not in columns:
-                del kept[text]
+    for number, text in _read_twice(*cells):
+        if number not in columns or text not in columns:
+            del kept[text if number in columns else number]
     return kept
+
+
+@lru_cache(maxsize=4096)
+def _read_twice(*names: str) -> list[tuple[str, str]]:
+    numbers = (name for name in names if name.startswith("latest_number."))
+    return [(name, text) for name in numbers if (text := name.replace("number", "text", 1)) in names]
 
 
 def _unlike(cells: Cells, others: Cells) -> Cells:

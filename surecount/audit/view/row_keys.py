@@ -21,7 +21,7 @@ from hashlib import sha256
 from typing import Any, NamedTuple
 
 from surecount.audit.adjustments.outputs import Stated, Untyped
-from surecount.audit.adjustments.tally import Tally
+from surecount.audit.adjustments.tally import Name, Tally
 from surecount.audit.measures import CLASSES
 from surecount.audit.measures.base import REMAINDER
 from surecount.audit.measures.extremes import ORDERED
@@ -42,6 +42,8 @@ _KEY_BYTES = 2_400
 _PRESENT = {measure.presence: measure for measure in CLASSES.values()}
 _MARKS = {f"{mark}_{kind}": (mark, kind) for mark in ("partial", "unsettled") for kind in CLASSES}
 _MARKS |= {"lower_bound": ("lower_bound", _COUNTING[0])}
+_PLAIN = {"aggregate", "key", "start", "end", "count", "sum", "late_by_ms"}
+"""An output with only these members, and only integers, has nothing to convert."""
 _UNTYPED = Untyped()
 _DOUBLES, _DECIMALS = json.JSONDecoder(), json.JSONDecoder(parse_float=Decimal)
 
@@ -79,15 +81,19 @@ def rows_of(
         aggregate, key, late_by_ms = record["aggregate"], record["key"], record.get("late_by_ms")
         fields = [part for name, of_key in key.items() for part in (name, stored_key(of_key, len(key)))]
         window = stored_time(_ms(record["start"])), stored_time(_ms(record["end"]))
-        stated = _UNTYPED.stated(record, is_strict=True, is_change=bool(about))
-        source, told = Source(partition, offset, late_by_ms), {}
+        source = Source(partition, offset, late_by_ms)
+        told: dict[str, Any] = {}
         if about:
             adjustment = _UNTYPED.about(about)
-            stated = stated._replace(unsettled=adjustment.unsettled)
+            stated = _UNTYPED.stated(record, is_strict=True, is_change=True)
+            cells = cells_of(stated._replace(unsettled=adjustment.unsettled))
             told = {ID: adjustment.entry, REASON: adjustment.reason.translate(ORDERED)}
             total, as_of = (cells_of(adjustment.total), {**adjustment.as_of}) if adjustment.total else (None, None)
             source = Source(partition, offset, late_by_ms, adjustment.entry, total, as_of)
-        cells = cells_of(stated)
+        elif record.keys() <= _PLAIN and {*map(type, record["sum"].values()), type(record["count"])} == {int}:
+            cells = {"count": record["count"], **{f"sum.{name}": value for name, value in record["sum"].items()}}
+        else:
+            cells = cells_of(_UNTYPED.stated(record, is_strict=True))
     except (MalformedError, ValueError, KeyError, TypeError, AttributeError, ArithmeticError):
         return
     numbers = Sourced(cells, late=0 if late_by_ms is None else cells["count"])
@@ -101,7 +107,12 @@ def rows_of(
 
 def of_all_keys(numbers: Mapping[str, Any]) -> dict[str, Any]:
     """Those numbers of a key that are merged over all keys."""
-    return {name: one for name, one in numbers.items() if not name.startswith(OF_ONE_KEY)}
+    return {name: numbers[name] for name in _of_all_keys(*numbers)}
+
+
+@lru_cache(maxsize=4096)
+def _of_all_keys(*names: str) -> list[str]:
+    return [name for name in names if not name.startswith(OF_ONE_KEY)]
 
 
 def cells_of(stated: Stated) -> dict[str, Any]:
@@ -119,18 +130,25 @@ def cells_of(stated: Stated) -> dict[str, Any]:
 
 def stated_of(cells: Mapping[str, Any]) -> Stated:
     """Undo :func:`cells_of`."""
-    tally, has = Tally(cells["count"]), []
-    marked: dict[str, list[tuple[str, str]]] = {"lower_bound": [], "unsettled": [], "partial": []}
-    for name, cell in cells.items():
-        column, _, field = name.partition(".")
-        if measure := _PRESENT.get(column):
-            has.append((measure.kind, field))
-            if (value := measure.of_cells(field, cells)) is not None:
-                tally.values[measure.kind, field] = value
-        elif cell is True and column in _MARKS:
-            marked[_MARKS[column][0]].append((_MARKS[column][1], field))
-    lower_bound, unsettled, partial = map(frozenset, marked.values())
-    return Stated(tally, frozenset(has), lower_bound, unsettled, False, partial)
+    has, marks = _columns(*cells)
+    values = {name: value for name in has if (value := CLASSES[name[0]].of_cells(name[1], cells)) is not None}
+    if not any(cells[column] for column in marks):
+        return Stated(Tally(cells["count"], values, {}), has)
+    lower_bound, unsettled, partial = (
+        frozenset(name for column, (its, name) in marks.items() if its == mark and cells[column])
+        for mark in ("lower_bound", "unsettled", "partial")
+    )
+    return Stated(Tally(cells["count"], values, {}), has, lower_bound, unsettled, False, partial)
+
+
+@lru_cache(maxsize=4096)
+def _columns(*names: str) -> tuple[frozenset[Name], dict[str, tuple[str, Name]]]:
+    """The measures of a row with these columns, and for each column of a mark, that mark and its measure."""
+    split = [(name, *name.partition(".")[::2]) for name in names]
+    has = frozenset((_PRESENT[column].kind, field) for _, column, field in split if column in _PRESENT)
+    return has, {
+        name: (_MARKS[column][0], (_MARKS[column][1], field)) for name, column, field in split if column in _MARKS
+    }
 
 
 def stored_key(value: str | int | bool | None, fields: int) -> str | int | bool | None:
