@@ -18,7 +18,6 @@ from tests.simulation.process import Process
 # Jobs finish their work in the first steps of a long wait, and react to time-outs in the last ones.
 _FIRST_STEPS_MS = (1_000, 10_000, 100_000)
 _LAST_STEPS_MS = (10_000, 1_000, 0)
-_JUMP_MS = 5_000
 _FOREVER_MS = 3_600_000
 
 
@@ -45,11 +44,11 @@ class Task:
 
 
 class Scheduler:
-    """Owns the time. ``step`` is called whenever a wait has moved it, and ``before_jump`` before it moves over 5 s."""
+    """Owns the time. ``step`` is called whenever a wait has moved it."""
 
-    def __init__(self, now_ms: int, step: Callable[[], None], before_jump: Callable[[], None]) -> None:
+    def __init__(self, now_ms: int, step: Callable[[], None]) -> None:
         self.now_ms = now_ms
-        self._step, self._before_jump = step, before_jump
+        self._step = step
         self.current = self._main = Task(greenlet.getcurrent(), None)
         self._others: list[Task] = []
 
@@ -104,10 +103,7 @@ class Scheduler:
             if main.wake_ms == inf and not main.is_paused and self.now_ms - began_ms > _FOREVER_MS:
                 raise Unsupported("a wait without a time-out has not ended in an hour")
             waiting = [main] if jumps else [task for task in (main, *self._others) if not task.is_paused]
-            next_ms = self._next_step_ms(began_ms, min(task.wake_ms for task in waiting))
-            if next_ms - self.now_ms > _JUMP_MS:
-                self._before_jump()
-            self.now_ms = max(self.now_ms, next_ms)
+            self.now_ms = self._next_step_ms(began_ms, min(task.wake_ms for task in waiting))
             self._step()
 
     def _run_due(self) -> bool:

@@ -28,10 +28,7 @@ T = TypeVar("T")
 
 
 class Actor(Protocol):
-    """Something that works beside the commands, such as Flink.
-
-    It may also have a method ``before_jump``, to finish its work before the time skips more than a few seconds.
-    """
+    """Something that works beside the commands, such as Flink."""
 
     def step(self) -> None:
         """Do what is due at the world's time."""
@@ -49,7 +46,7 @@ class World:
     def __init__(self, seed: int, folder: Path, start_ms: int = START_MS) -> None:
         self.seed, self.folder = seed, folder
         self.random, self.chance = random.Random(seed), random.Random(f"{seed} chance")
-        self.scheduler = Scheduler(start_ms, self._step, self._before_jump)
+        self.scheduler = Scheduler(start_ms, self._step)
         self.actors: list[Actor] = []
         self.interleaving = 0.05
         self.is_acting = False
@@ -113,12 +110,6 @@ class World:
             yield
         finally:
             self.is_acting = before
-
-    def _before_jump(self) -> None:
-        with self.as_actor():
-            for actor in [*self.actors]:
-                if hasattr(actor, "before_jump"):
-                    actor.before_jump()
 
     def _step(self, *, with_actors: bool = True) -> None:
         # Actors first: they would have ended their transactions during the time that was skipped.

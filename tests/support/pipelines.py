@@ -64,7 +64,7 @@ def running_stack(
     **options: Any,
 ) -> Iterator[None]:
     """Start a stack on free ports, and remove it at the end. Keep its logs if a test failed."""
-    stack.up(kafka_port=0, flink_port=0, kafka_settings={**QUIET_BROKER, **kafka_settings}, **options)
+    stack.up(**{"kafka_port": 0, "flink_port": 0, **options}, kafka_settings={**QUIET_BROKER, **kafka_settings})
     try:
         yield
     finally:

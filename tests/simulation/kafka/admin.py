@@ -58,7 +58,9 @@ class SimulatedAdmin(SimulatedClient):
 
     def _change(self, what: str, effect: Callable[[], object], timeout_s: float | None) -> None:
         if not self._write(what, effect, timeout_s):
-            raise failure(KafkaError._TIMED_OUT, "Failed while waiting for response from broker: Local: Timed out")
+            raise failure(
+                KafkaError._TRANSPORT, "Failed while waiting for response from broker: Local: Broker transport failure"
+            )
 
     def create_topics(
         self, new_topics: list[NewTopic], request_timeout: float | None = None, validate_only: bool = False
@@ -163,5 +165,5 @@ class SimulatedAdmin(SimulatedClient):
 
     def _log(self, partition: TopicPartition) -> PartitionLog:
         if (log := self._broker.log(partition.topic, partition.partition)) is None:
-            raise failure(KafkaError.UNKNOWN_TOPIC_OR_PART)
+            raise failure(KafkaError._NOENT, "Failed to query partition leaders: No leaders found")
         return log

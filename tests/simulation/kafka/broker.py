@@ -37,7 +37,7 @@ class StoredTopic:
 class Broker:
     """A cluster of one broker. Its faults are rates from 0 to 1, and are off at first.
 
-    - ``lost_answers``: a write times out, with or without effect. It does not happen to actors.
+    - ``lost_answers``: the client hears nothing of a write, which may have had its effect. Actors are spared.
     - ``late_markers``: the markers of a transaction come some milliseconds after its end, partition by partition.
 
     ``next_loss`` is a loss for the next write only.

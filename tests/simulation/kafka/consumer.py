@@ -19,6 +19,7 @@ from tests.simulation.kafka.log import PartitionLog
 OnRebalance = Callable[[Any, list[TopicPartition]], object]
 
 _SHORT_FETCHES = 0.2
+_COMMIT_RETRY_S = 2
 
 
 def _keys(partitions: Iterable[TopicPartition]) -> list[tuple[str, int]]:
@@ -176,8 +177,9 @@ class SimulatedConsumer(SimulatedClient):
         if asynchronous:
             raise Unsupported("an asynchronous commit")
         what = f"commit offsets {self._config['group.id']} {sorted((p.topic, p.partition, p.offset) for p in offsets)}"
-        if not self._write(what, partial(self._group.commit, offsets, self._member), None):
-            raise failure(KafkaError._TIMED_OUT, "Commit failed: Local: Timed out")
+        commit = partial(self._group.commit, offsets, self._member)
+        if not self._write(what, commit, _COMMIT_RETRY_S):  # librdkafka repeats it until the broker is back
+            self._world.write(what, commit)
         return offsets
 
     def committed(self, partitions: Iterable[TopicPartition], timeout: float = -1) -> list[TopicPartition]:

@@ -30,7 +30,7 @@ _numbers = count()
 class ContractBroker:
     """Makes clients through the product's own module.
 
-    - ``losing`` loses the next request with some bytes, or its answer. No retry succeeds until its block ends.
+    - ``losing`` loses the next request with some bytes, or its answer. No retry succeeds until its block ends, or 5 s.
     - ``clean`` applies retention, which a real broker does by itself.
     """
 

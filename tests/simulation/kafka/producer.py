@@ -42,6 +42,9 @@ class SimulatedProducer(SimulatedClient):
         self._has_written = self._is_in_batch = False
         self._error: KafkaError | None = None
         """Fatal, or else the reason why the transaction has to be aborted."""
+        self._unreported: KafkaError | None = None
+        """A fatal error, until a poll has raised it."""
+        self._has_lost_record = False
         self._sticky: dict[str, int] = {}
 
     def __len__(self) -> int:
@@ -85,7 +88,9 @@ class SimulatedProducer(SimulatedClient):
         except KafkaException as refusal:
             error = refusal.args[0]
             message = record(partition=partition, error=error)
-            if self.transactional_id is not None:
+            if error.code() == KafkaError._MSG_TIMED_OUT:
+                self._has_lost_record = True
+            elif self.transactional_id is not None:
                 self._fail_transaction(error)
         report = on_delivery or callback or self._config.get("on_delivery")
         if report is not None and (error is not None or self._reports_all):
@@ -149,6 +154,9 @@ class SimulatedProducer(SimulatedClient):
         while self._reports:
             report, error, message = self._reports.popleft()
             report(error, message)
+        if (fatal := self._unreported) is not None:
+            self._unreported = None
+            raise KafkaException(fatal)
         return count
 
     def init_transactions(self, timeout: float = -1) -> None:
@@ -163,7 +171,7 @@ class SimulatedProducer(SimulatedClient):
 
     def begin_transaction(self) -> None:
         self._expect("ready")
-        self._state, self._has_written = "open", False
+        self._state, self._has_written, self._has_lost_record = "open", False, False
 
     def send_offsets_to_transaction(
         self, positions: Iterable[confluent_kafka.TopicPartition], group_metadata: bytes, timeout: float = -1
@@ -182,6 +190,9 @@ class SimulatedProducer(SimulatedClient):
     def commit_transaction(self, timeout: float = -1) -> None:
         self._expect("open", "committing")
         self._serve_reports()
+        if self._has_lost_record:
+            self._fail_transaction(KafkaError(KafkaError._INCONSISTENT, "1 message(s) failed delivery"))
+            raise KafkaException(self._error)
         self._state = "committing"
         self._request("commit", partial(self._end, "committed"), timeout)
         self._state = "ready"
@@ -203,9 +214,11 @@ class SimulatedProducer(SimulatedClient):
         self._call()
         if self._error is not None:
             raise KafkaException(self._error)
-        if self._state not in states:
-            code = KafkaError._CONFLICT if self._state in ("committing", "aborting") else KafkaError._STATE
-            raise failure(code, f"Operation not valid in state {self._state}")
+        if self._state in states:
+            return
+        if self._state in ("committing", "aborting"):
+            raise failure(KafkaError._CONFLICT, "Conflicting API call is already in progress", retriable=True)
+        raise failure(KafkaError._STATE, f"Operation not valid in state {self._state}")
 
     def _request(self, what: str, effect: Callable[[], object], timeout_s: float) -> None:
         try:
@@ -219,9 +232,8 @@ class SimulatedProducer(SimulatedClient):
     def _fail_transaction(self, cause: KafkaError) -> None:
         if cause.code() == KafkaError.PRODUCER_FENCED:
             reason = "Local: This instance has been fenced by a newer instance"
-            self._error = KafkaError(KafkaError._FENCED, reason, fatal=True)
+            self._error = self._unreported = KafkaError(KafkaError._FENCED, reason, fatal=True)
         elif cause.code() in (KafkaError.INVALID_TRANSACTION_TIMEOUT, KafkaError.INVALID_TXN_STATE):
-            self._error = KafkaError(cause.code(), cause.str(), fatal=True)
+            self._error = self._unreported = KafkaError(cause.code(), cause.str(), fatal=True)
         else:
-            code = KafkaError._TIMED_OUT if cause.code() == KafkaError._MSG_TIMED_OUT else cause.code()
-            self._error = KafkaError(code, cause.str(), txn_requires_abort=True)
+            self._error = KafkaError(cause.code(), cause.str(), txn_requires_abort=True)
