@@ -90,6 +90,8 @@ REST = (
           f"{_STARTS} udfs/ benchmarks/peers/ benchmarks/meter/ {_ours('cli/submit cli/templates kafka/topic')}"),
     Group("ids", 1.5, THIRD, "job/test_day_sent_again", f"udfs/ {_ours('engine/id_ engine/page_tree')}"),
     Group("replay", 4, THIRD, "job/test_replay*", _ours("rejects/ cli/rejects")),
+    Group("contracts", 1.5, THIRD, "job/test_kafka_contracts",
+          "tests/simulation/kafka/ tests/unit/simulation/ requirements"),
     Group("send", 4, THIRD, "job/test_send* job/test_admin", _ours("send/ cli/send kafka/")),
     Group("spool", 4, THIRD, "job/test_spool*", _ours("spool/ cli/spool http_server")),
     Group("view", 9, THIRD, "job/test_view cluster/test_view*",
