@@ -32,7 +32,7 @@ def with_large_keys(judged: Judged, number: int, aggregate: Aggregate, limit: in
     """The records that count in the aggregate with this number, and whose result would be too large."""
     left = usable(limit) - 1_000 - sum(400 + 2 * _as_json(field.name) for field in (*aggregate.key, *aggregate.sums))
     left -= sum(400 + 3 * _as_json(measure.field.name) for measure in aggregate.others)
-    latest = [measure.field for measure in aggregate.others if measure.kind == "latest"]
+    latest = [measure.field for measure in aggregate.others if measure.holds_text]
     keys, values = (
         [judged.column(number, field) for field in fields if field.type == "string"]
         for fields in (aggregate.key, latest)
