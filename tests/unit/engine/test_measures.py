@@ -256,3 +256,11 @@ def test_only_new_measures_and_aggregates_need_the_newest_event_time() -> None:
     before, after = one("max", INT), spec(aggregate([Measure("min", INT), Measure("max", INT)], key=()))
     assert AggregateChanges.between([before], after).added == (("a", Measure("min", INT)),)
     assert not AggregateChanges.between([before, after], after).need_newest
+
+
+def test_an_unknown_kind_raises() -> None:
+    unknown = Measure("median", INT)  # type: ignore[arg-type]
+    with pytest.raises(KeyError, match="median"):
+        WindowsOperator(spec(Aggregate("a", (), (), 50, others=(unknown,)))).send([{"ts": 1, "i": 1}])
+    with pytest.raises(KeyError, match="median"):
+        _ = unknown.traits

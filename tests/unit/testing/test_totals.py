@@ -57,3 +57,12 @@ def test_a_case_may_expect_totals_beside_results_or_instead_of_them(tmp_path):
     for lines, code in (([*outputs, total], 0), (outputs, 0), ([total], 0), ([total.replace("3.5", "3.6")], 1)):
         (case / "expected.jsonl").write_text("\n".join(lines))
         invoke("test", file, expect=code)
+
+
+def test_a_float_total_is_rounded_once(tmp_path):
+    (file := tmp_path / "bill.toml").write_text(PIPELINE + 'sum = [{ field = "n", type = "float" }]')
+    records = [Record(LINES[0] | {"n": amount}) for amount in (-1e16, 23.301, 1e16)]
+    outcome = run(file, [*records[:2], Watermark(1_743_460_200_000), records[2]])
+    assert [one["sum"]["n"] for one in outcome.results + outcome.corrections] == [-9999999999999976.0, 1e16]
+    [total] = outcome.totals()
+    assert total["sum"]["n"] == total["avg_of"]["n"]["sum"] == 23.301
