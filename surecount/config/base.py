@@ -49,6 +49,7 @@ class Model(BaseModel):
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> Any:
         content = dump(self)
         for name in self.dumped_if_set:
-            if getattr(self, name) == type(self).model_fields[name].get_default(call_default_factory=True):
+            field: Any = type(self).model_fields[name]  # get_default would inspect the factory each time
+            if getattr(self, name) == (field.default_factory() if field.default_factory else field.default):
                 content.pop(name, None)
         return content

@@ -6,6 +6,7 @@ import io
 import json
 import signal
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cache
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 import typer
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 
 from surecount.cli import console, main
 
@@ -56,11 +58,17 @@ class _Deadline:
 
 
 def run(
-    world: World, cluster: Cluster, *arguments: object, kill_at: int | None = None, kill_after_ms: int | None = None
+    world: World,
+    cluster: Cluster,
+    *arguments: object,
+    kill_at: int | None = None,
+    kill_after_ms: int | None = None,
+    prepare: Callable[[Process], object] = lambda _: None,
 ) -> Done:
     """Run ``surecount ARGUMENTS`` in the world's folder, without a terminal. What would be a traceback is raised.
 
     The command is killed at its write number ``kill_at``, or after ``kill_after_ms``, as ``audit --follow`` has to be.
+    ``prepare`` gets its process before it starts.
     """
     assert cluster in world.actors, "commands find the cluster only within its block"
     line, code = [*map(str, arguments)], 0
@@ -73,7 +81,9 @@ def run(
             patch.setattr(screen, "_width", _COLUMNS)
         patch.setattr(console, "signal", _NO_SIGNALS)
         patch.setattr(main, "load", _load)
+        patch.setattr(SQLiteDialect, "do_commit", lambda _, connection: _commit(world, connection))
         with world.process(line[0], kill_at=kill_at) as process:
+            prepare(process)
             if kill_after_ms is not None:
                 world.actors.append(deadline := _Deadline(world, process, world.now_ms + kill_after_ms))
                 stack.callback(world.actors.remove, deadline)
@@ -83,6 +93,13 @@ def run(
                 code = end.code or 0
     printed = (stream.buffer.getvalue().decode() for stream in (out, err))
     return Done(-signal.SIGKILL if process.killed else code, *printed, process.killed, process.writes)
+
+
+def _commit(world: World, connection: Any) -> None:
+    if connection.in_transaction and connection.total_changes:
+        world.write("commit to SQLite", connection.commit)
+    else:
+        connection.commit()
 
 
 @cache

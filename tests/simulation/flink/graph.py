@@ -66,7 +66,7 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
     """Build the job that the program of this ``kind`` would, with these arguments and environment variables."""
     if kind == "relay":
         raise Unsupported("a relay")
-    program, environment = import_module(f"surecount.jobs.{kind}"), _Environment()
+    program, environment = import_module(f"surecount.jobs.{kind}"), StreamExecutionEnvironment()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "argv", [kind, *arguments])
         patch.setattr(os, "environ", dict(variables))
@@ -80,22 +80,23 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
 
 
 def _replace_pyflink(patch: pytest.MonkeyPatch, modules: Sequence[object]) -> None:
-    jvm = SimpleNamespace(surecount=_JAVA, KeyByKeySelector=object)
+    jvm = SimpleNamespace(surecount=_JAVA)
+    patch.setattr(connectors, "java_class", lambda *_: object)
     patch.setattr(java_gateway, "_gateway", SimpleNamespace(jvm=jvm))
     patch.setattr(WatermarkStrategy, "no_watermarks", lambda: None)
     for kind in (PrimitiveArrayTypeInfo, RowTypeInfo):
         patch.setattr(kind, "get_java_type_info", lambda _: None)
-    twins = {"DataStream": _same, "KeyedStream": _same, "bundled": _Stream.process, "configured": _Stream.process}
+    twins = {"DataStream": _same, "KeyedStream": _same, "bundled": DataStream.process, "configured": DataStream.process}
     for module in modules:
         for name in twins.keys() & vars(module):
             patch.setattr(module, name, twins[name])
 
 
-def _same(stream: _Stream, *_: object) -> _Stream:
+def _same(stream: DataStream, *_: object) -> DataStream:
     return stream
 
 
-class _Environment:
+class StreamExecutionEnvironment:
     """PyFlink's environment and Flink's, in one."""
 
     def __init__(self) -> None:
@@ -103,12 +104,12 @@ class _Environment:
         self.takes_checkpoints = True
         self._j_stream_execution_environment = self
 
-    def add(self, operator: Operator, name: str) -> _Stream:
+    def add(self, operator: Operator, name: str) -> DataStream:
         operator.name = name
         self.operators.append(operator)
-        return _Stream(self, [(operator, MAIN)])
+        return DataStream(self, [(operator, MAIN)])
 
-    def from_source(self, source: Any, _watermarks: object, name: str) -> _Stream:
+    def from_source(self, source: Any, _watermarks: object, name: str) -> DataStream:
         return self.add(source.get_java_function(), name)
 
     def getTransformations(self) -> list[object]:
@@ -122,10 +123,10 @@ class _Environment:
 
 
 @dataclass
-class _Stream:
+class DataStream:
     """PyFlink's stream and Flink's, in one. ``origins`` are operators, each with the name of an output."""
 
-    environment: _Environment
+    environment: StreamExecutionEnvironment
     origins: list[tuple[Operator, str]]
     is_keyed: bool = False
 
@@ -133,25 +134,25 @@ class _Stream:
     def _j_data_stream(self) -> Self:
         return self
 
-    def transform(self, name: str, _type: object, operator: Operator) -> _Stream:
+    def transform(self, name: str, _type: object, operator: Operator) -> DataStream:
         for origin, output in self.origins:
             origin.connect(output, operator)
         return self.environment.add(operator, name)
 
-    def process(self, function: object, *_: object) -> _Stream:
+    def process(self, function: object, *_: object) -> DataStream:
         return self.transform("process", None, (KeyedProcess if self.is_keyed else Process)(function))
 
-    def sinkTo(self, sink: Operator) -> _Stream:
+    def sinkTo(self, sink: Operator) -> DataStream:
         return self.transform("sink", None, sink)
 
-    def union(self, *others: _Stream) -> _Stream:
-        return _Stream(self.environment, [origin for stream in (self, *others) for origin in stream.origins])
+    def union(self, *others: DataStream) -> DataStream:
+        return DataStream(self.environment, [origin for stream in (self, *others) for origin in stream.origins])
 
-    def keyBy(self, *_: object) -> _Stream:
-        return _Stream(self.environment, self.origins, is_keyed=True)
+    def keyBy(self, *_: object) -> DataStream:
+        return DataStream(self.environment, self.origins, is_keyed=True)
 
-    def getSideOutput(self, output: str) -> _Stream:
-        return _Stream(self.environment, [(self._operator, output)])
+    def getSideOutput(self, output: str) -> DataStream:
+        return DataStream(self.environment, [(self._operator, output)])
 
     def name(self, name: str) -> Self:
         self._operator.name = name
