@@ -63,7 +63,6 @@ def java_of(wrapper: Any) -> Any:
     return getattr(wrapper, java_attribute(type(wrapper)))
 
 
-@cache
 def java_attribute(wrapper: type) -> str:
     """The name of the attribute in which a class of PyFlink keeps its Java object."""
     by_class = {part.member.partition(".")[0]: part for part in listed("python", "wrappers")}

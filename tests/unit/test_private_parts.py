@@ -146,7 +146,6 @@ def test_a_worker_without_a_part_starts_only_without_the_patches(monkeypatch, ho
 
 
 def test_a_stream_without_its_java_attribute_is_refused_by_name(monkeypatch):
-    private_parts.java_attribute.cache_clear()
     monkeypatch.setattr(DataStream, "__init__", lambda self, java: setattr(self, "_java", java))
     with pytest.raises(SurecountError, match=r"missing: pyflink\S+\.DataStream\S+_j_data_stream") as refusal:
         private_parts.java_of(DataStream(object()))
