@@ -1,11 +1,12 @@
 package org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals;
 
-import java.util.ArrayList;
-import java.util.List;
+import java.util.Optional;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.KafkaException;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.errors.SerializationException;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampType;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.BufferSupplier;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.LogContext;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.Time;
@@ -27,9 +28,6 @@ public final class PollLimit<K, V> extends FetchCollector<K, V> {
 
     /** About what the objects of a header take on the heap. In Kafka, a header may have only two bytes. */
     static final long HEADER_BYTES = 160;
-
-    /** The least that Kafka adds to a record, for its lengths, offset and time. */
-    private static final long RECORD_BYTES = 7;
 
     private static final Logger LOG = LoggerFactory.getLogger(PollLimit.class);
 
@@ -90,41 +88,19 @@ public final class PollLimit<K, V> extends FetchCollector<K, V> {
             fetched.recordAggregatedMetrics(bytesRead, recordsRead);
         }
 
-        /**
-         * Takes the records one by one. Kafka answers an exception by returning what the poll has so far.
-         *
-         * <p>It does not override {@code parseRecord}, whose parameter {@code Record} has another package in Kafka 4.3.
-         */
+        /** Kafka answers the exception by returning the records before this one, which comes first in the next poll. */
         @Override
-        <A, B> List<ConsumerRecord<A, B>> fetchRecords(FetchConfig config, Deserializers<A, B> parsers, int most) {
+        <A, B> ConsumerRecord<A, B> parseRecord(
+                Deserializers<A, B> deserializers,
+                TopicPartition of,
+                Optional<Integer> leaderEpoch,
+                TimestampType timestampType,
+                Record record) {
             if (bytes > MAX_BYTES) {
-                throw new KafkaException("the poll is full");
+                throw new SerializationException("the poll is full");
             }
-            List<ConsumerRecord<A, B>> records = new ArrayList<>();
-            try {
-                while (records.size() < most && bytes <= MAX_BYTES) {
-                    List<ConsumerRecord<A, B>> next = super.fetchRecords(config, parsers, 1);
-                    if (next.isEmpty()) {
-                        break;
-                    }
-                    records.add(next.get(0));
-                    bytes += size(next.get(0));
-                }
-            } catch (KafkaException corrupt) {
-                // The records before it count as read. The next call throws again.
-                if (records.isEmpty()) {
-                    throw corrupt;
-                }
-            }
-            return records;
+            bytes += record.sizeInBytes() + HEADER_BYTES * record.headers().length;
+            return super.parseRecord(deserializers, of, leaderEpoch, timestampType, record);
         }
-    }
-
-    private static long size(ConsumerRecord<?, ?> record) {
-        long size = RECORD_BYTES + Math.max(record.serializedKeySize(), 0) + Math.max(record.serializedValueSize(), 0);
-        for (Header header : record.headers().toArray()) {
-            size += HEADER_BYTES + header.key().length() + (header.value() == null ? 0 : header.value().length);
-        }
-        return size;
     }
 }
