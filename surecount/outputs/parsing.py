@@ -19,6 +19,8 @@ MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError
 
 _MAX_COUNT = 1 << 48
 """No job counts so many records in one window. A larger count would soon overflow the view's, which have 64 bits."""
+_PLAIN = {"aggregate", "key", "start", "end", "count", "sum"}
+"""The members of most results, which need no look for other measures and marks."""
 _ID = re.compile(r"[a-z]+-[0-9]{1,18}")
 _AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
 _LONG_NUMBER = b"0" * 19
@@ -65,6 +67,8 @@ def to_json(members: Any) -> bytes:
 
 def read_output(record: Mapping[str, Any]) -> Parsed:
     """Read the members of an output from ``count`` on. Raises UnreadableError, or one of :data:`MALFORMED`."""
+    if record.keys() == _PLAIN and type(count := record["count"]) is int and 0 < count <= _MAX_COUNT:
+        return Total(count, 0, read_sums(record), False, {}), None, None
     if record.get("version", 1) != 1:
         raise UnreadableError("it was written by a newer version of surecount; rebuild the view with that one")
     count, late_by_ms, about = record["count"], record.get("late_by_ms"), record.get("adjustment")

@@ -242,11 +242,11 @@ class Total:
 
 def read_sums(record: Mapping[str, Any]) -> dict[str, Amount]:
     """Read the member ``sum``, with its remainder."""
-    left_out = record[REMAINDER].get("sum", {}) if REMAINDER in record else {}
-    return {
-        name: value if type(value) is int and not left_out else summand(value, left_out.get(name))
-        for name, value in record["sum"].items()
-    }
+    sums, left_out = {**record["sum"]}, record[REMAINDER].get("sum", {}) if REMAINDER in record else ()
+    for name, value in sums.items():
+        if type(value) is not int or left_out:
+            sums[name] = summand(value, left_out.get(name) if left_out else None)
+    return sums
 
 
 def read_parts(record: Mapping[str, Any]) -> dict[Part, Any]:

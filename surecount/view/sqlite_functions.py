@@ -8,12 +8,14 @@ from __future__ import annotations
 import operator
 import sqlite3
 from decimal import Context, Decimal
+from functools import reduce
 from typing import Any
 
 from surecount.view.records import EXACT, Amount, add
 from surecount.view.tables import lite_number
 
 Stored = int | str | None
+_AT_ONCE = 1_000
 _MAX_EXPONENT = 1_000_000
 
 
@@ -44,18 +46,20 @@ class ExactSum:
     """``sum()`` for exact numbers."""
 
     def __init__(self) -> None:
-        self._sum: Amount | None = None
+        self._values: list[Any] = []
 
     def step(self, value: Stored) -> None:
         """Add a value."""
-        if type(value) is str:
-            self._sum = Decimal(value) if self._sum is None else EXACT.add(self._sum, Decimal(value))
-        elif type(value) is int:
-            self._sum = value if self._sum is None else add(self._sum, value)
+        if value is not None:
+            self._values.append(value)
+            if len(self._values) > _AT_ONCE:
+                self._values = [self.finalize()]
 
     def finalize(self) -> Stored:
         """Return the sum."""
-        return lite_number(self._sum)
+        if str not in map(type, self._values):
+            return lite_number(sum(self._values)) if self._values else None
+        return lite_number(reduce(EXACT.add, map(Decimal, self._values)))
 
 
 def exact_total(short: int | None, scale: int, others: Stored) -> Stored:

@@ -57,7 +57,7 @@ class Untyped:
     """Reads outputs without knowing their aggregate, as a view does. Its methods raise MalformedError."""
 
     def _measure(self, name: Name) -> Measure | None:
-        return _of_any_type(name)
+        return of_any_type(name)
 
     def stated(self, members: Mapping[str, Any], *, is_strict: bool = False, is_change: bool = False) -> Stated:
         """Read the members from ``count`` on. Unless it ``is_strict``, it lacks the measures that cannot be read."""
@@ -113,7 +113,8 @@ class Untyped:
 
 
 @lru_cache(maxsize=4096)
-def _of_any_type(name: Name) -> Measure:
+def of_any_type(name: Name) -> Measure:
+    """The measure of a field whose type is not known."""
     return KINDS[name[0]](Field(name[1], "any"))
 
 

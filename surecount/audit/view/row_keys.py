@@ -20,7 +20,7 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import Any, NamedTuple
 
-from surecount.audit.adjustments.outputs import Stated, Untyped
+from surecount.audit.adjustments.outputs import Stated, Untyped, of_any_type
 from surecount.audit.adjustments.tally import Name, Tally
 from surecount.audit.measures import CLASSES
 from surecount.audit.measures.base import REMAINDER
@@ -42,8 +42,8 @@ _KEY_BYTES = 2_400
 _PRESENT = {measure.presence: measure for measure in CLASSES.values()}
 _MARKS = {f"{mark}_{kind}": (mark, kind) for mark in ("partial", "unsettled") for kind in CLASSES}
 _MARKS |= {"lower_bound": ("lower_bound", _COUNTING[0])}
-_PLAIN = {"aggregate", "key", "start", "end", "count", "sum", "late_by_ms"}
-"""An output with only these members, and only integers, has nothing to convert."""
+_PLAIN = {"aggregate", "key", "start", "end", "count", "sum", REMAINDER, "late_by_ms"}
+"""The members of most outputs, which need no look for other measures and marks."""
 _UNTYPED = Untyped()
 _DOUBLES, _DECIMALS = json.JSONDecoder(), json.JSONDecoder(parse_float=Decimal)
 
@@ -90,8 +90,10 @@ def rows_of(
             told = {ID: adjustment.entry, REASON: adjustment.reason.translate(ORDERED)}
             total, as_of = (cells_of(adjustment.total), {**adjustment.as_of}) if adjustment.total else (None, None)
             source = Source(partition, offset, late_by_ms, adjustment.entry, total, as_of)
-        elif record.keys() <= _PLAIN and {*map(type, record["sum"].values()), type(record["count"])} == {int}:
-            cells = {"count": record["count"], **{f"sum.{name}": value for name, value in record["sum"].items()}}
+        elif record.keys() <= _PLAIN and type(record["count"]) is int:
+            cells = {"count": record["count"]}
+            for name, one in record["sum"].items():
+                cells[f"sum.{name}"] = one if type(one) is int else of_any_type(("sum", name)).read_from(record)
         else:
             cells = cells_of(_UNTYPED.stated(record, is_strict=True))
     except (MalformedError, ValueError, KeyError, TypeError, AttributeError, ArithmeticError):
