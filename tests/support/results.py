@@ -154,7 +154,7 @@ def committed(pipeline: Pipeline) -> list[Written]:
 
 
 def _written(message: Message) -> Written:
-    record = json.loads(message.value() or b"", parse_float=Decimal)
+    record = json.loads(message.value() or b"", parse_float=lambda text: Decimal(float(text)))
     sums, window = record["sum"], (record["key"]["customer"], record["start"].replace("Z", ".000Z"))
     late = record["count"] if "late_by_ms" in record else 0
     numbers = record["count"], late, sums["amount"], Decimal(sums["tax"]), Decimal(sums["weight"])
