@@ -1,0 +1,77 @@
+"""Run the histories of some seeds. Exit code 1 if one finds a fault."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+from multiprocessing import get_context
+
+from tests.simulation.histories import planted
+from tests.support.environment import LESS_CPU
+from tests.support.seeds import of_commit
+
+FIXED = range(1, 51)
+NEW = 50
+_SHORTENED = 2
+
+
+def seeds_of_ci() -> list[int]:
+    """The fixed seeds, and new ones from the commit's id."""
+    return [*FIXED, *range(of_commit(), of_commit() + NEW)]
+
+
+def _seeds(text: str) -> range:
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    parser = argparse.ArgumentParser(prog='make histories ARGS="…"', description=__doc__)
+    parser.add_argument(
+        "seeds", nargs="*", type=_seeds, metavar="SEED", help="such as 7 or 1-1000; default: those of CI"
+    )
+    parser.add_argument("--processes", type=int, default=os.cpu_count(), help="default: one for each core")
+    parser.add_argument("--tell", action="store_true", help="print the steps and commands of each history")
+    parser.add_argument("--whole", action="store_true", help="do not shorten failing histories")
+    parser.add_argument("--strict", action="append", default=[], metavar="FAULT", help="fail at this known fault, too")
+    parser.add_argument(
+        "--plant", choices=planted.FAULTS, help="plant a fault, and end at the first seed that finds it"
+    )
+    options = parser.parse_args(arguments)
+    os.environ.update(LESS_CPU)
+    if options.plant:
+        planted.plant(options.plant)
+    from tests.simulation.histories import plan, running  # after planting
+
+    seeds = [seed for some in options.seeds for seed in some] or seeds_of_ci()
+    counts, failed = Counter[str](), []
+    with ProcessPoolExecutor(min(options.processes, len(seeds)), get_context("fork")) as pool:
+        outcomes = pool.map(partial(running.simulate, strict=options.strict), map(plan.plan_of, seeds))
+        for number, outcome in enumerate(outcomes, 1):
+            counts += outcome.counts
+            if options.tell:
+                print(*outcome.story, sep="\n")
+            if outcome.fault:
+                failed.append(outcome)
+                print(f"seed {outcome.plan.seed}, {outcome.plan.steps[-1:]}: {outcome.detail[-1500:]}", flush=True)
+                if options.plant:
+                    pool.shutdown(cancel_futures=True)
+                    return 1
+            elif number % 20 == 0:
+                print(f"{number} of {len(seeds)} histories", flush=True)
+    print(*(f"{number:>8,}  {what}" for what, number in sorted(counts.items())), sep="\n")
+    for outcome in [] if options.whole else [*{one.fault: one for one in failed}.values()][:_SHORTENED]:
+        print(f"\nseed {outcome.plan.seed}, shortened:\n{running.shortened(outcome, options.strict)}", flush=True)
+    print(f"{len(seeds):,} histories; these failed: {' '.join(str(one.plan.seed) for one in failed) or 'none'}")
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    if os.environ.get("PYTHONHASHSEED") != "0":  # the product iterates over sets of texts
+        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": "0"})
+    sys.exit(main())

@@ -1,0 +1,114 @@
+"""Run the commands of a history, and keep what both its steps and its questions need to know."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any
+
+from tests.simulation.histories.faults import KNOWN, Fault
+from tests.simulation.histories.model import Model
+from tests.simulation.histories.plan import Plan
+from tests.simulation.histories.rules import DAY, HOUR, Rules
+from tests.simulation.histories.stage import Done, Stage, Trouble
+
+LONG_AGO = -1
+
+
+class Desk:
+    """``strict`` names the known faults that end the history, too."""
+
+    def __init__(self, stage: Stage, plan: Plan, strict: Collection[str] = ()) -> None:
+        self.stage, self.plan, self.model, self._strict = stage, plan, Model(plan.rules), strict
+        self.story: list[str] = []
+        self.steps = 0
+        self.said = ""
+        """What the commands of this step have printed beside their answers."""
+        self.counts: Counter[str] = Counter()
+        """How often each command ended in each way, and each known fault was met."""
+        self.answers: list[Any] = []
+        """The rows of all queries."""
+        self.has_replayed = False
+        self.deleted: set[str] = set()
+        """The topics that have lost records."""
+        self.outputs_gone_ms = LONG_AGO
+        """Windows that began up to this time may have lost outputs."""
+        self.view_lacks_ms = LONG_AGO
+        """The same, when the view's database was made."""
+
+    @property
+    def database(self) -> Path:
+        return self.stage.folder / f"{self.stage.name}.db"
+
+    def tell(self, line: str) -> None:
+        self.story.append(line)
+
+    def write_file(self, rules: Rules) -> Path:
+        file = self.stage.folder / f"{self.stage.name}.toml"
+        file.write_text(rules.text(self.stage.name, self.stage.servers))
+        return file
+
+    def closed_until(self, aggregate: str) -> int:
+        return self.model.rules.window(aggregate, self.stage.now_ms)[0]
+
+    def run(self, command: str, *arguments: str, trouble: Trouble | None = None) -> Done:
+        done = self.stage.run(command, arguments, trouble)
+        end = "killed" if done.code is None else f"exit code {done.code}"
+        cause = "".join(f": {line}" for line in done.err.splitlines() if line.startswith("error"))
+        self.tell(f"    $ {command} {' '.join(arguments)}  # {end}{cause}")
+        self.counts[f"{command}: {end}"] += 1
+        self.said += done.err
+        return done
+
+    def must(self, command: str, *arguments: str) -> Done:
+        if (done := self.run(command, *arguments)).code != 0:
+            raise Fault(f"{command} fails", done)
+        return done
+
+    def ask(self, command: str, *arguments: str, codes: Collection[int] = (0,)) -> Any:
+        """Return the JSON of a command."""
+        done = self.run(command, *arguments, "--json")
+        if done.code not in codes or not done.out:
+            raise Fault(f"{command} fails", done)
+        return json.loads(done.out)
+
+    def bring_up(self, command: str, *arguments: str) -> None:
+        """After a command has failed, the same one or `start` makes the jobs run."""
+        self.stage.settle()
+        if self.run(command, *arguments).code != 0:
+            self.must("start")
+            self.must(command, *arguments)
+
+    def excuse_refusal(self, command: str, done: Done) -> None:
+        """Raise unless the model shows a cause. Otherwise, a product that refuses everything would pass."""
+        if done.code == 1 and command == "close" and self.model.doubled:
+            self.known("copy_after_recount", done)
+        elif done.code != 1 or not self.deleted:
+            raise Fault(f"{command} is refused without a cause", done)
+
+    def known(self, kind: str, detail: object) -> None:
+        assert kind in KNOWN
+        if kind in self._strict:
+            raise Fault(kind, detail)
+        self.counts[f"known fault: {kind}"] += 1
+
+    def fill_view(self) -> None:
+        self.stage.settle()
+        self.must("view", "--once")
+
+    def lose_view(self) -> None:
+        for file in self.stage.folder.glob(f"{self.database.name}*"):
+            file.unlink()
+        self.view_lacks_ms = self.outputs_gone_ms
+
+    def apply_retention(self) -> None:
+        if self.plan.output_days is not None:
+            self.fill_view()
+        self.deleted = self.stage.apply_retention()
+        if self.plan.output_days is not None:
+            before_ms = self.stage.now_ms - self.plan.output_days * DAY - 12 * HOUR
+            self.model.forget_rejects(before_ms)
+            if self.deleted & {f"{self.stage.name}.results", f"{self.stage.name}.corrections"}:
+                self.outputs_gone_ms = before_ms

@@ -1,0 +1,153 @@
+"""What the numbers have to be, by the manual: sets of events, added up with fractions. It imports no product code."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field
+from decimal import Decimal
+from fractions import Fraction
+from typing import Any
+
+from tests.simulation.histories.rules import HORIZON, Event, Rules
+
+Window = tuple[str, int]
+"""An aggregate and a start."""
+Cells = dict[tuple[int, tuple[str, ...]], list[Event]]
+"""Events by start and key."""
+
+
+def _exact(events: Iterable[Event]) -> float:
+    return float(sum(Fraction(event["seconds"]) for event in events))
+
+
+FIGURES: dict[str, Callable[[list[Event]], Any]] = {
+    "count": len,
+    "sum.amount": lambda events: sum(event["amount"] for event in events),
+    "sum.price": lambda events: str(sum((Decimal(event["price"]) for event in events), Decimal("0.00"))),
+    "sum.seconds": _exact,
+    "min.amount": lambda events: min(event["amount"] for event in events),
+    "max.amount": lambda events: max(event["amount"] for event in events),
+    "avg_of.seconds": lambda events: {"sum": _exact(events), "count": len(events)},
+    "latest.user": lambda events: max((event["ts"], event["user"]) for event in events)[1],
+    "distinct.user": lambda events: len({event["user"] for event in events}),
+}
+
+
+@dataclass
+class Model:
+    rules: Rules
+    events: dict[str, Event] = field(default_factory=dict)
+    """All that were sent, by id."""
+    counted: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """By aggregate, the events that count."""
+    void: set[str] = field(default_factory=set)
+    passed: set[str] = field(default_factory=set)
+    """The events that ingest has passed."""
+    too_old: list[tuple[int, str]] = field(default_factory=list)
+    """The rejects that a replay would send: when each came, and its event."""
+    records: int = 0
+
+    # Where an answer may have a mark. Elsewhere a mark would hide a fault.
+    amended: set[Window] = field(default_factory=set)
+    """The windows of voids and recounts: a measure may be unsettled."""
+    beyond_sets: set[Window] = field(default_factory=set)
+    """Those with events beyond the horizon: a distinct count may be a lower bound."""
+    added_ms: dict[str, int] = field(default_factory=dict)
+    """When an upgrade added an aggregate, or measures to it. Windows that had begun may be partial."""
+    recounted: set[Window] = field(default_factory=set)
+    """The windows that were recounted since their aggregate was last added to."""
+
+    doubled: set[Window] = field(default_factory=set)
+    """The windows in which a copy counts although only a recount had taken its event in."""
+    warned: set[Window] = field(default_factory=set)
+    """Those of events of which a replay or void has said that it cannot tell whether they count."""
+
+    def send(self, event: Event, now_ms: int) -> None:
+        """The event is either far within the horizon, or far beyond it."""
+        self.events.setdefault(name := event["id"], event)
+        self.records += 1
+        if name in self.void or not self.rules.passes(event):
+            return
+        if event["ts"] < now_ms - HORIZON and self.rules.has_ids and not self.rules.remembers:
+            self.too_old.append((now_ms, name))
+        elif name not in self.passed:
+            self._count(name, now_ms)
+
+    def _count(self, name: str, now_ms: int) -> None:
+        self.passed.add(name)
+        event = self.events[name]
+        for aggregate in self.rules.aggregates:
+            window = self.window(aggregate, event)
+            if event["ts"] < now_ms - HORIZON:
+                self.beyond_sets.add(window)
+            if self.rules.counts(aggregate, event):
+                if name in self.counted[aggregate]:
+                    self.doubled.add(window)
+                self.counted[aggregate].add(name)
+
+    def replay(self, now_ms: int, *, has_warned: bool) -> None:
+        self.warn_of(name for _, name in self.too_old if has_warned)
+        for _, name in self.too_old:
+            event = self.events[name]
+            is_taken_in = any(name in names for names in self.counted.values())
+            if name not in self.void and name not in self.passed and not is_taken_in and self.rules.passes(event):
+                self._count(name, now_ms)
+        self.too_old.clear()
+
+    def warn_of(self, names: Iterable[str]) -> None:
+        self.warned |= {self.window(one, self.events[name]) for name in names for one in self.rules.aggregates}
+
+    def forget_rejects(self, before_ms: int) -> None:
+        self.too_old = [(at_ms, name) for at_ms, name in self.too_old if at_ms >= before_ms]
+
+    def make_void(self, names: Collection[str]) -> None:
+        self.void |= {*names}
+        for aggregate, counted in self.counted.items():
+            counted -= {*names}
+            self.amended |= {self.window(aggregate, self.events[name]) for name in names}
+
+    def upgrade(self, rules: Rules, now_ms: int) -> None:
+        for aggregate, is_added in (
+            ("daily", rules.has_added_measures != self.rules.has_added_measures),
+            ("large", rules.has_added_aggregate != self.rules.has_added_aggregate),
+        ):
+            if is_added:
+                self.added_ms[aggregate] = now_ms
+                self.recounted = {window for window in self.recounted if window[0] != aggregate}
+        self.rules = rules
+
+    def recount(self, begin: int, end: int, now_ms: int) -> None:
+        """The closed windows that overlap the range get the events that the present rules count."""
+        for aggregate in self.rules.aggregates:
+            for name, event in self.events.items():
+                start, until = self.rules.window(aggregate, event["ts"])
+                if start < end and begin < until <= now_ms:
+                    self.counted[aggregate].discard(name)
+                    if self.is_due(aggregate, name):
+                        self.counted[aggregate].add(name)
+                    window = aggregate, start
+                    self.amended.add(window)
+                    self.recounted.add(window)
+                    for mended in (self.beyond_sets, self.doubled, self.warned):
+                        mended.discard(window)
+
+    def is_due(self, aggregate: str, name: str) -> bool:
+        """Whether a bill by the present rules has to have an event."""
+        return name not in self.void and self.rules.counts(aggregate, self.events[name])
+
+    def may_be_partial(self, aggregate: str, start: int) -> bool:
+        return start <= self.added_ms.get(aggregate, -1) and (aggregate, start) not in self.recounted
+
+    def window(self, aggregate: str, event: Event) -> Window:
+        return aggregate, self.rules.window(aggregate, event["ts"])[0]
+
+    def cells(self, aggregate: str, begin: int, end: int, *, due: bool = False) -> Cells:
+        """The events that count in the windows within a range; with ``due``, those that a bill has to have."""
+        cells: Cells = defaultdict(list)
+        for name, event in self.events.items():
+            start, until = self.rules.window(aggregate, event["ts"])
+            counts = self.is_due(aggregate, name) if due else name in self.counted[aggregate]
+            if counts and begin <= start and until <= end:
+                cells[start, self.rules.key(aggregate, event)].append(event)
+        return dict(cells)

@@ -1,0 +1,234 @@
+"""The steps of a history that change something. Each public method is a kind of step."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from random import Random
+
+from surecount import config
+from surecount.kafka import topics
+from surecount.kafka.admin import Admin
+from tests.simulation.histories.desk import Desk
+from tests.simulation.histories.faults import Fault
+from tests.simulation.histories.plan import Step
+from tests.simulation.histories.producer import PARTITIONS, Producer
+from tests.simulation.histories.questions import Questions
+from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso
+from tests.simulation.histories.stage import Done, Trouble
+
+_OLD = 10 * DAY
+"""Far beyond the horizon."""
+
+
+class Owner:
+    """Takes the steps of a plan. Each day's work begins at 9 o'clock UTC, far from the end of any window."""
+
+    def __init__(self, desk: Desk) -> None:
+        self._desk, self._stage, self._model = desk, desk.stage, desk.model
+        self._producer, self._questions = Producer(desk.stage, desk.model), Questions(desk)
+        self._step, self._random = Step("start"), Random(0)
+
+    def take(self, step: Step) -> None:
+        self._step, self._random = step, Random(step.seed)
+        self._stage.begin(step.seed)
+        self._desk.steps += 1
+        self._desk.said = ""
+        self._desk.tell(f"{iso(self._stage.now_ms)} {step}")
+        if hasattr(self._questions, step.kind):
+            getattr(self._questions, step.kind)(self._random)
+        else:
+            getattr(self, step.kind)()
+
+    def start(self) -> None:
+        pipeline, plan = config.load(self._desk.write_file(self._model.rules)), self._desk.plan
+        admin = Admin(pipeline.kafka)
+
+        def keep(days: int | None, *names: str) -> None:
+            for name in names:
+                admin.alter(name, "retention.ms", str(-1 if days is None else days * DAY + 12 * HOUR))
+
+        topics.ensure_source(pipeline, PARTITIONS)
+        keep(plan.input_days, *pipeline.source.topics)
+        topics.ensure_outputs(pipeline)
+        keep(plan.output_days, pipeline.topics.results, pipeline.topics.corrections, pipeline.topics.rejects)
+        self._desk.must("submit")
+        self._live(0)
+
+    # What producers do
+
+    def days(self) -> None:
+        """Events come on one of the days, and on the last. The view has read the outputs before Kafka deletes any."""
+        first = self._random.randint(1, self._step.days)
+        for days in filter(None, (first, self._step.days - first)):
+            self._live(days)
+        self._desk.apply_retention()
+
+    def _live(self, days: int) -> None:
+        if days:
+            self._stage.settle()
+        self._stage.advance_to((self._stage.now_ms // DAY + days) * DAY + 9 * HOUR)
+        now = self._stage.now_ms
+        events = self._new(self._random.randint(2, 9), now - min(days * DAY, 30 * HOUR) - MINUTE, now)
+        self._producer.send(self._random, events, with_ticks=True)
+        self._stage.settle()
+
+    def _new(self, number: int, begin: int, end: int) -> list[Event]:
+        return [self._producer.new(self._random, begin, end) for _ in range(number)]
+
+    def _send(self, events: list[Event]) -> None:
+        self._producer.send(self._random, events)
+
+    def _sent(self, is_wanted: Callable[[int], bool]) -> list[Event]:
+        """The events by their age."""
+        return [event for event in self._model.events.values() if is_wanted(self._stage.now_ms - event["ts"])]
+
+    def late(self) -> None:
+        self._send(self._new(self._random.randint(1, 4), self._stage.now_ms - 40 * HOUR, self._stage.now_ms))
+        self._stage.work_a_little()
+
+    def copies(self) -> None:
+        if self._model.rules.has_ids:
+            self._send(self._random.choices(self._sent(lambda age: age < 2 * DAY), k=4))
+        self.late()
+
+    def old(self) -> None:
+        """An old day is sent again, void events too, with some that were missed. Without ids, only these."""
+        if old := self._sent(lambda age: age > _OLD):
+            day = self._random.choice(old[-self._random.choice([20, 500]) :])["ts"] // DAY * DAY
+            again = [event for event in old if day <= event["ts"] < day + DAY and self._model.rules.has_ids]
+            self._send([*again, *self._new(2, day, day + DAY)])
+            self._stage.work_a_little()
+
+    def junk(self) -> None:
+        self._producer.send_junk(self._random)
+
+    def kill(self) -> None:
+        for _ in range(self._random.randint(1, 3)):
+            self.copies()
+            self._stage.kill_jobs()
+
+    # What the owner does
+
+    def _troubled(self, command: str, *arguments: str) -> list[Done]:
+        """Run a command with the trouble of this step. If that runs it twice, both ends are returned."""
+        step, ends = self._step, []
+        meanwhile = {
+            "jobs_killed": self._stage.kill_jobs,
+            "twice": lambda: ends.append(self._desk.run(command, *arguments)),
+            # A statement may or may not have them, and so may the rules before an upgrade.
+            "late": self.junk if command in ("close", "upgrade") else self.late,
+        }.get(step.trouble)
+        trouble = Trouble(step.at, meanwhile, step.trouble == "lost_answers") if step.trouble else None
+        return [self._desk.run(command, *arguments, trouble=trouble), *ends]
+
+    def _amend(self, command: str, *arguments: str) -> bool:
+        """Run a command that writes an entry of the journal, and return whether it has taken effect.
+
+        It may be refused for what Kafka has deleted. After a trouble, the journal tells what has become of it.
+        """
+        self._stage.settle()
+        ends = self._troubled(command, *arguments)
+        if any(done.code == 0 for done in ends):
+            return True
+        self._stage.settle()
+        if f'"{self._reason}"' in self._desk.must("journal", "--json").out:
+            if not self._step.trouble:
+                raise Fault("written_though_refused", ends[0])
+            return True
+        if self._step.trouble and self._random.random() < 0.3:
+            return False
+        done = self._desk.run(command, *arguments) if self._step.trouble else ends[0]
+        if done.code != 0:
+            self._desk.excuse_refusal(command, done)
+        return done.code == 0
+
+    @property
+    def _reason(self) -> str:
+        """It names the step in the journal."""
+        return f"step-{self._desk.steps}"
+
+    def void(self) -> None:
+        """Void the greatest amount of the recent ones, and others. Then their copies come."""
+        recent = self._sent(lambda age: age < self._random.choice([2, 6, 35]) * DAY)
+        chosen = [max(recent, key=lambda event: event["amount"]), self._random.choice(recent)]
+        chosen += self._random.sample([*self._model.events.values()], self._random.choice([0, 0, 2]))
+        names = sorted({event["id"] for event in chosen})
+        by_id = self._model.rules.has_ids and self._random.random() < 0.7
+        arguments = [f"--id={name}" if by_id else f"--origin={self._producer.origins[name]}" for name in names]
+        if self._amend("void", *arguments, "--reason", self._reason, "--yes"):
+            self._model.make_void(names)
+            for listed in re.findall(r"if (.*) was counted by one of these, it stays", self._desk.said):
+                self._model.warn_of(listed.split(", "))
+            if self._model.rules.has_ids:
+                self._send([*chosen, {**chosen[0], "ts": self._stage.now_ms}])
+
+    def settle(self) -> None:
+        self._amend("void", "--settle", "--yes")
+
+    def recount(self) -> None:
+        if closed := self._sent(lambda age: age > 34 * HOUR):
+            first = self._random.choice(closed[-self._random.choice([10, 40, 500]) :])["ts"]
+            begin, end = self._model.rules.window(self._random.choice(["daily", "monthly"]), first)
+            self._recount(begin, self._random.choice([end, max(end, self._desk.closed_until("daily"))]))
+
+    def _recount(self, begin: int, end: int) -> None:
+        if self._amend("recount", "--from", iso(begin), "--to", iso(end), "--reason", self._reason, "--yes"):
+            self._model.recount(begin, end, self._stage.now_ms)
+
+    def close(self) -> None:
+        until = self._desk.closed_until("monthly")
+        if closed := [event for event in self._model.events.values() if event["ts"] < until]:
+            event = self._random.choice(closed[-self._random.choice([1, 40]) :])
+            begin, end = self._model.rules.window("monthly", event["ts"])
+            accepted = (f"--accept={code}" for code in ("unsettled", "left_open", "other_windows"))
+            if self._amend("close", "--from", iso(begin), "--to", iso(end), "--name", self._reason, *accepted):
+                self._questions.note_period(self._reason, begin, end)
+
+    def replay(self) -> None:
+        self._stage.settle()
+        reason = ("--reason", "beyond_horizon") if self._random.random() < 0.8 else ()
+        arguments = (*reason, "--forgotten", "skip", "--json")
+        ends = self._troubled("rejects replay", *arguments)
+        if ends[0].code != 0:
+            ends.append(self._desk.must("rejects replay", *arguments))
+        summaries = [json.loads(done.out) for done in ends if done.code == 0]
+        if reason:
+            self._model.replay(self._stage.now_ms, has_warned=any(summary["warnings"] for summary in summaries))
+        self._desk.has_replayed = True
+        self._stage.settle()
+
+    def upgrade(self) -> None:
+        rules = self._model.rules
+        envs = (ENVS[0], *self._random.choice([ENVS[1:2], ENVS[2:], ENVS[1:], ()]))
+        change = self._random.choice([{"envs": envs}, {"has_added_measures": True}, {"has_added_aggregate": True}])
+        self._stage.settle()
+        self._desk.write_file(changed := replace(rules, **change))
+        if self._troubled("upgrade", "--yes")[0].code != 0:
+            self._desk.bring_up("upgrade", "--yes")
+        self._model.upgrade(changed, self._stage.now_ms)
+
+    def pause(self) -> None:
+        """Stop the jobs, send events, and start them again."""
+        self.late()
+        self._troubled("stop")
+        self.copies()
+        self._desk.bring_up("start")
+
+    def new_view(self) -> None:
+        if self._random.random() < 0.5:
+            self._desk.lose_view()
+            self._troubled("view", "--once")
+        else:
+            self._stage.settle()
+            if self._troubled("view", "--rebuild", "--once")[0].code not in (0, None) and not self._step.trouble:
+                self._desk.excuse_refusal("view", Done(1, "", "the rebuild"))
+
+    def mend(self) -> None:
+        """While Kafka has everything, a recount of the past gives the right bill, without a mark."""
+        if not self._desk.deleted:
+            first = min(event["ts"] for event in self._model.events.values())
+            self._recount(self._model.rules.window("monthly", first)[0], self._desk.closed_until("daily"))
+            self._questions.expect_no_marks()

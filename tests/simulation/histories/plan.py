@@ -1,0 +1,65 @@
+"""The steps of a seed. A plan is plain data, and any part of it is a plan, too: so a failing one can be shortened."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from random import Random
+
+from tests.simulation.histories.rules import Rules
+
+YEAR_DAYS = 365
+
+_KINDS = {
+    "late": 3, "copies": 2, "old": 3, "junk": 1, "kill": 2, "pause": 1, "upgrade": 3, "replay": 2, "void": 5,
+    "settle": 1, "recount": 4, "close": 4, "new_view": 1, "query": 3, "explain": 3, "periods": 2, "audit": 1,
+    "follow": 1,
+}  # fmt: skip
+"""How often each kind of step is taken, beside ``days``."""
+_WRITING = ("pause", "upgrade", "replay", "void", "settle", "recount", "close", "new_view", "query")
+_TROUBLES = ("", "", "killed", "killed", "killed", "jobs_killed", "twice", "late", "lost_answers")
+_RETENTIONS = ((None, None),) * 5 + ((400, 7), (40, 40), (40, 40), (7, 7), (40, 400))
+
+
+@dataclass(frozen=True, repr=False)
+class Step:
+    """``kind`` is a method of the owner, and ``seed`` makes its choices."""
+
+    kind: str
+    seed: int = 0
+    days: int = 0
+    trouble: str = ""
+    at: int = 0
+    """The write of the command at which the trouble comes."""
+
+    def __repr__(self) -> str:
+        given = (f", {name}={value!r}" for name in ("days", "trouble", "at") if (value := getattr(self, name)))
+        return f"Step({self.kind!r}, {self.seed}{''.join(given)})"
+
+
+@dataclass(frozen=True)
+class Plan:
+    seed: int
+    rules: Rules
+    steps: tuple[Step, ...]
+    input_days: int | None = None
+    """How long Kafka keeps raw and clean records. None is forever."""
+    output_days: int | None = None
+
+
+def plan_of(seed: int) -> Plan:
+    """A year, with one to three steps between its stretches of days."""
+    random = Random(seed)
+    has_ids = random.random() < 0.7
+    rules = Rules(has_ids, has_ids and random.random() < 0.5, random.choice(["UTC", "Europe/Berlin"]))
+    steps, days = [], 0
+    while days < YEAR_DAYS:
+        stretch = min(YEAR_DAYS + 1 - days, random.choice([1, 2, 9, 20, 33, 60, 120, 240]))
+        steps.append(Step("days", random.randrange(1000), days=stretch))
+        days += stretch
+        for kind in random.choices([*_KINDS], [*_KINDS.values()], k=random.randint(1, 3)):
+            trouble = random.choice(_TROUBLES) if kind in _WRITING else ""
+            at = random.randint(1, random.choice([4, 10, 30])) if trouble else 0
+            steps.append(Step(kind, random.randrange(1000), 0, trouble, at))
+    kinds = ("query", "periods", *["mend"] * (random.random() < 0.4), "audit", "tamper")
+    ending = (Step(kind, random.randrange(1000)) for kind in kinds)
+    return Plan(seed, rules, (*steps, *ending), *random.choice(_RETENTIONS))

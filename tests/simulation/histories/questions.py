@@ -1,0 +1,206 @@
+"""The steps of a history that ask. Each answer is right, or refused, or says what it lacks."""
+
+from __future__ import annotations
+
+import json
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterable
+from contextlib import closing
+from random import Random
+from typing import Any
+
+from surecount import config
+from surecount.kafka import clients
+from tests.simulation.histories.desk import Desk
+from tests.simulation.histories.faults import Fault
+from tests.simulation.histories.model import FIGURES
+from tests.simulation.histories.producer import CUSTOMERS
+from tests.simulation.histories.rows import Row, figure_of, has_marks, wrong_rows
+from tests.simulation.histories.rules import iso, ms_of
+from tests.support.pipelines import read_committed
+
+_SUMS = ("count", "sum.amount", "sum.seconds")
+_ACCOUNTS = ("results", "corrections", "filtered", "voided", "rejected", "duplicates", "open", "outputs_deleted")
+
+
+class Questions:
+    def __init__(self, desk: Desk) -> None:
+        self._desk, self._model = desk, desk.model
+        self._periods: dict[tuple[str, str], tuple[int, int, Any]] = {}
+        """By name and aggregate: the bounds, and the first answer."""
+
+    def _judge(self, kind: str, wrong: Iterable[tuple[int, str]], aggregate: str, *, of_view: bool) -> bool:
+        """Raise for the first wrong window that nothing explains. Return whether all are right."""
+        is_right = True
+        for start, text in wrong:
+            is_right = False
+            if (aggregate, start) in self._model.doubled:
+                self._desk.known("copy_after_recount", text)
+            elif of_view and start <= self._desk.view_lacks_ms:
+                self._desk.known("short_view", text)
+            elif (aggregate, start) not in self._model.warned:
+                raise Fault(kind, text)
+        return is_right
+
+    def _rows(self, aggregate: str) -> tuple[list[Row], bool]:
+        """The rows of the view, and whether all are right."""
+        rows = self._desk.ask("query", aggregate, "--all")["rows"]
+        self._desk.answers.append(rows)
+        wrong = wrong_rows(self._model, aggregate, rows, 0, self._desk.closed_until(aggregate))
+        return rows, self._judge("wrong row", wrong, aggregate, of_view=True)
+
+    def query(self, random: Random) -> None:
+        self._desk.fill_view()
+        right = [aggregate for aggregate in self._model.rules.aggregates if self._rows(aggregate)[1]]
+        if "daily" in right and random.random() < 0.5:
+            by_customer = defaultdict(list)
+            for (_, (who,)), events in self._model.cells("daily", 0, self._desk.closed_until("daily")).items():
+                by_customer[who] += events
+            rows = self._desk.ask("query", "daily", "--group-by", "who")["rows"]
+            found = {row["key"]["who"]: [figure_of(row, figure) for figure in _SUMS] for row in rows}
+            expected = {who: [FIGURES[figure](events) for figure in _SUMS] for who, events in by_customer.items()}
+            if found != expected:
+                raise Fault("wrong total", f"{found} for {expected}")
+
+    def expect_no_marks(self) -> None:
+        self._desk.fill_view()
+        for aggregate in self._model.rules.aggregates:
+            if marked := [*filter(has_marks, self._rows(aggregate)[0])]:
+                raise Fault("a recount leaves a mark", marked[0])
+
+    def note_period(self, name: str, begin: int, end: int) -> None:
+        """A period has just been closed."""
+        of_view = self._desk.outputs_gone_ms >= 0
+        for aggregate in self._model.rules.aggregates:
+            answer = self._desk.ask("query", aggregate, "--period", name, "--all")
+            self._periods[name, aggregate] = begin, end, answer
+            self._desk.answers.append(rows := answer["rows"])
+            self._judge("wrong bill", wrong_rows(self._model, aggregate, rows, begin, end), aggregate, of_view=of_view)
+            if self._model.cells(aggregate, begin, end) != self._model.cells(aggregate, begin, end, due=True):
+                self._desk.known("incomplete_bill", f"{aggregate} of {name}")
+
+    def periods(self, random: Random) -> None:
+        """A statement never changes, and with what came later it adds up to the present numbers."""
+        self._desk.fill_view()
+        for name, aggregate in random.sample([*self._periods], min(2, len(self._periods))):
+            begin, end, first = self._periods[name, aggregate]
+            if (now := self._desk.ask("query", aggregate, "--period", name, "--all")) != first:
+                raise Fault("a statement has changed", f"{now} for {first}")
+            later = self._desk.ask("query", aggregate, "--period", name, "--adjustments", codes=(0, 1))
+            if not later["complete"]:
+                if not self._desk.deleted:
+                    raise Fault("adjustments are incomplete without a cause", later)
+                continue
+            self._compare("wrong adjustments", aggregate, begin, end, later["totals"]["now"], of_view=True)
+
+    def _compare(
+        self, kind: str, aggregate: str, begin: int, end: int, totals: Row, *, of_view: bool, who: str = ""
+    ) -> None:
+        """Compare the totals of a range. A fault that is known for any of its windows explains a difference."""
+        cells = self._model.cells(aggregate, begin, end)
+        events = [event for (_, key), some in cells.items() for event in some if who in ("", key[0])]
+        figures = [figure for figure in _SUMS if figure in self._model.rules.figures(aggregate)]
+        found, expected = [figure_of(totals, one) for one in figures], [FIGURES[one](events) for one in figures]
+        if found != expected:
+            excused = (start for of, start in self._model.doubled | self._model.warned if of == aggregate)
+            start = next((start for start in sorted(excused) if begin <= start < end), begin)
+            text = f"{aggregate} from {iso(begin)}: {found} for {expected}"
+            self._judge(kind, [(start, text)], aggregate, of_view=of_view)
+
+    def explain(self, random: Random) -> None:
+        self._desk.stage.settle()
+        aggregate, who = random.choice(["monthly", "daily"]), random.choice(CUSTOMERS)
+        until = self._desk.closed_until(aggregate)
+        if not (times := [event["ts"] for event in self._model.events.values() if event["ts"] < until]):
+            return
+        begin = self._model.rules.window(aggregate, random.choice(times[-random.choice([10, 60, 500]) :]))[0]
+        end = min(until, self._model.rules.window("monthly", begin)[1])
+        between = ("--from", iso(begin), "--to", iso(end))
+        answer = self._desk.ask("explain", aggregate, "--key", f"who={who}", *between, codes=(0, 1))
+        if answer["verdict"] == "deleted" and self._desk.deleted:
+            return
+        unsure = {start for of, start in self._model.doubled | self._model.warned if of == aggregate}
+        if any(begin <= start < end for start in unsure):
+            return
+        if answer["verdict"] not in ("adds_up", "open"):
+            raise Fault("the records do not add up", {**answer, "records": "…"})
+        try:
+            self._compare("wrong explanation", aggregate, begin, end, answer["written"], of_view=False, who=who)
+        except Fault as fault:
+            if begin > self._desk.outputs_gone_ms:
+                raise
+            self._desk.known("short_explanation", fault)
+            return
+        cells = self._model.cells(aggregate, begin, end)
+        expected = sorted(event["id"] for (_, key), events in cells.items() for event in events if key[0] == who)
+        counting = ("result", "correction", "counted")
+        listed = sorted(record["value"]["id"] for record in answer["records"] if record["account"] in counting)
+        if listed != expected:
+            raise Fault("other records are listed", f"{listed} for {expected}")
+
+    def audit(self, _: Random) -> None:
+        """The audit finds no difference, and its books are those of the model."""
+        self._desk.fill_view()
+        report = self._desk.ask("audit", "--view", codes=(0, 1))
+        if not report["balanced"]:
+            self._expect_doubled("the audit reports a difference", report["differences"] or report["books"])
+        elif not self._desk.deleted:
+            for books in report["books"]:
+                counted = len(self._model.counted[books["aggregate"]])
+                read = report["ingest"]["raw_in"] if report["ingest"] else books["records_in"]
+                is_whole = books["aggregate"] != "large" and not self._desk.has_replayed
+                if (
+                    books["records_in"] != sum(books.get(account, 0) for account in _ACCOUNTS)
+                    or books["results"] + books["corrections"] + books["open"] != counted
+                    or (is_whole and read != self._model.records)
+                ):
+                    raise Fault("wrong books", f"{books}, for {self._model.records} records, of which {counted} count")
+
+    def _expect_doubled(self, kind: str, differences: list[Any]) -> None:
+        for one in differences:
+            window = one.get("aggregate"), ms_of(one["start"]) if one.get("start") else None
+            if window in self._model.doubled:
+                self._desk.known("copy_after_recount", one)
+            elif window not in self._model.warned:
+                raise Fault(kind, one)
+
+    def follow(self, _: Random) -> None:
+        """The continuous audit goes on from where it was killed."""
+        self._desk.stage.settle()
+        done = self._desk.stage.run_for_a_while("audit", ["--follow", "--json", "--state", "follow"])
+        if done.code is not None or not done.out:
+            raise Fault("audit --follow fails", done)
+        found = [one for line in done.out.split("\n")[:-1] for one in json.loads(line)["new_differences"]]
+        self._expect_doubled("the continuous audit reports a difference", found)
+
+    def tamper(self, random: Random) -> None:
+        """The last step: a row of the view is changed, or an output is written twice. The audit has to find it."""
+        self._desk.fill_view()
+        if self._desk.model.doubled or self._desk.model.warned:
+            return
+        if random.random() < 0.5:
+            self._change_a_row()
+        elif not self._desk.deleted:
+            self._repeat_an_output(random)
+
+    def _change_a_row(self) -> None:
+        newest = "SELECT rowid FROM daily ORDER BY window_start DESC LIMIT 1"
+        with closing(sqlite3.connect(self._desk.database)) as database, database:
+            changed = database.execute(f"UPDATE daily SET amount = amount + 1 WHERE rowid = ({newest})").rowcount
+        if changed and self._desk.ask("audit", "--view", codes=(0, 1))["balanced"]:
+            if self._desk.outputs_gone_ms < 0:
+                raise Fault("the audit passes a changed row", newest)
+            self._desk.known("unchecked_view", newest)
+
+    def _repeat_an_output(self, random: Random) -> None:
+        pipeline = config.load(self._desk.write_file(self._model.rules))
+        outputs = read_committed(pipeline, random.choice([pipeline.topics.results, pipeline.topics.corrections]))
+        outputs = [message for message in outputs if json.loads(message.value())["count"]]
+        if outputs:
+            message = random.choice(outputs)
+            producer = clients.producer(clients.properties(pipeline.kafka))
+            producer.produce(message.topic(), message.value(), message.key(), partition=message.partition())
+            assert producer.flush(120) == 0
+            if self._desk.ask("audit", codes=(0, 1))["balanced"]:
+                raise Fault("the audit passes an output that was written twice", message.value())

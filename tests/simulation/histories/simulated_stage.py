@@ -1,0 +1,89 @@
+"""The stage in the simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from tests.simulation import commands
+from tests.simulation.flink import Cluster
+from tests.simulation.histories.faults import Fault
+from tests.simulation.histories.rules import HOUR
+from tests.simulation.histories.stage import Done, Trouble
+from tests.simulation.world import Process, World
+
+_IDLE_MS = 3_000
+"""After so long, partitions without records hold no window open."""
+_TRANSACTION_MS = 75_000
+"""After so long, Kafka has aborted what a killed command has left open."""
+_A_WHILE_MS = 20_000
+
+
+class SimulatedStage:
+    name = "shop"
+
+    def __init__(self, world: World, cluster: Cluster) -> None:
+        self._world, self._cluster = world, cluster
+        self.servers, self.folder = cluster.bootstrap_servers, world.folder
+        self._has_failed = False
+        self._deleted: set[str] = set()
+        world.kafka.late_markers = 0.2
+
+    @property
+    def now_ms(self) -> int:
+        return self._world.now_ms // HOUR * HOUR
+
+    def begin(self, seed: int) -> None:
+        self._world.random.seed(seed)
+        self._world.chance.seed(f"{seed} chance")
+
+    def advance_to(self, ms: int) -> None:
+        self._world.advance(ms - self._world.now_ms)
+
+    def run(self, command: str, arguments: Sequence[str], trouble: Trouble | None = None) -> Done:
+        def prepare(process: Process) -> None:
+            if trouble and trouble.meanwhile:
+                process.at_write(trouble.at, trouble.meanwhile)
+            elif trouble and not trouble.loses_answers:
+                process.kill_at = trouble.at
+
+        self._world.kafka.lost_answers = 0.25 if trouble and trouble.loses_answers else 0.0
+        try:
+            done = self._run(command, arguments, prepare=prepare)
+        finally:
+            self._world.kafka.lost_answers = 0.0
+        self._has_failed |= trouble is not None and done.code != 0
+        return done
+
+    def run_for_a_while(self, command: str, arguments: Sequence[str]) -> Done:
+        done = self._run(command, arguments, kill_after_ms=_A_WHILE_MS)
+        for lock in self.folder.glob("*/*.lock"):  # the system frees those of a real process
+            lock.unlink()
+        return done
+
+    def _run(self, command: str, arguments: Sequence[str], **options: object) -> Done:
+        line = (*command.split(), f"{self.name}.toml", *arguments)
+        done = commands.run(self._world, self._cluster, *line, **options)
+        return Done(None if done.killed else done.code, done.out, done.err)
+
+    def work_a_little(self) -> None:
+        for _ in range(self._world.random.randrange(12)):
+            self._cluster.next_phase()
+
+    def settle(self) -> None:
+        if self._has_failed:
+            self._world.advance(_TRANSACTION_MS)
+            self._has_failed = False
+        for pause_ms in (0, _IDLE_MS):
+            self._world.advance(pause_ms)
+            if not self._cluster.settle():
+                raise Fault("a job keeps failing", [job.graph.name for job in self._cluster.running])
+
+    def kill_jobs(self) -> None:
+        self._cluster.kill(self._world.random.choice(["", "", ".ingest", ".aggregate"]))
+
+    def apply_retention(self) -> set[str]:
+        topics = self._world.kafka.topics
+        starts = {log: log.start for topic in topics.values() for log in topic.logs}
+        self._world.kafka.apply_retention()
+        self._deleted |= {name for name, topic in topics.items() for log in topic.logs if log.start > starts[log]}
+        return self._deleted - {f"{self.name}.recounts"}

@@ -1,0 +1,64 @@
+"""Where a history takes place: in the simulation, or on a real stack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+
+@dataclass(frozen=True)
+class Done:
+    """The end of a command. ``code`` is None if it was killed."""
+
+    code: int | None
+    out: str
+    err: str
+
+    def __str__(self) -> str:
+        return f"exit code {self.code}: {self.err.strip()[-1500:]} {self.out.strip()[-1500:]}"
+
+
+@dataclass(frozen=True)
+class Trouble:
+    """What befalls a command at its write number ``at``. Without anything else, it is killed."""
+
+    at: int
+    meanwhile: Callable[[], object] | None = None
+    loses_answers: bool = False
+
+
+class Stage(Protocol):
+    name: str
+    servers: str
+    folder: Path
+    """Commands run here."""
+
+    @property
+    def now_ms(self) -> int:
+        """The time of new events: a full hour, however long commands have taken."""
+
+    def begin(self, seed: int) -> None:
+        """Begin a step. What happens by chance in it depends on this seed, and hardly on earlier steps."""
+
+    def advance_to(self, ms: int) -> None:
+        """Let time pass until a full hour."""
+
+    def run(self, command: str, arguments: Sequence[str], trouble: Trouble | None = None) -> Done:
+        """Run a command for the pipeline file."""
+
+    def run_for_a_while(self, command: str, arguments: Sequence[str]) -> Done:
+        """Run a command that never ends, until it has nothing left to do. Then kill it."""
+
+    def work_a_little(self) -> None:
+        """Let the jobs get somewhere in the middle of their work."""
+
+    def settle(self) -> None:
+        """Wait until the jobs have committed all that they can, and killed commands hide nothing."""
+
+    def kill_jobs(self) -> None:
+        """Flink restores them."""
+
+    def apply_retention(self) -> set[str]:
+        """Return the topics that have ever lost a record to it."""
