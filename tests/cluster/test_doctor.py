@@ -19,7 +19,7 @@ from surecount.doctor import health
 from surecount.flink import metrics
 from surecount.flink.transactions import Transaction, transactions
 from surecount.generator.generate import Options, generate
-from surecount.kafka import clients
+from surecount.kafka import clients, topics
 from surecount.local.flink import artifact
 from surecount.local.layout import FLINK_JARS
 from surecount.ops.life import Life
@@ -144,6 +144,8 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
 
     def sink_transactions() -> list[Transaction]:
         send(began + 8_000)  # closes the first window once the clock has passed its end
+        if not any(high for _, high in topics.offsets(run.pipeline.kafka, [run.pipeline.topics.results]).values()):
+            return []  # the question below starts a JVM
         found = transactions(run.pipeline.kafka, run.stack.flink_env())
         return [transaction for transaction in found if transaction.id.startswith(results)]
 

@@ -8,7 +8,7 @@ import random
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -31,27 +31,18 @@ from surecount.kafka import clients, consumer_groups, topic_plan, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.topic_rules import Topic
 from surecount.local.prerequisites import find_java
-from surecount.local.stack import Stack
 from surecount.ops import backup
 from surecount.rejects.reading import Reject
 from surecount.rejects.replay import replay
 from surecount.waiting import wait_until
 from tests.support.commands import run_command, run_for
 from tests.support.headers import origin_of
-from tests.support.pipelines import PIPELINE, Running, life_of, results, running_stack
+from tests.support.pipelines import PIPELINE, Running, life_of, results
 
 BY_PATTERN = PIPELINE.replace(
     'topics = ["NAME.in"]', "topic_pattern = 'NAME\\.in\\..+'\ndiscover_partitions_every = '1 s'"
 )
 GOOD = 10
-
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
-    """A stack whose TaskManager may be killed."""
-    stack = Stack(tmp_path_factory.mktemp("pattern"), is_owned=True)
-    with running_stack(stack, request):
-        yield stack
 
 
 def fill(run: Running, suffix: str) -> str:

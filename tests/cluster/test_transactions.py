@@ -12,11 +12,10 @@ from surecount.errors import SurecountError
 from surecount.flink import metrics
 from surecount.flink.transactions import transactions
 from surecount.kafka import clients, topics
-from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.support.pipelines import Running, read_committed, take_checkpoint, wait_for_checkpoint
+from tests.support.pipelines import Running, changed, life_of, read_committed, take_checkpoint, wait_for_checkpoint
 
-# Checkpoints are only triggered by the test. Every 10 s, brokers abort transactions that exceed their timeout.
+# Checkpoints are only triggered by the test. Brokers abort transactions that exceed their timeout.
 PIPELINE = """
 [source]
 topics = ["NAME.in"]
@@ -31,7 +30,7 @@ window = "1 min"
 interval = "1 h"
 
 [sink]
-transaction_timeout = "10 s"
+transaction_timeout = "15 min"
 """
 BAD = 5
 
@@ -48,20 +47,34 @@ def failed_commits(run: Running, job: str) -> dict[str, int]:
     return metrics.failed_commits(run.flink, job, [vertex["id"] for vertex in run.flink.vertices(job)])
 
 
-def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits(make: Callable[..., Running]) -> None:
-    run = make(PIPELINE.replace("10 s", "15 min"), partitions=1)
-    life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    job = life.start([run.job])[run.job]
+def write_rejects(run: Running, job: str) -> None:
+    """Send bad records, and wait until the job has written their rejects into an open transaction."""
+
+    def written() -> int:
+        return sum(high for _, high in topics.offsets(run.pipeline.kafka, [run.pipeline.topics.rejects]).values())
+
     take_checkpoint(run, job)
+    before = written()
     send_rejects(run)
-    rejects = run.pipeline.topics.rejects
-    wait_until(lambda: sum(high for _, high in topics.offsets(run.pipeline.kafka, [rejects]).values()), 60, "rejects")
+    wait_until(lambda: written() >= before + BAD, 60, "rejects")
+
+
+def test_a_restart_tells_committed_transactions_from_aborted_ones(make: Callable[..., Running]) -> None:
+    run = make(PIPELINE, partitions=1)
+    job = life_of(run).start([run.job])[run.job]
+    write_rejects(run, job)
     take_checkpoint(run, job)
-    wait_until(lambda: len(run.read(rejects)) == BAD, 60, "the commit")
+    wait_until(lambda: len(run.read(run.pipeline.topics.rejects)) == BAD, 60, "the commit")
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
-    job = life.start([run.job])[run.job]
 
+    run = changed(run, run.file.read_text().replace("15 min", "10 s"))
+    job = life_of(run).start([run.job])[run.job]
+    check_repeated_commit_is_no_failure(run, job)
+    check_aborted_transactions_are_refused(run, job)
+
+
+def check_repeated_commit_is_no_failure(run: Running, job: str) -> None:
     def committed_before() -> float:
         metrics.refresh(run.flink)
         vertices = run.flink.vertices(job)
@@ -72,21 +85,14 @@ def test_transactions_that_were_committed_before_a_restart_are_no_failed_commits
     assert failed_commits(run, job) == {"results": 0, "corrections": 0, "rejects": 0}
 
 
-def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..., Running]) -> None:
-    run = make(PIPELINE, partitions=1)
-    life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    job = life.start([run.job])[run.job]
-    take_checkpoint(run, job)
-    send_rejects(run)
-
-    def read() -> int:
-        return max(life.snapshots(run.job).newest.offsets.values(), default=0)
-
-    wait_until(lambda: life.savepoint([run.job]) and read() == BAD, 60, "a savepoint after the last record", seen=read)
+def check_aborted_transactions_are_refused(run: Running, job: str) -> None:
+    life = life_of(run)
+    write_rejects(run, job)
+    life.savepoint([run.job])
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
     newest = life.snapshots(run.job).newest
-    assert newest is not None
+    assert [*newest.offsets.values()] == [2 * BAD]
     ids = {transactional_id for transactional_id, _, _ in newest.committables}
     assert ids
 
@@ -96,7 +102,7 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
         return {transaction.state for transaction in found if transaction.id in ids}
 
     # Waits until the brokers have aborted the transactions.
-    assert read_committed(run.pipeline, run.pipeline.topics.rejects, settle_s=90) == []
+    assert len(read_committed(run.pipeline, run.pipeline.topics.rejects, settle_s=90)) == BAD
     wait_until(lambda: states() == {"CompleteAbort"}, 30, "the transactions to be aborted", seen=states)
     with pytest.raises(SurecountError, match=r"transactions that exceeded sink\.transaction_timeout"):
         life.start([run.job])
@@ -107,8 +113,8 @@ def test_a_snapshot_whose_transactions_were_aborted_is_refused(make: Callable[..
     wait_until(lambda: failed_commits(run, job).get("rejects"), 60, "the failed commit")
     # The source commits its offsets after a checkpoint. After the savepoint of `stop`, it may end before the commit.
     take_checkpoint(run, job)
-    wait_for_checkpoint(run, BAD)
+    wait_for_checkpoint(run, 2 * BAD)
     life.stop([run.job])
-    assert run.read(run.pipeline.topics.rejects) == []
+    assert len(run.read(run.pipeline.topics.rejects)) == BAD
     report = audit(run.pipeline)
     assert [difference.kind for difference in report.differences] == ["reject_missing"] * BAD
