@@ -69,6 +69,14 @@ def stack(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureReque
         yield running
 
 
+@pytest.fixture(scope="session")
+def broker(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
+    """One broker without Flink, on a free port."""
+    running = Stack(tmp_path_factory.mktemp("broker"), is_owned=True)
+    with running_stack(running, request, flink=False):
+        yield running
+
+
 @pytest.fixture
 def load() -> Iterator[Callable[..., Load]]:
     """Start a :class:`Load` on a pipeline; takes the fields of :class:`Options`. It stops when the test ends."""

@@ -8,7 +8,7 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
@@ -38,7 +38,7 @@ from surecount.view.store import Store
 from surecount.waiting import wait_until
 from tests.support.commands import COMMAND
 from tests.support.filled_view import get, served
-from tests.support.pipelines import keep_forever, read_committed, running_stack
+from tests.support.pipelines import keep_forever, read_committed
 
 PIPELINE = """
 name = "NAME"
@@ -58,13 +58,6 @@ BEGIN = datetime(2025, 11, 1, tzinfo=UTC)
 DAY = ("--from", "2025-11-01", "--to", "2025-11-02", "--name", "day")
 QUESTIONS = (("--json",), ("--csv",), ("--key", "customer=ada", "--group-by", "day", "--json"))
 _numbers = count()
-
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
-    broker = Stack(tmp_path_factory.mktemp("broker"), is_owned=True)
-    with running_stack(broker, request, flink=False):
-        yield broker
 
 
 class Shop:
@@ -134,13 +127,13 @@ class Shop:
 
 
 @pytest.fixture
-def shop(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
+def shop(broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
     for shown in (console.out, console.err):
         monkeypatch.setattr(shown, "width", 200)
     monkeypatch.setenv("PYTHONPATH", str(Path.cwd()))
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("SURECOUNT_DIR", raising=False)
-    return Shop(stack, tmp_path)
+    return Shop(broker, tmp_path)
 
 
 def test_a_period_never_changes_and_what_came_later_is_listed(shop: Shop) -> None:

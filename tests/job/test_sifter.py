@@ -18,8 +18,6 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.reader import DeletedError
 from surecount.kafka.sifter import Sifter
 from surecount.kafka.topic_rules import Topic
-from surecount.local.stack import Stack
-from tests.support.pipelines import running_stack
 from tests.support.results import pipeline_of
 
 RECORDS = 120_000
@@ -27,26 +25,24 @@ RARE, OTHER, EVERY = (frozenset([text]) for text in (b"<7>", b"<8>", b"<"))
 
 
 @pytest.fixture(scope="module")
-def pipeline(tmp_path_factory, request):
+def pipeline(broker):
     """Of a broker with the topics ``t`` and ``trimmed``. Some transactions in ``t`` are aborted."""
-    broker = Stack(tmp_path_factory.mktemp("broker"), is_owned=True)
-    with running_stack(broker, request, flink=False):
-        found, _ = pipeline_of("shop", broker.bootstrap_servers)
-        Admin(found.kafka).create([Topic("t", 2, 1, {}), Topic("trimmed", 1, 1, {})])
-        chance = random.Random(1)
-        producer = Producer(clients.properties(found.kafka) | {"transactional.id": "t"}, logger=clients.log)
-        producer.init_transactions(60)
-        for batch in range(12):
-            producer.begin_transaction()
-            for n in range(RECORDS // 12):
-                value = None if n % 1_000 == 0 else f"<{chance.randrange(300)}>"
-                headers = [("a", str(n)), ("a", None)] if n % 2 else None
-                producer.produce("t", value, str(n) if n % 3 else None, partition=n // 7 % 2, headers=headers)
-            for _ in range(1_000):
-                producer.produce("trimmed", "<7>")
-            assert producer.flush(60) == 0
-            (producer.abort_transaction if batch % 4 == 2 else producer.commit_transaction)(60)
-        yield found
+    found, _ = pipeline_of("shop", broker.bootstrap_servers)
+    Admin(found.kafka).create([Topic("t", 2, 1, {}), Topic("trimmed", 1, 1, {})])
+    chance = random.Random(1)
+    producer = Producer(clients.properties(found.kafka) | {"transactional.id": "t"}, logger=clients.log)
+    producer.init_transactions(60)
+    for batch in range(12):
+        producer.begin_transaction()
+        for n in range(RECORDS // 12):
+            value = None if n % 1_000 == 0 else f"<{chance.randrange(300)}>"
+            headers = [("a", str(n)), ("a", None)] if n % 2 else None
+            producer.produce("t", value, str(n) if n % 3 else None, partition=n // 7 % 2, headers=headers)
+        for _ in range(1_000):
+            producer.produce("trimmed", "<7>")
+        assert producer.flush(60) == 0
+        (producer.abort_transaction if batch % 4 == 2 else producer.commit_transaction)(60)
+    return found
 
 
 @pytest.fixture
