@@ -25,6 +25,7 @@ PLAN = Plan(
         Step("old", 3),
         Step("replay", 1),
         Step("void", 4, trouble="killed", at=4),
+        Step("void", 5),
         Step("close", 1),
         Step("upgrade", 2),
         Step("days", 3, days=1),
