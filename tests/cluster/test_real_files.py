@@ -5,10 +5,9 @@ from __future__ import annotations
 import csv
 import json
 import os
-import subprocess
-import sys
 import time
 from collections import Counter, defaultdict
+from contextlib import nullcontext
 from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
@@ -21,11 +20,13 @@ from surecount.engine import verdicts
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.record_batches import read_batch, read_records
 from surecount.kafka.line_records import value_of
+from surecount.ops import batch
 from surecount.send.forms import Expected
 from surecount.send.lines import opened
 from surecount.send.reading import LONGEST, Reading
 from surecount.send.sources import checked
 from tests.support import one_brc
+from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
 pytestmark = pytest.mark.skipif(
@@ -34,17 +35,13 @@ pytestmark = pytest.mark.skipif(
 
 
 @pytest.fixture
-def surecount(tmp_path):
-    """Run a command in a folder of its own, and return its output."""
-
-    def command_output(*arguments):
-        command = [sys.executable, "-m", "surecount.cli.main", *map(str, arguments)]
-        environment = {**os.environ, "TMPDIR": str(tmp_path)}
-        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
-    return command_output
+def surecount(tmp_path, monkeypatch, stack, no_jobs_left):  # noqa: ARG001
+    """Run a command in a folder of its own, and return its output. `run` gets the shared stack as its temporary one."""
+    moved = batch.moved
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(batch, "temporary_stack", lambda: nullcontext(stack))
+    monkeypatch.setattr(batch, "moved", lambda pipeline, servers, _: moved(pipeline, servers, tmp_path))
+    return invoke
 
 
 @pytest.fixture
@@ -53,14 +50,14 @@ def counted(tmp_path, surecount):
 
     def count(records, *names, more=""):
         files = [DATA / name for name in names]
-        surecount("new", "real", "--from", files[0])
-        with (tmp_path / "real.toml").open("a", encoding="utf-8") as pipeline:
+        file = tmp_path / f"{files[0].parent.name}.toml"
+        surecount("new", file.stem, "--from", files[0])
+        with file.open("a", encoding="utf-8") as pipeline:
             pipeline.write(more)
-        check_fast_path(config.load(tmp_path / "real.toml"), files, records)
-        output = json.loads(surecount("run", "real.toml", *files, "--json"))
+        check_fast_path(config.load(file), files, records)
+        output = json.loads(surecount("run", file, *files, "--json"))
         assert output["audit"]["balanced"] and not output["audit"]["rejected_by_reason"]
         assert all(sum(row["count"] for row in rows) == records for rows in output["results"].values())
-        assert not list(tmp_path.glob("surecount-run-*"))
         return list(output["results"].values())
 
     return count
@@ -73,8 +70,8 @@ def check_fast_path(pipeline, files, records):
         with opened(file) as raw, checked(raw, Reading(), Expected.of(pipeline)) as source:
             values += [value_of(line) for line in source.input.lines(LONGEST) if line and line.strip()]
     with Scanner() as scanner, patch.object(verdicts, "verdict", side_effect=AssertionError("read alone")):
-        batch, _ = scanner.batch(pipeline.spec(), [KafkaRecord(value, int(time.time() * 1000)) for value in values])
-        read = read_records(*read_batch(batch).columns)
+        scanned, _ = scanner.batch(pipeline.spec(), [KafkaRecord(value, int(time.time() * 1000)) for value in values])
+        read = read_records(*read_batch(scanned).columns)
         columns, _ = Decoder(pipeline.spec())(Batch(read.values, read.kafka_ms, read.size, read.tokens))
     assert len(columns.rows) == records
 
