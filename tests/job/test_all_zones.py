@@ -1,17 +1,34 @@
-"""The windows of job and audit, held against ``zoneinfo`` in all zones. The unit tests take a sample."""
+"""The windows of job and audit, held against ``zoneinfo``: in other zones with each commit, and in all as a soak."""
+
+import random
 
 import pytest
 
 from surecount.config.windows import window_of
 from surecount.config.zones import zone_info, zone_names
+from tests.support import seeds
 from tests.support.calendar_model import clock_changes
 from tests.unit.engine.test_calendar_windows import check_zone
 
+FIXED = ("Europe/Berlin", "Australia/Lord_Howe", "Pacific/Apia")
 
-@pytest.mark.long
+
+def different_zones():
+    """Many names are links to one zone."""
+    return [*{window_of("1 day", name).rules: name for name in sorted(zone_names())}.values()]
+
+
+def check(names):
+    for name in names:
+        print(name)
+        check_zone(name, clock_changes(zone_info(name), 1970, 2040), share=0.02)
+
+
+def test_windows_agree_with_zoneinfo_in_a_sample_of_zones_from_1970_to_2040():
+    check([*FIXED, *random.Random(seeds.of_commit()).sample(different_zones(), 4)])
+
+
+@pytest.mark.soak
 @pytest.mark.timeout(3600)
 def test_windows_agree_with_zoneinfo_in_all_zones_from_1970_to_2040():
-    # Many names are links to one zone.
-    by_rules = {window_of("1 day", name).rules: name for name in sorted(zone_names())}
-    for name in by_rules.values():
-        check_zone(name, clock_changes(zone_info(name), 1970, 2040), share=0.02)
+    check(different_zones())

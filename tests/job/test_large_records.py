@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Message, Producer
 
 from surecount.audit import audit
 from surecount.kafka import clients, topics
@@ -42,6 +42,12 @@ MANY = (3_000, 60_001, 200)
 The consumer can receive all compressed values of 900 kB in one poll. They are equal: without an event id, equal records
 are no duplicates.
 """
+LARGE = 30_000_000
+"""Bytes of a large key or header."""
+
+
+def large_headers() -> list[tuple[str, bytes | None]]:
+    return [("trace", b"h" * LARGE), ("trace", None), ("surecount.withheld", b"forged")]
 
 
 def records(of_many: int, of_headers: int, of_large: int) -> Iterator[Record]:
@@ -76,6 +82,8 @@ def test_large_compressed_records_are_counted_or_rejected(
     has_ingest: bool, sent: tuple[int, int, int], make: Callable[..., Running]
 ) -> None:
     run = make((INGESTED if has_ingest else DIRECT) + AGGREGATE, partitions=1)
+    valid = json.dumps({"at": {"ts": int(time.time())}, "k": "large"}).encode()
+    send(run, [(b"no JSON", large_headers()), (valid, large_headers())], b"k" * LARGE)
     send(run, records(*sent))
 
     jobs = run.submit_all(bounded=True)
@@ -85,9 +93,10 @@ def test_large_compressed_records_are_counted_or_rejected(
     for message in run.read(run.pipeline.topics.results):
         result = json.loads(message.value())
         counted[result["key"]["k"]] += result["count"]
-    assert counted == {"many": sent[0], "headers": sent[1]} | ({} if has_ingest else {"header": 1})
-    reasons = Counter[str]()
-    for message in run.read(run.pipeline.topics.rejects):
+    assert counted == {"many": sent[0], "headers": sent[1]} | ({} if has_ingest else {"header": 1, "large": 1})
+    rejects, reasons = run.read(run.pipeline.topics.rejects), Counter[str]()
+    check_large_key_and_headers([one for one in rejects if one.key()], valid, has_ingest=has_ingest)
+    for message in (one for one in rejects if not one.key()):
         found = dict(message.headers())
         reason, size = found["surecount.reason"].decode(), found.get("surecount.size")
         reasons[f"{reason} {size.decode()}" if size else reason] += 1
@@ -99,25 +108,13 @@ def test_large_compressed_records_are_counted_or_rejected(
         assert report.balanced, report.summary()
 
 
-@pytest.mark.parametrize("source", [DIRECT, INGESTED], ids=["direct", "ingested"])
-def test_a_large_key_and_large_headers_are_in_rejects_unchanged(source: str, make: Callable[..., Running]) -> None:
-    """On their way to Python and back, they would be copied until the TaskManager's heap is full."""
-    run = make(source + AGGREGATE, partitions=1)
-    key, headers = b"k" * 30_000_000, [("trace", b"h" * 30_000_000), ("trace", None), ("surecount.withheld", b"forged")]
-    valid = json.dumps({"at": {"ts": int(time.time())}, "k": "large"}).encode()
-    send(run, [(b"no JSON", headers), (valid, headers)], key)
-
-    jobs = run.submit_all(bounded=True)
-
-    assert run.failures(*jobs.values()) == []
-    rejects = run.read(run.pipeline.topics.rejects)
+def check_large_key_and_headers(rejects: list[Message], valid: bytes, *, has_ingest: bool) -> None:
+    """They are unchanged. On their way to Python and back, they would be copied until the heap is full."""
     reasons = {one.value(): dict(one.headers())["surecount.reason"] for one in rejects}
-    assert reasons == {b"no JSON": b"not_json"} | ({valid: b"record_too_large"} if source == INGESTED else {})
-    renamed = [*headers[:2], ("producer.surecount.withheld", b"forged")]
-    assert all(one.key() == key and one.headers()[:3] == renamed for one in rejects)
+    assert reasons == {b"no JSON": b"not_json"} | ({valid: b"record_too_large"} if has_ingest else {})
+    renamed = [*large_headers()[:2], ("producer.surecount.withheld", b"forged")]
+    assert all(one.key() == b"k" * LARGE and one.headers()[:3] == renamed for one in rejects)
     assert all("surecount.withheld" not in dict(one.headers()) for one in rejects)
-    report = audit(run.pipeline, bounded=True)
-    assert report.balanced, report.summary()
 
 
 def test_records_with_only_headers_do_not_fill_the_heap(make: Callable[..., Running]) -> None:

@@ -42,9 +42,6 @@ def _ours(paths: str) -> str:
 
 _JOBS = "jobs/ udfs/ java/ surecount/engine/ surecount/datastream/"
 _STARTS = _ours("ops/control ops/life ops/submit ops/restore ops/unfinished ops/rejected ops/trial flink/")
-_FAULTS = "--brokers 1 --faults kill-taskmanager,kill-worker,kill-jobmanager,kill-broker,kill-two,kill-in-commit"
-_CHAOS = f"-m surecount.cli.main chaos examples/pathways.toml --seed 5 --minutes 2.7 {_FAULTS}"
-_MEASURES_CHAOS = f"-m surecount.cli.main chaos examples/meters.toml --seed 11 --minutes 2.2 --keys 20 {_FAULTS}"
 
 QUICK = (
     Group("unit", 5, WHOLE, "unit/*", options="-n auto --dist worksteal"),
@@ -53,18 +50,18 @@ QUICK = (
 )
 """The groups of `make test`, which has 10 minutes."""
 
-DEFAULT = Group("other", 6, THIRD, sources=_JOBS)
+DEFAULT = Group("other", 13, THIRD, sources=_JOBS)
 """The files that no group names, and the tests marked ``long`` in the files of `make test`."""
 
 # fmt: off
 REST = (
     DEFAULT,
-    Group("chaos", 5, WHOLE, command=tuple(_CHAOS.split()),
-          sources=f"{_JOBS} flink-conf/ examples/pathways {_ours('chaos/ audit/ history/ generator/')}"),
-    Group("measures-chaos", 4, WHOLE, command=tuple(_MEASURES_CHAOS.split()),
-          sources=f"{_JOBS} examples/meters {_ours('chaos/ audit/ history/ generator/')}"),
-    Group("measures", 6, THIRD, "job/test_measures job/test_audited_measures job/test_calendar",
-          f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules')}"),
+    Group("chaos", 7, 2 * THIRD, "cluster/test_chaos",
+          f"{_JOBS} flink-conf/ examples/meters {_ours('chaos/ audit/ history/ generator/')}"),
+    Group("measures", 6, THIRD,
+          "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
+          "job/test_event_times",
+          f"{_JOBS} {_ours('audit/ ops/upgrade flink/zone_rules config/windows')}"),
     Group("recount", 7, THIRD, "cluster/test_recount job/test_counting",
           f"{_JOBS} {_ours('amend/ history/ journal/ cli/recount')}"),
     Group("remember", 3, THIRD, "cluster/test_remember",
@@ -74,15 +71,12 @@ REST = (
           f"udfs/ {_ours('amend/ history/ journal/ explain/ kafka/ engine/id_log cli/void cli/explain')}"),
     Group("periods", 4, THIRD, "cluster/test_periods job/test_journal_operations job/test_audit_journal",
           _ours("amend/ history/ journal/ periods/ view/period audit/adjustments/ cli/close cli/period")),
-    Group("zones", 10, THIRD, "job/test_all_zones",
-          _ours("engine/window_bounds engine/zone_clock audit/windows audit/zone_offsets config/windows")),
-    Group("formats", 7, THIRD, "cluster/test_schema_registry job/test_waiting job/test_transform",
-          f"{_JOBS} examples/ads/ {_ours('registry/ encoders/ audit/records/ draft/ rejects/ send/')}"),
-    Group("python", 7, THIRD, "cluster/test_python job/test_own_streams",
-          f"{_JOBS} examples/own_job/ {_ours('client pipelines user_modules config/python_files flink/code')}"),
-    Group("watermarks", 7, THIRD, "job/test_watermarks job/test_event_times", _JOBS),
-    Group("windows", 2, THIRD, "job/test_many_windows", _JOBS),
-    Group("hostile", 6.5, THIRD, "job/test_adversary job/test_large_records job/test_worker_memory", _JOBS),
+    Group("python", 11, THIRD,
+          "cluster/test_python job/test_own_streams cluster/test_schema_registry job/test_waiting job/test_transform",
+          f"{_JOBS} examples/own_job/ examples/ads/ {_ours('client pipelines user_modules config/python_files')} "
+          + _ours("flink/code registry/ encoders/ audit/records/ draft/ rejects/ send/")),
+    Group("hostile", 8, THIRD,
+          "job/test_adversary job/test_large_records job/test_worker_memory job/test_many_windows", _JOBS),
     Group("channels", 3, HALF, "cluster/test_lost_channels", f"udfs/ java/ {_ours('flink/lost_channels')}"),
     Group("submit", 5, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_topics_made_beforehand "

@@ -1,0 +1,49 @@
+"""`surecount chaos` on two pathways and all measures, with each kind of kill once."""
+
+from __future__ import annotations
+
+import json
+from itertools import islice
+
+import pytest
+
+from surecount.chaos import run
+from surecount.chaos.schedule import schedule
+from surecount.local.layout import EXAMPLES
+from tests.support.pipelines import KEPT_LOGS
+from tests.support.terminal import invoke
+
+FAULTS = ("kill-taskmanager", "kill-worker", "kill-jobmanager", "kill-broker", "kill-two", "kill-in-commit")
+PATHWAYS = """event_id = "id"
+remember = "1 h"
+idle_after = "10 s"
+
+[[source.pathway]]
+name = "east"
+topics = ["meters.east"]
+
+[[source.pathway]]
+name = "west"
+topics = ["meters.west"]
+
+[[aggregate]]"""
+
+
+def with_pathways(meters: str) -> str:
+    return meters.replace('topics = ["meters.events"]\n', "").replace("[[aggregate]]", PATHWAYS, 1)
+
+
+@pytest.mark.timeout(1_800)
+def test_each_record_counts_once_through_each_kind_of_kill(tmp_path, monkeypatch):
+    file = tmp_path / "meters.toml"
+    file.write_text(with_pathways((EXAMPLES / "meters.toml").read_text()))
+    # The run ends after one round of faults, so that a slow machine meets them all, too.
+    monkeypatch.setattr(run, "schedule", lambda seed, faults: islice(schedule(seed, faults), len(faults)))
+    options = ("--seed", 5, "--minutes", 15, "--rate", 200, "--keys", 20, "--brokers", 1, "--faults", ",".join(FAULTS))
+
+    report = json.loads(invoke("chaos", file, *options, "--json", "--to", KEPT_LOGS / "chaos"))
+
+    assert report["passed"]
+    assert sorted(event["what"] for event in report["happened"] if event["kind"] == "recovered") == sorted(FAULTS)
+    assert report["books"]["ingest"]["duplicates"] > 0
+    assert report["verdict"]["corrections"] >= report["verdict"]["lower_bounds"] > 0
