@@ -128,7 +128,7 @@ def test_a_test_that_failed_before_the_time_limit_fails_its_group(tmp_path: Path
     fake = type("Time", (), {"monotonic": lambda: clock() + 600 * reached.exists(), "sleep": runner.time.sleep})
     monkeypatch.setattr(runner, "time", fake)
     monkeypatch.setattr(runner, "files_of", lambda _: [str(file)])
-    (outcome,) = run([DEFAULT], 10)
+    (outcome,) = run([Group(DEFAULT.name, 1, DEFAULT.share)], 10)
     assert outcome.state == FAILED
     assert outcome.why.endswith("::test_fails; then stopped")
     assert "test_two.py:2: assert False" in outcome.causes
