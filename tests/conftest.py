@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tomllib
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -130,6 +131,15 @@ def make(stack: Stack, tmp_path: Path, no_jobs_left: None) -> Callable[..., Runn
         return Running(pipeline, file, stack)
 
     return build
+
+
+@pytest.fixture
+def simulate(tmp_path: Path) -> Iterator[Callable[..., Running]]:
+    """Like ``make``, but for one pipeline in a simulated world, which lasts until the test ends."""
+    from tests.simulation.pipelines import simulated  # it imports PyFlink, which takes a second
+
+    with ExitStack() as worlds:
+        yield lambda toml, partitions=1: worlds.enter_context(simulated(tmp_path, toml, partitions))
 
 
 @pytest.fixture(scope="session")

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-import time
 from collections import Counter
 from typing import Any
 
+from surecount import clock
 from surecount.engine.times import to_rfc3339
 from surecount.waiting import wait_until
 from tests.support.pipelines import Running
@@ -16,7 +16,7 @@ WAIT_S = 180
 
 
 def day(ago: int) -> int:
-    return (time.time_ns() // 1_000_000 // DAY - ago) * DAY
+    return (clock.now_ms() // DAY - ago) * DAY
 
 
 def outputs(run: Running, *topics: str) -> list[dict[str, Any]]:

@@ -1,0 +1,62 @@
+"""Pipelines in a simulated world, for which the helpers of ``tests.support.pipelines`` work as on a real stack."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from surecount import config
+from surecount.kafka import clients, topics
+from tests.simulation import commands
+from tests.simulation.flink import Cluster
+from tests.simulation.world import World
+from tests.support.pipelines import Running
+
+
+@dataclass(frozen=True)
+class Simulated(Running):
+    """A pipeline named ``shop``, with its world and its cluster."""
+
+    world: World
+    cluster: Cluster
+
+    def attempt(self, command: str, *arguments: object, **options: Any) -> commands.Done:
+        """Run a command for the pipeline, with the options of :func:`commands.run`."""
+        return commands.run(self.world, self.cluster, *command.split(), self.file.name, *arguments, **options)
+
+    def command(self, command: str, *arguments: object, expect: int = 0) -> str:
+        """Run a command for the pipeline, check its exit code, and return its output."""
+        done = self.attempt(command, *arguments)
+        assert done.code == expect, f"{command}: {done.out}{done.err}"
+        return done.out + done.err
+
+    def produce(self, topic: str, value: bytes | str, **options: Any) -> None:
+        """Write a record to partition 0."""
+        producer = clients.producer(clients.properties(self.pipeline.kafka))
+        producer.produce(topic, value, partition=0, **options)
+        assert producer.flush() == 0
+
+    def delete_before(self, topic: str, offset: int) -> None:
+        """Delete the first records of partition 0."""
+        self.world.kafka.log(topic, 0).delete_before(offset)
+
+
+@contextmanager
+def simulated(folder: Path, toml: str, partitions: int = 1) -> Iterator[Simulated]:
+    """Make a world, and in it a pipeline and its topics as the fixture ``make`` does."""
+    path = [*sys.path]
+    with World(1, folder) as world, Cluster(world) as cluster:
+        file = folder / "shop.toml"
+        head = f'name = "shop"\n[kafka]\nbootstrap_servers = "{cluster.bootstrap_servers}"\n'
+        file.write_text(head + toml.replace("NAME", "shop"))
+        pipeline = config.load(file)
+        topics.ensure_source(pipeline, partitions)
+        topics.ensure_outputs(pipeline)
+        try:
+            yield Simulated(pipeline, file, cluster.installation.stack, world, cluster)
+        finally:
+            sys.path[:] = path  # commands add the folder, for the user's modules
