@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from surecount import __version__
+from surecount.flink.job_jars import SURECOUNT_JAR
 from surecount.local import processes
 from surecount.local.layout import PROJECT
 from tests.support.venvs import Venv, commit_checkout, run
@@ -30,30 +31,36 @@ def from_git(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Venv
     """Has only the dependencies that surecount declares."""
     venv = Venv(tmp_path_factory.mktemp("git"))
     venv.install(f"git+file://{repository}")
+    venv.link_dependencies()
     return venv
 
 
 @pytest.fixture(scope="module")
-def installed(repository: Path, from_git: Venv, tmp_path_factory: pytest.TempPathFactory) -> Venv:
+def installed(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Venv:
     """Has the wheel of `make dist`, which is built from the sdist."""
     root = tmp_path_factory.mktemp("wheel")
     run("git", "clone", repository, "clone", cwd=root)
     run(sys.executable, "-m", "build", "--no-isolation", "--outdir", "dist", "clone", cwd=root)
     shutil.rmtree(root / "clone")
     venv = Venv(root)
-    venv.install("--no-deps", *root.glob("dist/*.whl"))
-    venv.borrow_dependencies(from_git)
+    venv.install(*root.glob("dist/*.whl"))
+    venv.link_dependencies()
     return venv
 
 
 def test_a_git_url_and_the_sdist_give_the_same_files(from_git: Venv, installed: Venv) -> None:
-    assert from_git.files() == installed.files()
+    """So what runs in one of them runs in the other."""
+    ours, theirs = from_git.files(), installed.files()
+    assert ours.keys() == theirs.keys()
+    # The script names its venv, and the jar has the time of its build.
+    differing = {Path(name).name for name in ours if ours[name] != theirs[name]}
+    assert differing <= {"surecount", SURECOUNT_JAR}
 
 
 def test_an_editable_install_of_a_clone_has_the_jars(repository: Path, from_git: Venv, tmp_path: Path) -> None:
     run("git", "clone", repository, "clone", cwd=tmp_path)
     venv, clone = Venv(tmp_path), tmp_path / "clone"
-    venv.install("--no-deps", "--editable", clone)
+    venv.install("--editable", clone)
     check = "from surecount.local import prerequisites as p; p.check_prerequisites(); print(p.FLINK_JARS)"
     assert run(tmp_path / "venv" / "bin" / "python", "-c", check, cwd=venv.folder) == f"{clone}/java/target/flink\n"
     built = {f"surecount/bundle/{jar.parent.name}/{jar.name}" for jar in clone.glob("java/target/*/*.jar")}
@@ -75,13 +82,11 @@ def test_the_page_of_a_view_is_complete(installed: Venv) -> None:
     }
 
 
-@pytest.mark.parametrize("way", ["from_git", "installed"])
-def test_the_demo_balances(way: str, request: pytest.FixtureRequest) -> None:
-    venv: Venv = request.getfixturevalue(way)
-    output = venv.surecount("demo", "--seconds", "20")
+def test_the_demo_balances(from_git: Venv) -> None:
+    output = from_git.surecount("demo", "--seconds", "20")
     assert "kill -9" in output
     assert "books balance: " in output
-    assert list(venv.folder.iterdir()) == []
+    assert list(from_git.folder.iterdir()) == []
 
 
 def test_the_readmes_commands_and_an_upgrade_to_another_version(installed: Venv) -> None:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 import sys
+from collections.abc import Iterator
+from importlib import metadata
 from pathlib import Path
+
+from packaging.requirements import Requirement
 
 from surecount.local.layout import PROJECT
 from tests.support.environment import LESS_CPU
@@ -33,31 +36,50 @@ def commit_checkout(repository: Path) -> None:
     run(*git, f"--work-tree={PROJECT}", "commit", "--no-verify", "--message=checkout", cwd=PROJECT)
 
 
+def _dependencies(distribution: metadata.Distribution) -> Iterator[metadata.Distribution]:
+    """Yield the packages of this Python that a distribution requires, directly or not. Their versions have to fit."""
+    waiting, seen = [(distribution, "")], set()
+    while waiting:
+        parent, extra = waiting.pop()
+        for requirement in map(Requirement, parent.requires or ()):
+            if requirement.marker and not requirement.marker.evaluate({"extra": extra}):
+                continue
+            package = metadata.distribution(requirement.name)
+            assert requirement.specifier.contains(package.version, prereleases=True), (requirement, package.version)
+            for wanted in {"", *requirement.extras}:
+                if (package.name, wanted) not in seen:
+                    seen.add((package.name, wanted))
+                    waiting.append((package, wanted))
+                    yield package
+
+
 class Venv:
     """A new venv in ``root``. Its commands run in the empty ``folder``."""
 
     def __init__(self, root: Path) -> None:
-        self._root, self._venv, self.folder = root, root / "venv", root / "empty"
+        self._venv, self.folder = root / "venv", root / "empty"
         self.folder.mkdir()
         run(sys.executable, "-m", "venv", "--without-pip", self._venv, cwd=root)
         [self.packages] = self._venv.glob("lib/python*/site-packages")
 
     def install(self, *arguments: str | Path) -> None:
-        """Run ``pip install``. Dependencies get their locked versions, so a new release of one fails no test."""
-        pins = self._root / "pins.txt"
-        locked = (PROJECT / "requirements.lock").read_text(encoding="utf-8")
-        pins.write_text("\n".join(re.findall(r"^\S+==\S+", locked, re.MULTILINE)), encoding="utf-8")
+        """Run ``pip install``, without dependencies."""
         pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", self._venv / "bin" / "python")
-        run(*pip, "install", "--quiet", "--no-compile", "--constraint", pins, *arguments, cwd=self.folder)
+        run(*pip, "install", "--quiet", "--no-compile", "--no-deps", *arguments, cwd=self.folder)
 
-    def borrow_dependencies(self, other: Venv) -> None:
-        """Use the packages of another venv, after this one's. Installing Flink again would take a minute."""
-        (self.packages / "borrowed.pth").write_text(str(other.packages), encoding="utf-8")
+    def link_dependencies(self) -> None:
+        """Link what the installed surecount declares, from the locked packages. Installing them takes a minute."""
+        [ours] = metadata.distributions(name="surecount", path=[str(self.packages)])
+        for package in _dependencies(ours):
+            for name in {file.parts[0] for file in package.files} - {"..", "__pycache__"}:
+                if not (link := self.packages / name).is_symlink():  # packages share namespaces
+                    link.symlink_to(package.locate_file(name))
 
-    def files(self) -> set[str]:
-        """The files that pip has installed for surecount, without its metadata."""
+    def files(self) -> dict[str, str]:
+        """The digests of the files that pip has installed for surecount, by name, without its metadata."""
         [record] = self.packages.glob("surecount-*.dist-info/RECORD")
-        return {name for line in record.read_text().splitlines() if "dist-info" not in (name := line.split(",")[0])}
+        rows = (line.split(",") for line in record.read_text().splitlines())
+        return {name: digest for name, digest, _ in rows if "dist-info" not in name}
 
     def surecount(self, *arguments: str, expect: int = 0) -> str:
         """Run a command, check its exit code, and return its output."""
