@@ -1,6 +1,7 @@
-"""A password never appears in logs, files, command lines, web pages or output of commands.
+"""Logins with a password, a certificate and tokens. No secret is in logs, files, command lines, pages or output.
 
 As on separate machines, Flink's processes and commands read the password from different folders. All log at DEBUG.
+Tokens come from a real token server, and a real broker validates them.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import secrets
 import subprocess
 import sys
 import threading
+import time
 import tomllib
 import zipfile
 from collections.abc import Iterator
@@ -36,19 +38,25 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
+from surecount import config
 from surecount.config import Kafka, Security
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.transactions import ask
-from surecount.kafka import clients
-from surecount.kafka.admin import Admin
+from surecount.kafka import clients, consumer_groups, topics
+from surecount.kafka.admin import Admin, NoBrokerError
+from surecount.kafka.refusals import RefusedError
 from surecount.local import secure
 from surecount.local.layout import Layout
 from surecount.local.spec import load_stack
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.support.pipelines import PIPELINE, running_stack
+from tests.support import oauth
+from tests.support.commands import run_for
+from tests.support.oauth import TokenServer
+from tests.support.pipelines import PIPELINE, Running, running_stack, send
 
+LIFETIME_S = 20
 MARK = f"mark{secrets.token_hex(8)}"
 # Contains characters with a special meaning in JAAS, SQL, JSON, shells or Kafka.
 PASSWORD = f"a\\\"'${{env:HOME}}${{surecount:x}} ,;=%ü€😀\t{MARK} "
@@ -108,15 +116,30 @@ def folders(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 
 @pytest.fixture(scope="module")
+def tokens(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TokenServer]:
+    with oauth.token_server(tmp_path_factory.mktemp("token-server"), LIFETIME_S) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
 def stack(
-    tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest, folders: dict[str, Path]
+    tmp_path_factory: pytest.TempPathFactory,
+    request: pytest.FixtureRequest,
+    folders: dict[str, Path],
+    tokens: TokenServer,
 ) -> Iterator[Stack]:
-    """A secured stack with ZooKeeper, in which Flink stores job graphs. Flink logs at DEBUG."""
+    """A secured stack with ZooKeeper, in which Flink stores job graphs. Its broker also takes tokens and PLAIN."""
+    plain = {
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER,PLAIN",
+        "listener.name.clients.plain.sasl.jaas.config": (
+            'org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="plain";'
+        ),
+    }
     stack = Stack(tmp_path_factory.mktemp("secrets"), is_owned=True)
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, oauth.brokers(tokens, plain) as settings:
         patch.setenv("SHOP_SECRETS", str(folders["flink"]))
         patch.setenv("ROOT_LOG_LEVEL", "DEBUG")
-        with running_stack(stack, request, ha=True, secure=True):
+        with running_stack(stack, request, settings, ha=True, secure=True):
             yield stack
 
 
@@ -271,6 +294,7 @@ def test_no_file_output_process_or_rest_answer_contains_the_password(
         assert any(re.search(pattern, name) and text in content for name, content in written.items()), pattern
     assert any("org.apache.flink.client" in arguments for arguments in processes.seen)
     assert b"security.password_file" in answers[f"failed/jobs/{failed}/exceptions"]
+    flink.cancel(failed)
 
 
 def test_python_and_java_clients_log_in_with_a_certificate(stack: Stack) -> None:
@@ -291,3 +315,86 @@ def test_python_and_java_clients_log_in_with_a_certificate(stack: Stack) -> None
         Admin(without_certificate).metadata()
     with pytest.raises(SurecountError):
         ask(without_certificate, stack.flink_env())
+
+
+def test_an_error_names_why_there_is_no_login(stack: Stack, tokens: TokenServer, tmp_path: Path) -> None:
+    (tmp_path / "wrong").write_text("wrong")
+    wrong = tokens.client(stack, oauth.USER, client_secret_file=str(tmp_path / "wrong"))
+    refusal = r"the token server at \S+ refuses the client surecount: HTTP 401 \(invalid_client\)"
+    with pytest.raises(RefusedError, match=refusal):
+        Admin(wrong).metadata()
+    with pytest.raises(SurecountError, match=refusal):
+        ask(wrong, stack.flink_env())
+    with pytest.raises(RefusedError, match=r"the token server at \S+ is not trusted"):
+        Admin(tokens.client(stack, oauth.USER, token_ca_file=None)).metadata()
+    with pytest.raises(RefusedError, match=r"refuses the login of User:surecount: .*invalid_token"):
+        Admin(tokens.client(stack, oauth.USER, scope="another")).metadata()
+    with tokens.down(), pytest.raises(NoBrokerError, match=r"the token server at \S+ does not answer: Connection ref"):
+        Admin(tokens.client(stack, oauth.USER)).metadata()
+
+
+def _wait_for_offset(run: Running, offset: int) -> None:
+    partition = (run.job.inputs[0], 0)
+
+    def committed() -> int | None:
+        return consumer_groups.committed(run.pipeline.kafka, run.job.group_id, [partition]).get(partition)
+
+    wait_until(lambda: committed() == offset, 240, f"a checkpoint at offset {offset}", poll_s=1, seen=committed)
+
+
+def _expiry_s(token: str) -> int:
+    return int(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["exp"])
+
+
+def test_a_job_outlives_its_tokens_and_an_outage_of_the_server_and_shows_no_secret(
+    stack: Stack, tokens: TokenServer, tmp_path: Path
+) -> None:
+    file, tables = tmp_path / "tokens.toml", PIPELINE.replace("NAME", "tokens")
+    file.write_text(f'name = "tokens"\n{oauth.toml(tokens.client(stack, oauth.USER))}{tables}')
+    run = Running(config.load(file), file, stack)
+    admin = tokens.client(stack, oauth.ADMIN).model_dump()
+    as_admin = config.parse({"name": "tokens", "kafka": admin, **tomllib.loads(tables)}, "admin")
+    topics.ensure_source(as_admin, 1)
+    topics.ensure_outputs(as_admin)
+    oauth.grant(stack, run.pipeline)
+    kept = Admin(run.pipeline.kafka)
+
+    printed = [run_for(run, "submit")]
+    [job] = [job.id for job in run.flink.jobs() if job.name == run.job.name]
+    send(run, 10, int(time.time() * 1000))
+    _wait_for_offset(run, 10)
+    expired_s = max(map(_expiry_s, tokens.issued))
+    wait_until(lambda: time.time() > expired_s, 2 * LIFETIME_S, "all tokens to expire")
+    send(run, 10, int(time.time() * 1000))
+    _wait_for_offset(run, 20)
+    assert run.failures(job) == []
+    assert "tokens.in" in kept.metadata().topics  # nobody has polled this client
+
+    with tokens.down():
+        cause = f"the token server at {tokens.url} does not answer"
+
+        def causes() -> str:
+            return " ".join(failure.cause for failure in run.flink.failures(job, 16))
+
+        wait_until(lambda: cause in causes(), 240, "the job to fail without a token", seen=causes)
+    wait_until(lambda: run.flink.state(job) == "RUNNING", 240, "the job to run again")
+    send(run, 10, int(time.time() * 1000))
+    _wait_for_offset(run, 30)
+    pages = rest_answers(run.flink.url, job)
+    printed += [run_for(run, "stop"), run_for(run, "audit")]
+
+    places = {**dict(read_files(stack.directory)), **pages, "commands": "".join(printed).encode()}
+    basic = base64.b64encode(f"{oauth.USER}:{tokens.secret}".encode())
+    # The end of a JWT is its signature.
+    needles = [tokens.secret.encode(), basic, *(token[-40:].encode() for token in tokens.issued)]
+    assert [name for name, content in places.items() if any(needle in content for needle in needles)] == []
+    assert any(b"Successfully authenticated as surecount" in content for content in places.values())
+    assert any(name.startswith("savepoints/") and b"client_secret_file" in places[name] for name in places)
+
+
+def test_java_clients_log_in_with_plain_and_scram(stack: Stack, tmp_path: Path) -> None:
+    (tmp_path / "password").write_text("plain")
+    plain = stack.kafka_as_admin.model_dump()
+    plain["security"] |= {"mechanism": "PLAIN", "password_file": str(tmp_path / "password")}
+    for kafka in (Kafka.model_validate(plain), stack.kafka_as_admin):
+        assert ask(kafka, stack.flink_env() | {"ROOT_LOG_LEVEL": "INFO"}).features

@@ -7,7 +7,6 @@ import os
 import signal
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -41,6 +40,7 @@ from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
 from tests.support.pipelines import read_committed, running_stack
+from tests.support.terminal import refusal
 
 PIPELINE = """
 name = "shop"
@@ -233,7 +233,7 @@ def test_status_reports_a_changed_password_and_a_revoked_right(stack: Stack, fol
     ],
 )
 def test_every_command_reports_a_failed_login(
-    stack: Stack, folder: Path, setting: str, value: str, message: str
+    stack: Stack, folder: Path, setting: str, value: str, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     security = stack.kafka.security
     assert security is not None
@@ -257,10 +257,10 @@ def test_every_command_reports_a_failed_login(
         ("send", "wrong.toml", "one.jsonl"),
         ("backup", "wrong.toml", "backup"),
     ]
-    with ThreadPoolExecutor(3) as pool:
-        outcomes = [(command, pool.submit(run_command, folder, *command, expect=2)) for command in commands]
-    for command, outcome in outcomes:
-        assert message in outcome.result().replace("\n", " "), command
+    assert message in run_command(folder, *commands[0], expect=2).replace("\n", " ")
+    monkeypatch.chdir(folder)
+    for command in commands[1:]:
+        assert message in refusal(*command).replace("\n", " "), command
 
 
 @pytest.fixture(scope="module")
