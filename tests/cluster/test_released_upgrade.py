@@ -4,11 +4,17 @@ from __future__ import annotations
 
 import shutil
 from collections import Counter
+from collections.abc import Iterator
 from decimal import Decimal
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from surecount.config import View
+from surecount.view.answers import Answers
+from surecount.view.layout import VERSION
+from surecount.view.queries import parse
 from tests.released import fields
 from tests.released.checkout import PRESENT, extracted, has_commit
 from tests.released.events import (
@@ -31,28 +37,54 @@ from tests.released.events import (
 from tests.released.scenario import PERIOD, Shop, run_release
 from tests.savepoints.records import T0
 from tests.support.pipelines import KEPT_LOGS
+from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800), needs_postgres]
+
+
+@pytest.fixture
+def postgres(monkeypatch: pytest.MonkeyPatch) -> Iterator[Postgres]:
+    """The view's second database. The first one is SQLite."""
+    monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
+    with running_postgres() as server:
+        yield server
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=str)
-def test_ingest_spool_view_and_audit_of_the_release_continue(scenario: Scenario, tmp_path: Path) -> None:
+def test_ingest_spool_view_and_audit_of_the_release_continue(
+    scenario: Scenario, postgres: Postgres, tmp_path: Path
+) -> None:
     if not has_commit(commit := scenario.release.commit):
         pytest.skip(f"the clone lacks {commit}: run `git fetch --unshallow`")
     release = extracted(commit, tmp_path)
     release.build_jars()
     folder = tmp_path / "shop"
     folder.mkdir()
-    shop = Shop(folder, PRESENT, scenario)
+    alternate = f'[view.alternate]\nstore = "{postgres.url}"\npassword_env = "VIEW_PASSWORD"\n'
+    shop = Shop(folder, PRESENT, scenario, alternate)
     try:
-        run_release(Shop(folder, release, scenario))
+        run_release(Shop(folder, release, scenario, alternate), wait_for_postgres)
+        assert postgres.rows("SELECT version FROM shop._view") < [(VERSION,)]
         continue_and_check(shop)
+        assert postgres.rows("SELECT version FROM shop._view") == [(VERSION,)]
     except BaseException:
         if shop.stack.logs_dir.exists():
             shutil.copytree(shop.stack.logs_dir, KEPT_LOGS / "released", dirs_exist_ok=True)
         raise
     finally:
         shop.stack.down(purge=True)
+
+
+def wait_for_postgres(shop: Shop) -> None:
+    """Wait until the present code reads the same windows from both databases, whichever version has written them."""
+    pipeline = shop.pipeline
+    views = [View(store=f"sqlite:///{shop.folder}/shop.db"), View(**pipeline.view.alternate.model_dump())]
+    in_sqlite, in_postgres = (Answers(pipeline.model_copy(update={"view": view})) for view in views)
+
+    def windows(answers: Answers) -> list[Any]:
+        return [answers.ask(parse(pipeline, name)).rows for name in pipeline.spec().by_name]
+
+    shop.wait(lambda: windows(in_postgres) == windows(in_sqlite), "the same windows in PostgreSQL and SQLite")
 
 
 def continue_and_check(shop: Shop) -> None:
@@ -87,12 +119,13 @@ def continue_and_check(shop: Shop) -> None:
             continue_the_journal(shop)
         on_time, events = len(events) - 1 - len(LATE_AFTER), scenario.counted(events)
         shop.wait_for_readers(3 * scenario.rows, len(events))
+        wait_for_postgres(shop)
         shop.inspect()
         rows = shop.rows()
 
     audit = shop.printed["audit"]
     assert audit["balanced"], audit
-    [_view], [_spool] = audit["views"], audit["spools"]
+    [_sqlite, _postgres], [_spool] = audit["views"], audit["spools"]
     accounts = {(books["results"], books["corrections"], books["open"]) for books in audit["books"]}
     assert accounts == {(on_time, len(events) - on_time, len(CLOSING))}
     assert (shop.audited.windows, shop.audited.differences, shop.audited.unjudged) == (3 * scenario.rows, 0, 0)

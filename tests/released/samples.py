@@ -51,6 +51,7 @@ def run_and_keep(shop: Shop, target: Path) -> None:
 
 def _keep_of_cluster(shop: Shop, target: Path) -> None:
     pipeline = shop.pipeline
+    shop.inspect()
     copy_checkpoints(shop, target / "checkpoints")
     for name in ("stack.json", "state.json"):
         shutil.copy(shop.stack.directory / name, target)

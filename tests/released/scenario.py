@@ -44,10 +44,13 @@ _UP = ("up", "--kafka-port", 0, "--flink-port", 0, "--set", "execution.checkpoin
 
 
 class Shop:
-    """The folder of a user, with a stack, and a ``version`` of surecount. ``printed`` has JSON outputs by command."""
+    """The folder of a user, with a stack, and a ``version`` of surecount. ``printed`` has JSON outputs by command.
 
-    def __init__(self, folder: Path, version: Checkout, scenario: Scenario) -> None:
-        self.folder, self.version, self.scenario = folder, version, scenario
+    ``more_settings`` is appended to the pipeline file.
+    """
+
+    def __init__(self, folder: Path, version: Checkout, scenario: Scenario, more_settings: str = "") -> None:
+        self.folder, self.version, self.scenario, self._more_settings = folder, version, scenario, more_settings
         self.stack = Stack(folder / ".surecount")
         self.printed: dict[str, Any] = {}
         self._urls: dict[str, str] = {}
@@ -64,7 +67,8 @@ class Shop:
     def up(self) -> None:
         """Start the stack. Its ports are free ones, so the pipeline file gets the new address."""
         self.version.run(self.folder, *_UP)
-        self.scenario.write_pipeline(self.folder, self.stack.bootstrap_servers)
+        file = self.scenario.write_pipeline(self.folder, self.stack.bootstrap_servers)
+        file.write_text(file.read_text() + self._more_settings)
 
     def ask(self, command: str, *arguments: object, codes: tuple[int, ...] = (0,)) -> Any:
         """Run a command with ``--json``, and keep what it prints."""
@@ -185,8 +189,7 @@ def run_release(shop: Shop, before_stop: Callable[[Shop], None] = lambda _: None
             if scenario.amends:
                 _amend(shop)
                 shop.wait_for_readers(scenario.rows, len(scenario.counted(CLOSED)))
-            shop.inspect()
-            assert shop.printed["audit"]["balanced"], shop.printed["audit"]
+            assert shop.ask("audit", FILE, "--view", codes=(0, 1))["balanced"], shop.printed["audit"]
             before_stop(shop)
             shop.ask("stop", FILE)
             shop.ask("backup", FILE, "backup")
