@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+import re
 import shutil
 import subprocess
 import threading
@@ -10,11 +12,13 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from playwright.sync_api import Browser, Page, Request
 
 from surecount.local.layout import PROJECT
+from tests.support import seeds
 from tests.support.chromium import PHONE, SCREEN, TIMEOUT_MS, cut_off, is_light, running_chromium
 from tests.support.installed import needs_chromium
 from tests.support.pipelines import KEPT_LOGS
@@ -24,6 +28,12 @@ pytestmark = [needs_chromium, pytest.mark.long]
 SCREENSHOTS = ("", "doctor/", "audit/", "concepts/event-time/")
 """Pages whose screenshots are kept in test-logs/docs-site."""
 
+WIDE = (".", "doctor", "reference/settings", "results")
+"""Pages with wide tables and pictures, which are in each sample."""
+
+_EMBEDDED = re.compile(
+    r"""<(?:link(?=[^>]*rel="(?:stylesheet|icon|preload|preconnect)")[^>]* href|\w+[^>]* src)="([^"]+)"""
+)
 _NOT_LOADED = "() => [...document.images].filter(one => !one.complete || !one.naturalWidth).map(one => one.src)"
 
 
@@ -62,9 +72,26 @@ def browser() -> Iterator[Browser]:
         yield browser
 
 
-def test_each_page_loads_completely_and_fits_phones_and_screens(browser: Browser, site: Path, address: str) -> None:
+def test_each_page_embeds_only_files_of_the_site(site: Path) -> None:
+    embedded = {
+        (page, address)
+        for page in site.rglob("index.html")
+        for address in _EMBEDDED.findall(page.read_text(encoding="utf-8"))
+        if not address.startswith("data:")
+    }
+    assert {".css", ".js", ".png", ".svg"} <= {Path(address).suffix for _, address in embedded}
+    assert [(page, address) for page, address in embedded if not (page.parent / urlsplit(address).path).is_file()] == []
+    assert [(page, address) for page, address in embedded if urlsplit(address).netloc] == []
+
+
+@pytest.mark.parametrize("sample", [6, pytest.param(None, marks=pytest.mark.soak, id="all")])
+def test_pages_load_completely_and_fit_phones_and_screens(
+    browser: Browser, site: Path, address: str, sample: int | None
+) -> None:
     names = sorted(file.parent.relative_to(site).as_posix() for file in site.rglob("index.html"))
-    assert {"doctor", "reference/settings"} <= {*names}
+    assert {*WIDE} <= {*names}
+    if sample:
+        names = sorted({*WIDE, *random.Random(seeds.of_commit()).sample(names, sample)})
     with browser.new_context() as context:
         context.set_default_timeout(TIMEOUT_MS)
         faults = {}
