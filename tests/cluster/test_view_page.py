@@ -36,7 +36,7 @@ from tests.support.chromium import PHONE, SCREEN, cut_off, is_light, running_chr
 from tests.support.filled_view import fill, get, result, served, shop
 from tests.support.installed import needs_chromium
 from tests.support.measured_view import encoded, event, output
-from tests.support.pipelines import KEPT_LOGS, keep_forever, read_committed, running_stack
+from tests.support.pipelines import KEPT_LOGS, keep_forever, read_committed
 from tests.support.rejects import reject
 
 pytestmark = needs_chromium
@@ -172,13 +172,6 @@ def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser:
         ]
         assert cells(page, "Books") == [["per_customer", "3", "-2", "2", "0"]]
         assert section(page, "One key").get_by_role("table").get_by_role("button").count() == 0
-
-
-@pytest.fixture(scope="module")
-def broker(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
-    stack = Stack(tmp_path_factory.mktemp("broker"), is_owned=True)
-    with running_stack(stack, request, flink=False):
-        yield stack
 
 
 def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]) -> Pipeline:

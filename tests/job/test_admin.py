@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+from collections.abc import Iterator
 
 import pytest
 from confluent_kafka import TopicPartition as ClientPartition
@@ -16,27 +16,31 @@ from tests.support.faults import broker_away
 from tests.support.pipelines import running_stack
 
 
-def test_offsets_are_known_after_a_broker_has_restarted(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
+    """Not the shared one, whose restarts would be slow with so many partitions."""
+    running = Stack(tmp_path_factory.mktemp("admin"), is_owned=True)
+    with running_stack(running, request, flink=False):
+        yield running
+
+
+def test_offsets_are_known_after_a_broker_has_restarted(broker: Stack) -> None:
     """Each restart begins a new leader epoch. A client that knows only the old one is refused."""
-    broker = Stack(tmp_path / "broker", is_owned=True)
-    with running_stack(broker, request, flink=False):
-        admin = Admin(Kafka(bootstrap_servers=broker.bootstrap_servers))
-        admin.create([Topic("t", 1, 1, {})])
-        for _ in range(2):
-            assert admin.offsets([ClientPartition("t", 0)], OffsetSpec.latest()) == {("t", 0): 0}
-            with broker_away(broker):
-                pass
+    admin = Admin(Kafka(bootstrap_servers=broker.bootstrap_servers))
+    admin.create([Topic("t", 1, 1, {})])
+    for _ in range(2):
         assert admin.offsets([ClientPartition("t", 0)], OffsetSpec.latest()) == {("t", 0): 0}
+        with broker_away(broker):
+            pass
+    assert admin.offsets([ClientPartition("t", 0)], OffsetSpec.latest()) == {("t", 0): 0}
 
 
 def test_new_partitions_have_offsets_as_soon_as_they_are_created(
-    tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+    broker: Stack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The metadata names their leader at once, but the broker needs seconds to create the files of so many."""
-    broker = Stack(tmp_path / "broker", is_owned=True)
-    with running_stack(broker, request, flink=False):
-        admin = Admin(Kafka(bootstrap_servers=broker.bootstrap_servers))
-        admin.create([Topic("t", 1_000, 1, {})])
-        monkeypatch.setattr("surecount.kafka.admin.wait_until", lambda ask, *_: ask())
-        offsets = admin.offsets([ClientPartition("t", number) for number in range(1_000)], OffsetSpec.latest())
-        assert offsets == {("t", number): 0 for number in range(1_000)}
+    admin = Admin(Kafka(bootstrap_servers=broker.bootstrap_servers))
+    admin.create([Topic("many", 1_000, 1, {})])
+    monkeypatch.setattr("surecount.kafka.admin.wait_until", lambda ask, *_: ask())
+    offsets = admin.offsets([ClientPartition("many", number) for number in range(1_000)], OffsetSpec.latest())
+    assert offsets == {("many", number): 0 for number in range(1_000)}

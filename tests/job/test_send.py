@@ -23,15 +23,16 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.kafka.positioned_producer import OffsetAndMetadata, PositionedProducer
 from surecount.kafka.transactional_producer import Record, TransactionalProducer
+from surecount.local.stack import Stack
 from surecount.send.send import Options, send
 from surecount.waiting import wait_until
 from tests.support.pipelines import Running
 from tests.support.sends import (
-    PIPELINE,
     TIMEOUT_S,
     check_each_once,
     feed,
     lines_of,
+    pipeline_on,
     position,
     raw,
     sending,
@@ -42,8 +43,8 @@ from tests.support.sends import (
 
 
 @pytest.fixture
-def run(make: Callable[..., Running]) -> Running:
-    return make(PIPELINE, partitions=3)
+def run(broker: Stack, tmp_path: Path) -> Running:
+    return pipeline_on(broker, tmp_path)
 
 
 def test_a_send_that_is_killed_three_times_sends_each_line_once(run: Running, tmp_path: Path) -> None:
@@ -297,8 +298,8 @@ def test_a_position_of_version_1_continues_line_by_line(run: Running, tmp_path: 
     check_each_once(run.pipeline, lines)
 
 
-def test_a_missing_topic_is_reported(make: Callable[..., Running], tmp_path: Path) -> None:
-    missing = make(PIPELINE, sources=[])
+def test_a_missing_topic_is_reported(broker: Stack, tmp_path: Path) -> None:
+    missing = pipeline_on(broker, tmp_path, with_topics=False)
     file = tmp_path / "lines.jsonl"
     file.write_bytes(b"a line\n")
     with pytest.raises(SurecountError, match=r"does not exist at .*\n.*--partitions"):

@@ -8,26 +8,22 @@ import signal
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from surecount import config
-from surecount.config import Pipeline
-from surecount.kafka import topics
 from surecount.kafka.admin import Admin
 from surecount.local.stack import Stack
 from surecount.send.send import Options, send
+from tests.support.faults import frozen_broker
 from tests.support.pipelines import Running
 from tests.support.sends import (
-    PIPELINE,
     TIMEOUT_S,
     check_each_once,
     feed,
     lines_of,
+    pipeline_on,
     position,
     read,
     sending,
@@ -37,50 +33,16 @@ from tests.support.sends import (
 )
 
 
-@pytest.fixture(scope="module")
-def own_stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """A stack for the tests below, whose broker may be paused or killed."""
-    running = Stack(tmp_path_factory.mktemp("own"), is_owned=True)
-    running.up(flink=False, kafka_port=0)
-    try:
-        _warm_up(running)
-        yield running
-    finally:
-        running.down(purge=True)
-
-
-def pipeline_on(stack: Stack, name: str, file: Path) -> Pipeline:
-    """Create a pipeline with its file and source topics."""
-    text = PIPELINE.replace("NAME", name)
-    file.write_text(f'name = "{name}"\n[kafka]\nbootstrap_servers = "{stack.bootstrap_servers}"\n{text}')
-    pipeline = config.load(file)
-    topics.ensure_source(pipeline, 3)
-    return pipeline
-
-
-def _warm_up(stack: Stack) -> None:
-    """Send once: a new broker first creates its internal topics, which may exceed the timeout of a test."""
-    file = stack.directory / "warmup.jsonl"
-    file.write_bytes(b"".join(lines_of(range(2))))
-    send(pipeline_on(stack, "warmup", file.with_suffix(".toml")), Options(file))
-
-
 @pytest.fixture
-def isolated(own_stack: Stack, tmp_path: Path, request: pytest.FixtureRequest) -> Running:
-    """A pipeline on that stack."""
-    file = tmp_path / "isolated.toml"
-    return Running(pipeline_on(own_stack, re.sub(r"[^a-z]", "", request.node.name)[:40], file), file, own_stack)
+def isolated(broker: Stack, tmp_path: Path) -> Running:
+    """A pipeline on a broker that answers at once.
 
-
-@contextmanager
-def paused_broker(stack: Stack) -> Iterator[None]:
-    """Pause the broker, so that it does not answer."""
-    broker = stack.processes()["kafka-1"]
-    os.kill(broker, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(broker, signal.SIGCONT)
+    A new broker first creates its internal topics, and a restarted one loads them. That may exceed a test's timeout.
+    """
+    file = tmp_path / "warmup.jsonl"
+    file.write_bytes(b"".join(lines_of(range(2))))
+    send(pipeline_on(broker, tmp_path).pipeline, Options(file))
+    return pipeline_on(broker, tmp_path)
 
 
 def test_standard_input_that_cannot_be_sent_is_saved(isolated: Running, tmp_path: Path) -> None:
@@ -90,7 +52,7 @@ def test_standard_input_that_cannot_be_sent_is_saved(isolated: Running, tmp_path
     with sending(tmp_path, *arguments) as process:
         feed(process, lines[:5])
         wait_until_sent(isolated.pipeline, process, size)
-        with paused_broker(isolated.stack):
+        with frozen_broker(isolated.stack):
             feed(process, lines[5:], last=True)
             code, output = wait_for_end(process)
     assert code == 1, output
@@ -106,7 +68,7 @@ def test_standard_input_that_cannot_be_sent_is_saved(isolated: Running, tmp_path
 
 def test_input_is_saved_if_no_broker_answers_at_the_start(isolated: Running, tmp_path: Path) -> None:
     lines = lines_of(range(10))
-    with paused_broker(isolated.stack), sending(tmp_path, str(isolated.file), "--id", "y") as process:
+    with frozen_broker(isolated.stack), sending(tmp_path, str(isolated.file), "--id", "y") as process:
         feed(process, lines, last=True)
         code, output = wait_for_end(process)
     assert code == 1, output
@@ -141,7 +103,7 @@ def _brokers_seen_after_an_outage(run: Running) -> set[int]:
         return found
 
     with ThreadPoolExecutor(8) as pool:
-        with paused_broker(run.stack):
+        with frozen_broker(run.stack):
             # The brokers are paused, and must miss their session timeout of 6 s: nothing can be observed meanwhile.
             time.sleep(7)
             answers = [pool.submit(brokers) for _ in range(8)]
@@ -154,7 +116,7 @@ def test_a_second_signal_ends_send_at_once(isolated: Running, tmp_path: Path) ->
     with sending(tmp_path, str(isolated.file), "--id", "x", "--give-up-after", "10 min") as process:
         feed(process, lines[:1])
         wait_until_sent(isolated.pipeline, process, 1)
-        with paused_broker(isolated.stack):
+        with frozen_broker(isolated.stack):
             feed(process, lines[1:])
             process.send_signal(signal.SIGINT)
             process.send_signal(signal.SIGTERM)
@@ -170,7 +132,7 @@ def test_the_rest_of_a_file_that_cannot_be_sent_is_saved(isolated: Running, tmp_
     (tmp_path / "lines.jsonl.rest").write_text("precious")
     with sending(tmp_path, str(isolated.file), str(file), "--id", "x", "--give-up-after", "5 s") as process:
         wait_until_sent(isolated.pipeline, process, 1)
-        with paused_broker(isolated.stack):
+        with frozen_broker(isolated.stack):
             code, output = wait_for_end(process)
     assert code == 1, output
     found = re.search(r"sent: the first ([\d,]+) bytes of the input \(([\d,]+) lines\)", output)

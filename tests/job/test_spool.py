@@ -57,22 +57,11 @@ from tests.support.spool_processes import PIPELINE, TIMEOUT_S, Spools
 from tests.support.spools import UnixConnection, append, entry, open_log
 
 
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """A broker that tests may pause or kill."""
-    running = Stack(tmp_path_factory.mktemp("spool"), is_owned=True)
-    running.up(flink=False, kafka_port=0)
-    try:
-        yield running
-    finally:
-        running.down(purge=True)
-
-
 @pytest.fixture
-def spools(stack: Stack, tmp_path: Path, request: pytest.FixtureRequest) -> Spools:
+def spools(broker: Stack, tmp_path: Path, request: pytest.FixtureRequest) -> Spools:
     """A pipeline whose topics exist."""
     name = re.sub(r"[^a-z]", "", request.node.name)[4:44]
-    made = Spools(stack, tmp_path, name)
+    made = Spools(broker, tmp_path, name)
     made.create_topics()
     return made
 
@@ -341,10 +330,10 @@ def test_the_commands(spools: Spools) -> None:
     assert call("export", *where) == ""
 
 
-def test_generated_events_go_through_a_spool_that_is_killed(stack: Stack, tmp_path: Path) -> None:
+def test_generated_events_go_through_a_spool_that_is_killed(broker: Stack, tmp_path: Path) -> None:
     """So does the load of `surecount chaos --spool`."""
     with_field = PIPELINE.replace('"kafka"', '{ field = "ts", unit = "ms" }')
-    spools = Spools(stack, tmp_path, "generated", template=with_field)
+    spools = Spools(broker, tmp_path, "generated", template=with_field)
 
     def accepted() -> int:
         with suppress(SurecountError):  # there is no spool yet
@@ -375,13 +364,13 @@ bootstrap_servers = "127.0.0.1:PORT"
 """
 
 
-def test_events_go_by_another_pathway(stack: Stack, tmp_path: Path) -> None:
+def test_events_go_by_another_pathway(broker: Stack, tmp_path: Path) -> None:
     """Copies are allowed then, because ingest removes them. Nothing is lost."""
     port = pick(set())
     text = PIPELINE.replace('topics = ["NAME.raw", "NAME.other"]', "").replace(
         "[spool]", '[spool]\npathways = ["west", "main"]'
     )
-    spools = Spools(stack, tmp_path, "pathways", PATHWAYS.replace("NAME", "pathways").replace("PORT", str(port)), text)
+    spools = Spools(broker, tmp_path, "pathways", PATHWAYS.replace("NAME", "pathways").replace("PORT", str(port)), text)
     main, west = spools.pipeline.pathways
     topics.ensure_raw(spools.pipeline, main, 2)
     second = Stack(tmp_path / "west", is_owned=True)

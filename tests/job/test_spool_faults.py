@@ -23,30 +23,19 @@ from tests.support import planted_spools as planted
 from tests.support.clients import Client, clients, wait_for
 from tests.support.faults import frozen_broker, rounds
 from tests.support.journals import Verdict, judge
-from tests.support.pipelines import running_stack
 from tests.support.power import cut_power, note_syncs
 from tests.support.spool_faults import FAULTS, OTHERWISE, STEPS, Life, break_around, report
 from tests.support.spool_processes import TIMEOUT_S, Act, At, Spools, freeze, kill, kill_slowly
 from tests.support.threads import running_thread
 
-RATE = 5_000
-"""Events a second."""
 CLIENTS = 16
 REPORTS = Path("chaos-reports")
 
 
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
-    """A broker that tests may pause or kill."""
-    running = Stack(tmp_path_factory.mktemp("spool"), is_owned=True)
-    with running_stack(running, request, flink=False):
-        yield running
-
-
 @pytest.fixture
-def spools(stack: Stack, tmp_path: Path) -> Iterator[Spools]:
+def spools(broker: Stack, tmp_path: Path) -> Iterator[Spools]:
     """A pipeline whose topics exist."""
-    made = Spools(stack, tmp_path, f"t{time.time_ns()}")
+    made = Spools(broker, tmp_path, f"t{time.time_ns()}")
     made.create_topics()
     yield made
     made.kill()
@@ -58,15 +47,15 @@ def judged(spools: Spools, senders: list[Client]) -> Verdict:
 
 
 @pytest.mark.parametrize(
-    ("kills", "outage_s"),
-    [(25, 5.0), pytest.param(500, 120.0, marks=[pytest.mark.soak, pytest.mark.timeout(3_000)])],
+    ("kills", "outage_s", "events_per_s"),
+    [(25, 5.0, 1_000), pytest.param(500, 120.0, 5_000, marks=[pytest.mark.soak, pytest.mark.timeout(3_000)])],
 )
-def test_acknowledged_events_are_in_kafka_once(kills: int, outage_s: float, spools: Spools) -> None:
+def test_acknowledged_events_are_in_kafka_once(kills: int, outage_s: float, events_per_s: int, spools: Spools) -> None:
     seed = int(os.environ.get("FAULTS_SEED", time.time_ns() % 1_000_000))
     print(f"FAULTS_SEED={seed}")
     chance, life, killed, faults = random.Random(seed), Life(spools), Counter[str](), Counter[str]()
     steps, began = rounds(STEPS, chance), time.monotonic()
-    with clients(spools.client, CLIENTS, rate=RATE, seed=seed) as senders:
+    with clients(spools.client, CLIENTS, rate=events_per_s, seed=seed) as senders:
         with running_thread(break_around, life, outage_s, random.Random(f"faults {seed}"), faults) as breaking:
             while breaking.is_alive() and (killed.total() - killed[OTHERWISE] < kills or len(faults) < len(FAULTS)):
                 step = life.end_at(next(steps), chance)

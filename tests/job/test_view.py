@@ -38,22 +38,12 @@ from surecount.view.store import read_progress
 from surecount.view.stores import Filling, members
 from surecount.waiting import wait_until
 from tests.support.commands import COMMAND, run_command
-from tests.support.pipelines import running_stack
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 from tests.support.proxy import Break, Proxy
 from tests.support.results import Job, check_stores, committed, held, pipeline_of, totals
 
 pytestmark = needs_postgres
 _numbers = count()
-
-
-@pytest.fixture(scope="module")
-def broker(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:
-    """Kafka alone: a view needs no Flink."""
-    stack = Stack(tmp_path_factory.mktemp("broker"), is_owned=True)
-    settings = {"transaction.max.timeout.ms": "900000", "log.retention.ms": "-1"}
-    with running_stack(stack, request, flink=False, kafka_settings=settings):
-        yield stack
 
 
 @pytest.fixture(scope="module")
@@ -184,12 +174,12 @@ def test_views_are_killed_and_share_the_work(shop: tuple[Pipeline, Path]) -> Non
     views = [start(), start()]
     try:
         for number in range(8):
-            until = time.monotonic() + chance.uniform(1, 4)
-            while time.monotonic() < until:
-                job.checkpoint(200, commit=chance.random() > 0.2)
-            victim = views.pop(0)
             # Until a process handles signals, SIGTERM ends it with another exit code.
             wait_until(lambda begun=number + 2: log.read_text().count("filling postgresql") >= begun, 60, "the view")
+            for _ in range(chance.randint(4, 12)):
+                job.checkpoint(100, commit=chance.random() > 0.2)
+                time.sleep(chance.uniform(0, 0.4))  # kills come at any moment of a commit
+            victim = views.pop(0)
             victim.send_signal(signal.SIGKILL if number % 4 else signal.SIGTERM)
             assert victim.wait(15) == (-signal.SIGKILL if number % 4 else 128 + signal.SIGTERM)
             views.append(start())

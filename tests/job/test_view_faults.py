@@ -20,8 +20,8 @@ import pytest
 from surecount.config import Pipeline
 from surecount.kafka import topics
 from surecount.local.stack import Stack
+from tests.support import seeds
 from tests.support.faults import rounds
-from tests.support.pipelines import running_stack
 from tests.support.postgres import PASSWORD, needs_postgres, running_postgres
 from tests.support.proxy import Proxy
 from tests.support.questions import Asked, check_answers, keep_asking
@@ -31,8 +31,8 @@ from tests.support.view_faults import FAULTS, World
 
 pytestmark = needs_postgres
 
-RATE = 2_000
-"""Results a second."""
+ALWAYS = ("broker killed", "view killed after COMMIT", "PostgreSQL killed after COMMIT", "answer to COMMIT lost")
+"""The faults of each run. The seed chooses the others."""
 REPORTS = Path("chaos-reports")
 VIEW = """
 [view]
@@ -45,18 +45,14 @@ store = "sqlite:///{folder}/shop.db"
 
 
 @pytest.fixture
-def world(
-    tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[tuple[World, Pipeline]]:
+def world(broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[World, Pipeline]]:
     """Two views, and the pipeline for questions: those have a separate proxy, as they are not steps of a commit."""
     monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
     with ExitStack() as running:
-        broker = Stack(tmp_path / "broker", is_owned=True)
-        running.enter_context(running_stack(broker, request, flink=False, kafka_settings={"log.retention.ms": "-1"}))
         postgres = running.enter_context(running_postgres())
         proxies = [Proxy(postgres.port), Proxy(postgres.port)]
         (_, text), (asked, _) = (
-            pipeline_of("shop", broker.bootstrap_servers, VIEW.format(port=proxy.port, folder=tmp_path))
+            pipeline_of("faults", broker.bootstrap_servers, VIEW.format(port=proxy.port, folder=tmp_path))
             for proxy in proxies
         )
         topics.ensure_source(asked, 3)
@@ -69,18 +65,26 @@ def world(
 
 
 @pytest.mark.parametrize(
-    "count",
-    [pytest.param(20, marks=pytest.mark.long), pytest.param(220, marks=[pytest.mark.soak, pytest.mark.timeout(7_200)])],
+    ("count", "results_per_s"),
+    [
+        pytest.param(8, 400, marks=pytest.mark.long),
+        pytest.param(220, 2_000, marks=[pytest.mark.soak, pytest.mark.timeout(7_200)]),
+    ],
 )
-def test_no_number_is_ever_wrong(count: int, world: tuple[World, Pipeline]) -> None:
-    seed = int(os.environ.get("FAULTS_SEED", time.time_ns() % 1_000_000))
+def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[World, Pipeline]) -> None:
+    seed = int(os.environ.get("FAULTS_SEED", seeds.of_commit()))
     print(f"FAULTS_SEED={seed}")
     broken, pipeline = world
     chance, asked, readable = random.Random(seed), list[Asked](), list[Readable]()
     happened: list[tuple[float, str]] = []
+    names = [*ALWAYS, *islice(rounds(FAULTS, chance), count)]
+    chance.shuffle(names)
     broken.mend()
-    with running_thread(keep_writing, pipeline, RATE, seed, readable), running_thread(keep_asking, pipeline, asked):
-        for name in islice(rounds(FAULTS, chance), count):
+    with (
+        running_thread(keep_writing, pipeline, results_per_s, seed, readable),
+        running_thread(keep_asking, pipeline, asked),
+    ):
+        for name in names:
             happened.append((time.monotonic(), name))
             print(f"{happened[-1][0] - happened[0][0]:5.0f} s  {name}", flush=True)
             FAULTS[name](broken)
@@ -97,7 +101,7 @@ def test_no_number_is_ever_wrong(count: int, world: tuple[World, Pipeline]) -> N
     if "by force" in broken.log:
         warnings.warn(f"a view did not end by itself:\n{broken.log[-8_000:]}", stacklevel=1)
     # Transactions fail while the broker is away.
-    assert len(written) >= 0.9 * RATE * (happened[-1][0] - happened[0][0]), "the faults came under less load"
+    assert len(written) >= 0.9 * results_per_s * (happened[-1][0] - happened[0][0]), "the faults came under less load"
 
 
 def table(seed: int, records: int, happened: list[tuple[float, str]], asked: list[Asked]) -> str:

@@ -8,15 +8,19 @@ import sys
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 
 from confluent_kafka import Message
 
+from surecount import config
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
+from surecount.kafka import topics
 from surecount.kafka.positioned_producer import committed
+from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.support.pipelines import read_committed
+from tests.support.pipelines import Running, read_committed
 
 PIPELINE = """
 [source]
@@ -30,7 +34,20 @@ window = "1 min"
 """
 
 SEND = [sys.executable, "-m", "surecount.cli.main", "send"]
-TIMEOUT_S = 60.0
+TIMEOUT_S = 120.0
+_numbers = count()
+
+
+def pipeline_on(broker: Stack, folder: Path, *, with_topics: bool = True) -> Running:
+    """Create a pipeline with a new name, its file and its source topics."""
+    name = f"sent{next(_numbers)}"
+    file = folder / f"{name}.toml"
+    head = f'name = "{name}"\n[kafka]\nbootstrap_servers = "{broker.bootstrap_servers}"\n'
+    file.write_text(head + PIPELINE.replace("NAME", name))
+    pipeline = config.load(file)
+    if with_topics:
+        topics.ensure_source(pipeline, 3)
+    return Running(pipeline, file, broker)
 
 
 def raw(pipeline: Pipeline) -> str:

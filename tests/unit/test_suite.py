@@ -42,14 +42,14 @@ def test_new_files_and_long_tests_fall_into_the_default_group(tmp_path: Path) ->
     assert files_of(DEFAULT, tmp_path) == ["tests/job/test_ingest.py", "tests/job/test_new.py"]
     assert files_of(GROUPS["jobs"], tmp_path) == ["tests/job/test_ingest.py", "tests/job/test_sources.py"]
     assert group_of("tests/job/test_ingest.py", ["long"]) == DEFAULT
-    assert group_of("tests/job/test_spool.py", ["long"]) == GROUPS["spool"]
+    assert group_of("tests/job/test_spool.py", ["long"]) == GROUPS["send"]
     assert group_of("tests/job/test_spool.py", ["soak"]) is None
 
 
 def test_touched_groups_are_first_and_all_take_turns() -> None:
     changed = ["surecount/spool/log.py", "tests/cluster/test_backup.py", "docs/glossary.md"]
     touched = [group for group in REST if is_touched(group, changed)]
-    assert [group.name for group in touched] == ["spool", "backup", "released"]
+    assert [group.name for group in touched] == ["send", "backup", "released"]
     orders = [in_order(REST, touched, turn) for turn in range(len(REST))]
     assert all(Counter(order) == Counter(REST) for order in orders)
     assert {order[0] for order in orders} == set(touched)
