@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import hashlib
 import io
+import marshal
 import sys
 import zipfile
 from collections.abc import Mapping
+from importlib import machinery, util
 from pathlib import Path
 
 from surecount import released_names, user_modules
@@ -27,6 +29,7 @@ _SHIPPED = (
     *("jobs/*.py", "udfs/*.py", "datastream/*.py"),
     *("engine/**/*.py", "registry/*.py", "config/*.py", "kafka/__init__.py", "kafka/security.py"),
 )
+_CHECKED_BY_HASH = (0b11).to_bytes(4, "little")
 MAX_DATA_BYTES = 64 << 20
 """The limit for ``source.files``. Each run's code is kept in the run ledger, and Flink uploads it with each start."""
 
@@ -79,7 +82,21 @@ def _package(target: Path, theirs: Mapping[str, Path]) -> None:
     tops = {name.partition("/")[0] for name in theirs}
     inits = {f"{top}/__init__.py": b"" for top in released_names.PACKAGES if top in tops}
     # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
-    _write(target, inits | {name: path.read_bytes() for name, path in {**theirs, **_our_files()}.items()})
+    ours = _our_files()
+    files = inits | {name: path.read_bytes() for name, path in {**theirs, **ours}.items()}
+    modules = (name for name in ours if name.endswith(".py"))
+    _write(target, files | dict(_bytecode(name, ours[name], files[name]) for name in modules))
+
+
+def _bytecode(name: str, path: Path, source: bytes) -> tuple[str, bytes]:
+    """The name and content of a module's cache file, without which each worker would compile it at each start.
+
+    Flink changes the times of files, so the cache is of the kind that Python checks by the hash of the source.
+    """
+    code = machinery.SourceFileLoader(name, str(path)).get_code(name)
+    assert code is not None
+    cache = Path(name).parent / "__pycache__" / Path(util.cache_from_source(name)).name
+    return str(cache), util.MAGIC_NUMBER + _CHECKED_BY_HASH + util.source_hash(source) + marshal.dumps(code)
 
 
 def program(folder: Path, kind: JobKind) -> Path:

@@ -138,5 +138,5 @@ print([reason for reason, _ in trial.rejects_of(pipeline, [trial.Sample(b"7", 1)
 
 def test_our_code_is_shipped_as_it_is(tmp_path: Path) -> None:
     package(tmp_path, PROJECT / "shop.toml", "udfs.decode:batchwise")
-    shipped = [path for path in tmp_path.rglob("*") if path.is_file()]
+    shipped = [path for path in tmp_path.rglob("*") if path.is_file() and path.suffix != ".pyc"]
     assert shipped and all(path.read_bytes() == (PROJECT / path.relative_to(tmp_path)).read_bytes() for path in shipped)
