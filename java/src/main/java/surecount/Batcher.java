@@ -89,6 +89,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     /** When the first record batch of the batch arrived, in ms. */
     private transient long since;
 
+    /** When its last one arrived. */
+    private transient long arrivedMs;
+
     private transient boolean isTimed;
 
     /** The watermark that follows the batch, or null. */
@@ -111,7 +114,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         return this;
     }
 
-    /** Lets a batch wait up to {@code ms} while the job catches up: full batches cost least. Returns this object. */
+    /** Lets a batch wait up to {@code ms} while old records keep coming: full ones cost least. Returns this object. */
     public Batcher catchingUp(long ms) {
         catchUpMs = ms;
         return this;
@@ -134,8 +137,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         if (!recordBatches.isEmpty() && (records + count > maxRecords || bytes + counted > maxBytes)) {
             flush(true);
         }
+        arrivedMs = getProcessingTimeService().getCurrentProcessingTime();
         if (recordBatches.isEmpty()) {
-            since = getProcessingTimeService().getCurrentProcessingTime();
+            since = arrivedMs;
             flushAt(since + maxMs);
         }
         recordBatches.add(recordBatch);
@@ -158,10 +162,11 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
                 if (recordBatches.isEmpty()) {
                     return;
                 }
+                long lastChance = Math.min(arrivedMs + maxMs / 2, since + catchUpMs);
                 if (now < since + maxMs) {
                     flushAt(since + maxMs);
-                } else if (now < since + catchUpMs && isBehind(now)) {
-                    flushAt(Math.min(now + maxMs, since + catchUpMs));
+                } else if (now < lastChance && isBehind(now)) {
+                    flushAt(lastChance);
                 } else {
                     flush(false);
                 }

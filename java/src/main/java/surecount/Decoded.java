@@ -242,13 +242,13 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         int entries = from.getInt();
         int recordBatches = from.getInt(from.limit() - Integer.BYTES);
         progress.decoded(recordBatches);
-        if (pace != null) {
-            pace.decoded(recordBatches);
-        }
         if (partitionWatermarks == null) {
             return;
         }
         long nowMs = getProcessingTimeService().getCurrentProcessingTime();
+        if (pace != null && pace.decoded(recordBatches)) {
+            getProcessingTimeService().registerTimer(nowMs + WatermarkPace.QUIET_MS, now -> sendIfLast(ended));
+        }
         for (int i = 0; i < entries; i++) {
             int number = from.getInt();
             String topic = number < 0 ? FoundTopics.name(number) : topics.get(number);
@@ -257,6 +257,14 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             splits.computeIfAbsent(partition, this::split);
         }
         send();
+    }
+
+    /** At the end of a backlog, its results do not wait for the pace. */
+    private void sendIfLast(int ended) {
+        if (batch == ended + 1 && progress.hasDecodedAll()) {
+            pace.decoded(0);
+            send();
+        }
     }
 
     private Split split(TopicPartition partition) {

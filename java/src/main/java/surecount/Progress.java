@@ -111,9 +111,13 @@ final class Progress {
         return ended;
     }
 
+    boolean hasDecodedAll() {
+        return inFlight.isEmpty();
+    }
+
     /** Returns whether the input has no more records, and all are decoded. */
     boolean waitsToEnd() {
-        return isExhausted && inFlight.isEmpty();
+        return isExhausted && hasDecodedAll();
     }
 
     void end() {

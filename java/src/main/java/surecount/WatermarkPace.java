@@ -22,6 +22,8 @@ final class WatermarkPace implements AutoCloseable {
     static final long CATCH_UP_MS = 1_000;
     /** A batch with so many record batches is large. A full record batch has 251 records. */
     static final int LARGE_BATCH = 40;
+    /** A job has caught up if no record has come so long after a batch. */
+    static final long QUIET_MS = 30;
 
     private final ListState<Long> state;
     private final ClosingLimit limit;
@@ -51,9 +53,10 @@ final class WatermarkPace implements AutoCloseable {
         state.update(List.of(limit.lowest()));
     }
 
-    /** Notes the end of a batch. */
-    void decoded(int recordBatches) {
+    /** Notes the end of a batch, and returns whether it was large. */
+    boolean decoded(int recordBatches) {
         isBusy = recordBatches >= LARGE_BATCH;
+        return isBusy;
     }
 
     /** Returns whether any watermark may be sent, also the last. */
