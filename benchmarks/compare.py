@@ -69,7 +69,8 @@ def _compare(session: Session, plan: Plan, case: Case) -> Iterator[Run]:
     warm_up(session, driver, peers, sizes[0])
     for size in sizes:
         for number in range(plan.rounds):
-            for name, peer in list(peers.items()):
+            # Flink's JVM is still getting faster, so going first is a disadvantage.
+            for name, peer in list(peers.items())[:: -1 if number % 2 else 1]:
                 ran = report(f"round {number + 1}", driver.run(name, peer, size))
                 if ran.wrong:
                     del peers[name]
