@@ -10,7 +10,7 @@ import struct
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -84,7 +84,9 @@ class Proxy:
 
     def _serve(self, client: socket.socket) -> None:
         broken: list[Break] = []
-        with suppress(OSError), client, socket.create_connection(("127.0.0.1", self._to)) as server:
+        with suppress(OSError), client, socket.create_connection(("127.0.0.1", self._to)) as server, ExitStack() as end:
+            # Also after a killed client's reset. It wakes the other thread, without which the socket would stay open.
+            end.callback(server.shutdown, socket.SHUT_RDWR)
             port = client.getpeername()[1]
             threading.Thread(target=self._answer, args=(server, client, port, broken), daemon=True).start()
             while data := client.recv(1 << 16):
@@ -97,7 +99,6 @@ class Proxy:
                     server.sendall(data)
                 elif broken[0].how == "cut":
                     break
-            server.shutdown(socket.SHUT_RDWR)  # wakes the other thread, without which it would stay open
         with self._lock:
             self._clients.discard(client)
 
