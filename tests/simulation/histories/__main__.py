@@ -49,13 +49,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     from tests.simulation.histories import plan, running  # after planting
 
     seeds = [seed for some in options.seeds for seed in some] or seeds_of_ci()
-    counts, failed = Counter[str](), []
+    counts, first_seeds, failed = Counter[str](), dict[str, int](), []
     with ProcessPoolExecutor(min(options.processes, len(seeds)), get_context("fork")) as pool:
         outcomes = pool.map(partial(running.simulate, strict=options.strict), map(plan.plan_of, seeds))
         for number, outcome in enumerate(outcomes, 1):
             counts += outcome.counts
+            first_seeds = dict.fromkeys(outcome.counts, outcome.plan.seed) | first_seeds
             if options.tell:
-                print(*outcome.story, sep="\n")
+                print(*outcome.story, f"digest of all that Kafka has: {outcome.digest}", sep="\n")
             if outcome.fault:
                 failed.append(outcome)
                 print(f"seed {outcome.plan.seed}, {outcome.plan.steps[-1:]}: {outcome.detail[-1500:]}", flush=True)
@@ -64,7 +65,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
                     return 1
             elif number % 20 == 0:
                 print(f"{number} of {len(seeds)} histories", flush=True)
-    print(*(f"{number:>8,}  {what}" for what, number in sorted(counts.items())), sep="\n")
+    for what, number in sorted(counts.items()):
+        print(f"{number:>8,}  {what}, first in seed {first_seeds[what]}")
     for outcome in [] if options.whole else [*{one.fault: one for one in failed}.values()][:_SHORTENED]:
         print(f"\nseed {outcome.plan.seed}, shortened:\n{running.shortened(outcome, options.strict)}", flush=True)
     print(f"{len(seeds):,} histories; these failed: {' '.join(str(one.plan.seed) for one in failed) or 'none'}")

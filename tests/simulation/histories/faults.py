@@ -7,11 +7,12 @@ KNOWN = {
     "short_view": "a view that began after Kafka had deleted outputs answers with other numbers, and without a mark",
     "short_explanation": "`explain` exits with 0 for a number of which Kafka has deleted outputs",
     "copy_after_recount": "the copy of an event that only a recount had taken in counts again",
+    "unmarked_past": "a late record gives an added aggregate a row in a window from before it, and it is not partial",
     "unchecked_view": "`audit --view` passes a changed row once Kafka has deleted any result",
 }
 """Faults that are not fixed yet. A history goes on after them, but only where the model shows their cause.
 
-Each has a short plan in tests/simulation/test_known_faults.py, which fails as soon as the fault is gone.
+Each has a short plan in tests/unit/simulation/test_known_faults.py, which fails as soon as the fault is gone.
 """
 
 

@@ -10,12 +10,45 @@ from types import CodeType
 
 @dataclass(frozen=True)
 class Planted:
+    """``right`` is a text that the module has once."""
+
     module: str
     right: str
     wrong: str
 
 
-FAULTS: dict[str, Planted] = {}
+FAULTS = {
+    "ingest_passes_copies": Planted(
+        "surecount.udfs.deduplicate", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old"
+    ),
+    "ingest_ignores_voids": Planted("surecount.udfs.deduplicate", "self._logs[bucket].void(void)", "pass"),
+    "late_batch_loses_open_rows": Planted("surecount.engine.bucket_windows", "if not is_late.all():", "if False:"),
+    "added_aggregate_is_not_partial": Planted(
+        "surecount.engine.bucket_windows", "is_result and start <= state.started", "False and start <= state.started"
+    ),
+    "remainders_are_dropped": Planted("surecount.outputs.totals", "left_out.get(name) if left_out else None", "None"),
+    "oldest_total_wins": Planted(
+        "surecount.outputs.merging", "adjustment.number > self.newest.number", "adjustment.number < self.newest.number"
+    ),
+    "total_ignores_its_cut": Planted("surecount.outputs.merging", "offset >= offsets[partition]", "offset >= 0"),
+    "void_takes_open_windows_as_closed": Planted(
+        "surecount.amend.void_windows", "return end <= self.cut.closed_until", "return True"
+    ),
+    "recount_counts_void_origins": Planted(
+        "surecount.amend.recount", "void_origins=self._journal.void_origins.keys()", "void_origins=()"
+    ),
+    "two_commands_both_write": Planted(
+        "surecount.journal.writing",
+        "len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1",
+        "False",
+    ),
+    "replay_sends_recounted_events": Planted(
+        "surecount.rejects.amended", "if not (journal.recounts or journal.voids):", "if not journal.voids:"
+    ),
+    "view_skips_a_record": Planted(
+        "surecount.view.fill", "offset_of(message) >= position.next_offset", "offset_of(message) > position.next_offset"
+    ),
+}
 
 
 def plant(name: str) -> None:

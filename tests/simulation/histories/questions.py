@@ -16,7 +16,7 @@ from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.model import FIGURES
 from tests.simulation.histories.producer import CUSTOMERS
-from tests.simulation.histories.rows import Row, figure_of, has_marks, wrong_rows
+from tests.simulation.histories.rows import Row, figure_of, has_marks, unmarked_rows, wrong_rows
 from tests.simulation.histories.rules import iso, ms_of
 from tests.support.pipelines import read_committed
 
@@ -47,8 +47,15 @@ class Questions:
         """The rows of the view, and whether all are right."""
         rows = self._desk.ask("query", aggregate, "--all")["rows"]
         self._desk.answers.append(rows)
-        wrong = wrong_rows(self._model, aggregate, rows, 0, self._desk.closed_until(aggregate))
-        return rows, self._judge("wrong row", wrong, aggregate, of_view=True)
+        return rows, self._judge_rows("wrong row", aggregate, rows, 0, self._desk.closed_until(aggregate), of_view=True)
+
+    def _judge_rows(self, kind: str, aggregate: str, rows: list[Row], begin: int, end: int, *, of_view: bool) -> bool:
+        for row in unmarked_rows(self._model, rows, begin, end) if aggregate == "large" else ():
+            if row["late"] == row["count"]:
+                self._desk.known("unmarked_past", row)
+            else:
+                self._judge(kind, [(ms_of(row["start"]), f"it is not partial: {row}")], aggregate, of_view=of_view)
+        return self._judge(kind, wrong_rows(self._model, aggregate, rows, begin, end), aggregate, of_view=of_view)
 
     def query(self, random: Random) -> None:
         self._desk.fill_view()
@@ -76,7 +83,7 @@ class Questions:
             answer = self._desk.ask("query", aggregate, "--period", name, "--all")
             self._periods[name, aggregate] = begin, end, answer
             self._desk.answers.append(rows := answer["rows"])
-            self._judge("wrong bill", wrong_rows(self._model, aggregate, rows, begin, end), aggregate, of_view=of_view)
+            self._judge_rows("wrong bill", aggregate, rows, begin, end, of_view=of_view)
             if self._model.cells(aggregate, begin, end) != self._model.cells(aggregate, begin, end, due=True):
                 self._desk.known("incomplete_bill", f"{aggregate} of {name}")
 

@@ -22,7 +22,7 @@ def has_marks(row: Row) -> bool:
 
 def wrong_rows(model: Model, aggregate: str, rows: Iterable[Row], begin: int, end: int) -> Iterator[tuple[int, str]]:
     """Yield the start of each window whose row is missing, surplus or wrong, and a text."""
-    cells, due = model.cells(aggregate, begin, end), model.cells(aggregate, begin, end, due=True)
+    cells = model.cells(aggregate, begin, end)
     for row in rows:
         start, key = cell = ms_of(row["start"]), (*row["key"].values(),)
         if (events := cells.pop(cell, None)) is None:
@@ -30,11 +30,18 @@ def wrong_rows(model: Model, aggregate: str, rows: Iterable[Row], begin: int, en
             continue
         for problem in _problems(model, aggregate, start, row, events):
             yield start, f"{aggregate} {iso(start)} {key}: {problem}; the row is {row}"
-        lacks = any(event["ts"] < model.added_ms["large"] for event in due.get(cell, ())) if aggregate == "large" else 0
-        if lacks and model.may_be_partial(aggregate, start) and not row.get("partial"):
-            yield start, f"large {iso(start)} {key} began before its aggregate, and is not partial: {row}"
     for (start, key), events in cells.items():
         yield start, f"{aggregate} {iso(start)} {key} has no row for {' '.join(event['id'] for event in events)}"
+
+
+def unmarked_rows(model: Model, rows: Iterable[Row], begin: int, end: int) -> Iterator[Row]:
+    """Yield the rows of the added aggregate that lack events from before it, and are not partial."""
+    due, counted = model.cells("large", begin, end, due=True), model.counted["large"]
+    for row in rows:
+        start, _ = cell = ms_of(row["start"]), (*row["key"].values(),)
+        lacks = any(one["ts"] < model.added_ms["large"] and one["id"] not in counted for one in due.get(cell, ()))
+        if lacks and model.may_be_partial("large", start) and not row.get("partial"):
+            yield row
 
 
 def _problems(model: Model, aggregate: str, start: int, row: Row, events: list[Event]) -> Iterator[str]:

@@ -11,8 +11,8 @@ from tests.simulation.histories.rules import HOUR
 from tests.simulation.histories.stage import Done, Trouble
 from tests.simulation.world import Process, World
 
-_IDLE_MS = 3_000
-"""After so long, partitions without records hold no window open."""
+_IDLE_MS = 8_000
+"""After so long, partitions without records hold no window open, also after a restore."""
 _TRANSACTION_MS = 75_000
 """After so long, Kafka has aborted what a killed command has left open."""
 _A_WHILE_MS = 20_000

@@ -1,0 +1,58 @@
+"""A few histories, and what their runner promises. The group ``histories`` has a hundred more."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from dataclasses import replace
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+
+from tests.simulation.histories import planted
+from tests.simulation.histories.plan import Step, plan_of
+from tests.simulation.histories.shrinking import shortest
+from tests.suite.groups import ROOT
+from tests.support.examples import full_suite_only
+
+
+def histories(*arguments):
+    command = [sys.executable, "-m", "tests.simulation.histories", "--processes", "1", *map(str, arguments)]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+
+@full_suite_only
+def test_histories_pass_and_a_seed_repeats_whatever_ran_before_it():
+    digests = []
+    for seeds in ((101, 102, 103), (103,)):
+        done = histories("--tell", *seeds)
+        assert done.returncode == 0, done.stdout + done.stderr
+        digests += re.findall(r"digest of all that Kafka has: (\w+)", done.stdout)
+    assert len({*digests}) == 3
+    assert digests[2] == digests[3]
+
+
+@full_suite_only
+def test_a_planted_fault_is_found():
+    done = histories("--plant", "view_skips_a_record")
+    assert done.returncode == 1
+    assert re.match(r"seed \d+, ", done.stdout), done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("fault", planted.FAULTS.values(), ids=planted.FAULTS)
+def test_each_fault_can_be_planted(fault):
+    assert Path(find_spec(fault.module).origin).read_text(encoding="utf-8").count(fault.right) == 1
+
+
+def test_a_failing_plan_is_shortened_to_what_it_needs():
+    void, close = Step("void", 1, trouble="killed", at=3), Step("close", 2, trouble="late", at=1)
+    long = plan_of(7)
+    long = replace(long, steps=(*long.steps[:5], void, *long.steps[5:], close), input_days=7, output_days=7)
+
+    def fails(plan):
+        return void in plan.steps and any((step.kind, step.seed) == ("close", 2) for step in plan.steps)
+
+    short = shortest(long, fails)
+    assert short == replace(long, steps=(void, Step("close", 2)), input_days=None, output_days=None)
