@@ -13,7 +13,7 @@ from datetime import datetime
 
 from confluent_kafka import Consumer, TopicPartition
 
-from benchmarks.stage import PARTITIONS, feeding, kafka_only, stage
+from benchmarks.stage import PARTITIONS, Stage, feeding, kafka_only, stage
 from benchmarks.tables import MarkdownTable
 from surecount.audit import Report, audit
 from surecount.cli.console import err, out
@@ -95,7 +95,8 @@ class Outage:
 
 def run(rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: int) -> None:
     """Print gaps, restarts and the audit."""
-    seen = measure(rate, before_s, away_s, after_s, idle_after_s)
+    with stage(slots=4) as on:
+        seen = measure(on, rate, before_s, away_s, after_s, idle_after_s)
     seen.report.print(out)
     table = MarkdownTable(
         "events", "outage s", "gap before", "gap after", "allowed s", "restarts",
@@ -108,7 +109,7 @@ def run(rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: int) 
 
 
 def measure(
-    rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: int, *, until_results: bool = False
+    on: Stage, rate: int, before_s: int, away_s: int, after_s: int, idle_after_s: int, *, until_results: bool = False
 ) -> Outage:
     """Send all events on both pathways. Meanwhile, kill the cluster of the pathway west with ``kill -9``, and restart
     it.
@@ -116,7 +117,7 @@ def measure(
     The allowed gap is ``idle_after_s``, the pipeline's setting, plus 10 s. With ``until_results``, the cluster
     stays down after ``away_s`` until results continue without it.
     """
-    with stage(slots=4) as on, kafka_only(on) as west:
+    with kafka_only(on) as west:
         pipeline, file = on.pipeline("outage", _PIPELINE.format(west=west.bootstrap_servers, idle_after_s=idle_after_s))
         jobs = {job.short_name: on.start(pipeline, file, job) for job in pipeline.jobs}
         start = time.time_ns() // 1_000_000 // _WINDOW_MS * _WINDOW_MS

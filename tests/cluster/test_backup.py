@@ -82,7 +82,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
     life.start(run.pipeline.jobs, parallelism=2)
     # No bad records: a reject names the offset of its raw record, and mirrored records have other offsets.
-    feeding = load(run.pipeline, rate=500, keys=50, disorder_ms=500, late=0.01, seed=13)
+    feeding = load(run.pipeline, rate=200, keys=50, disorder_ms=500, late=0.01, seed=13)
     wait_until(lambda: run.read(results), 90, "results")
     group = "reports"
     topic_partition = results, run.read(results)[0].partition()

@@ -1,15 +1,18 @@
-"""A job that loses a channel to its Python worker fails within seconds, names the cause, and stays exact."""
+"""Channels to Python workers need little direct memory. A job that loses one fails, says why, and stays exact."""
 
 from __future__ import annotations
 
 import json
 import shutil
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from benchmarks import deduplication
+from benchmarks.session import Session
 from surecount.audit import audit
 from surecount.flink.bounded import wait_until_running
 from surecount.local.stack import Stack
@@ -35,17 +38,27 @@ CAUSES = {
 
 @pytest.fixture(scope="module")
 def stack(tmp_path_factory, request):
-    """A stack with 128 MB of direct memory."""
+    """A stack with 64 MB of direct memory besides its network buffers: half of Flink's default."""
     running = Stack(tmp_path_factory.mktemp("stack"), is_owned=True)
     settings = {
         "taskmanager.memory.task.off-heap.size": "0",
-        "taskmanager.memory.framework.off-heap.size": "96 mb",
+        "taskmanager.memory.framework.off-heap.size": "64 mb",
         "taskmanager.memory.network.min": "32 mb",
         "taskmanager.memory.network.max": "32 mb",
         "restart-strategy.exponential-delay.max-backoff": "1 s",
     }
     with running_stack(running, request, slots=2, flink_settings=settings):
         yield running
+
+
+def test_direct_memory_suffices_while_ingest_reads_a_backlog(stack):
+    # run() raises an error if a TaskManager dies, or if an event is missing or doubled. How much memory is used depends
+    # on how much slower Python is than the JVM.
+    with closing(Session(running=stack.directory)) as session:
+        deduplication.run(
+            events=800_000, duplicates=0.1, rounds=1, limit=400, settings={}, batch_records=100_000, alone=True,
+            session=session,
+        )  # fmt: skip
 
 
 def faulty(make, text=FAULTY):

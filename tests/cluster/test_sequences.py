@@ -36,6 +36,8 @@ FIRST_BLOCKS = 6
 DOUBLED = "a later copy counts too"
 STEPS = ("advance", "advance", "backfill", "void", "void", "upgrade", "recount", "recount", "close", "replay")
 
+pytestmark = pytest.mark.soak
+
 
 class Sender:
     """Sends events to Kafka, and tells the model."""

@@ -6,22 +6,28 @@ import re
 import subprocess
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 
+from surecount.errors import SurecountError
 from surecount.flink.code import unzip_code
 from surecount.flink.launch import launch
 from surecount.flink.run_ledger import TakenError
 from surecount.flink.steps import Step
+from surecount.ops.life import Life
 from surecount.waiting import wait_until
 from tests.support.commands import COMMAND, kill_command, run_for
-from tests.support.interleavings import PIPELINE, WINDOW_MS, check_each_result_once, interleave
+from tests.support.interleavings import (
+    KILLED_COMMANDS,
+    PIPELINE,
+    UPGRADE,
+    WINDOW_MS,
+    check_each_result_once,
+    interleave,
+)
 from tests.support.pipelines import Running, life_of, send, wait_for_checkpoint
-
-pytestmark = pytest.mark.long
 
 
 def arguments(run: Running, command: str, *more: str) -> list[str]:
@@ -49,11 +55,12 @@ def submit_again(run: Running, state: str) -> None:
     last = ledger.runs()[-1]
     with TemporaryDirectory() as folder:
         unzip_code(ledger.code(last.code_hash), Path(folder) / "code")
-        with pytest.raises(TakenError, match=f"another command has submitted run 1 of .* is {state}"):
+        with pytest.raises(TakenError, match=f"another command has submitted run {last.number} of .* is {state}"):
             launch(run.pipeline, run.flink, run.stack.flink_env(), run.job, last, Path(folder), moved=False)
 
 
-def test_of_two_simultaneous_starts_only_one_submits_the_job(make: Callable[..., Running]) -> None:
+@pytest.mark.long
+def test_each_run_is_submitted_once_after_simultaneous_and_killed_commands(make: Callable[..., Running]) -> None:
     run = make(PIPELINE, partitions=1)
     at_ms = int(time.time() * 1000) // WINDOW_MS * WINDOW_MS - 20 * WINDOW_MS
     send(run, 100, at_ms, keys=10)
@@ -64,43 +71,37 @@ def test_of_two_simultaneous_starts_only_one_submits_the_job(make: Callable[...,
     wait_for_checkpoint(run, 100)
     submit_again(run, "RUNNING")
 
+    second = check_successors(run)
+
     # After the job is cancelled, no start may write its results a second time.
-    (job,) = run.flink.all_running(f"{run.pipeline.name}.aggregate")
-    run.flink.cancel(job.id)
-    wait_until(lambda: run.flink.state(job.id) == "CANCELED", 60, "the job to end")
+    run.flink.cancel(second)
+    wait_until(lambda: run.flink.state(second) == "CANCELED", 60, "the job to end")
     submit_again(run, "CANCELED")
-    second = run_together(run, ("start",), ("start",))
-    assert sorted(code for code, _ in second) == [0, 1], second
-    assert [one.number for one in life_of(run).ledger(run.job).runs()] == [1, 2]
+    kill_command(run, "client:1", "start")
+    assert "runs as" in run_for(run, "start")
+    assert [one.number for one in life_of(run).ledger(run.job).runs()] == [1, 2, 3]
     check_each_result_once(run, 100, at_ms)
 
 
-@dataclass(frozen=True)
-class Killed:
-    """A command to kill at a step, and the exit code and output when the same command is run again."""
+def check_successors(run: Running) -> str:
+    """The job is stopped only when the next one is built, which its waiting client then submits. Returns its id."""
+    life, first = life_of(run), run.flink.running(run.job.name).id
+    without_java = Life(run.pipeline, run.file, run.flink, run.stack.flink_env() | {"JAVA_HOME": "/nowhere"})
+    with pytest.raises(SurecountError, match=r"cannot be built(?s:.*)/nowhere(?s:.*)aggregate was not stopped"):
+        without_java.rescale([run.job], 2)
+    kill_command(run, Step.STOPPING, "rescale", "--parallelism", "2")  # while the built job waits
+    assert run.flink.state(first) == "RUNNING"
 
-    command: tuple[str, ...]
-    step: str
-    output: str
-    code: int = 0
-
-
-UPGRADE = ("upgrade", "--yes")
-KILLED_COMMANDS = [
-    Killed(("submit",), Step.RECORDING, "aggregate RUNNING after"),
-    Killed(("stop",), Step.STOPPED, "stopped with file:///"),
-    Killed(("start",), "client:1", "runs as"),
-    Killed(("rescale", "--parallelism", "2"), Step.STOPPED, "`surecount start --parallelism 2` starts what", 1),
-    Killed(("start", "--parallelism", "2"), Step.SUBMITTING, "runs as"),
-    Killed(UPGRADE, Step.SUBMITTING, "`surecount start` starts it with the current pipeline file and code", 1),
-    Killed(("start", "--parallelism", "2"), Step.CONFIRMING, "runs already"),
-    Killed(UPGRADE, Step.WATCHING, "stays as it is"),
-    Killed(("rescale", "--parallelism", "1"), "client:1", "runs as"),  # while it builds the next job
-    Killed(("rescale", "--parallelism", "2"), Step.STOPPING, "runs as"),  # while the built job waits
-]
-"""Run in this order on one pipeline. Its file changes before each upgrade."""
+    with life.successor(run.job, 1) as waiting:
+        path = life.stop([run.job])[run.job]
+        second = life.start([run.job], waiting=waiting)[run.job]
+    assert waiting.process.returncode == 0
+    assert {vertex["parallelism"] for vertex in run.flink.vertices(second)} == {1}
+    assert run.flink.checkpoints(second)["latest"]["restored"]["external_path"].endswith(path.rpartition("/")[2])
+    return second
 
 
+@pytest.mark.soak
 def test_a_killed_command_can_be_repeated_or_names_the_next_command(make: Callable[..., Running]) -> None:
     run = make(PIPELINE, partitions=1)
     at_ms = int(time.time() * 1000) // WINDOW_MS * WINDOW_MS - 20 * WINDOW_MS
@@ -119,6 +120,7 @@ def test_a_killed_command_can_be_repeated_or_names_the_next_command(make: Callab
     check_each_result_once(run, 10 * len(KILLED_COMMANDS), at_ms)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", [3, 9])
 def test_no_window_is_lost_or_doubled_by_random_commands_and_kills(make: Callable[..., Running], seed: int) -> None:
     print(interleave(make(PIPELINE, partitions=1), seed))

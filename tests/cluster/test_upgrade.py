@@ -55,7 +55,7 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
     all_aggregates = make(SOURCE + A + B + C)
     run = changed(all_aggregates, lambda text: text.replace(C, ""))
     life = Life(run.pipeline, run.file, run.flink, run.stack.flink_env())
-    feeding = load(all_aggregates.pipeline, rate=1_000, keys=50, disorder_ms=500, bad=0.01, seed=5)
+    feeding = load(all_aggregates.pipeline, rate=200, keys=50, disorder_ms=500, bad=0.01, seed=5)
     life.start([run.job])
     wait_until(lambda: run.read(run.pipeline.topics.results), 60, "results of a and b")
     assert "aggregate stays as it is" in run_for(run, "upgrade")

@@ -45,6 +45,12 @@ class Simulated(Running):
         self.world.kafka.log(topic, 0).delete_before(offset)
 
 
+def forget_modules(folder: Path) -> None:
+    """Let the next job import the user's modules again, as a new worker would."""
+    for file in folder.glob("*.py"):
+        sys.modules.pop(file.stem, None)
+
+
 @contextmanager
 def simulated(folder: Path, toml: str, partitions: int = 1) -> Iterator[Simulated]:
     """Make a world, and in it a pipeline and its topics as the fixture ``make`` does."""
@@ -60,3 +66,4 @@ def simulated(folder: Path, toml: str, partitions: int = 1) -> Iterator[Simulate
             yield Simulated(pipeline, file, cluster.installation.stack, world, cluster)
         finally:
             sys.path[:] = path  # commands add the folder, for the user's modules
+            forget_modules(folder)

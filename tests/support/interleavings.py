@@ -59,6 +59,32 @@ COMMANDS: dict[tuple[str, ...], tuple[Step, ...]] = {
 
 
 @dataclass(frozen=True)
+class Killed:
+    """A command to kill at a step, and the exit code and output when the same command is run again."""
+
+    command: tuple[str, ...]
+    step: str
+    output: str
+    code: int = 0
+
+
+UPGRADE = ("upgrade", "--yes")
+KILLED_COMMANDS = [
+    Killed(("submit",), Step.RECORDING, "aggregate RUNNING after"),
+    Killed(("stop",), Step.STOPPED, "stopped with file:///"),
+    Killed(("start",), "client:1", "runs as"),
+    Killed(("rescale", "--parallelism", "2"), Step.STOPPED, "`surecount start --parallelism 2` starts what", 1),
+    Killed(("start", "--parallelism", "2"), Step.SUBMITTING, "runs as"),
+    Killed(UPGRADE, Step.SUBMITTING, "`surecount start` starts it with the current pipeline file and code", 1),
+    Killed(("start", "--parallelism", "2"), Step.CONFIRMING, "runs already"),
+    Killed(UPGRADE, Step.WATCHING, "stays as it is"),
+    Killed(("rescale", "--parallelism", "1"), "client:1", "runs as"),  # while it builds the next job
+    Killed(("rescale", "--parallelism", "2"), Step.STOPPING, "runs as"),  # while the built job waits
+]
+"""Run in this order on one pipeline. Its file changes before each upgrade."""
+
+
+@dataclass(frozen=True)
 class Move:
     """A command of an operator, when to kill it (see ``tests.support.killed``), and the delay before it."""
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 import requests
-from confluent_kafka import Message, Producer, TopicPartition
+from confluent_kafka import Message, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, OffsetSpec
 
 from surecount import config
@@ -256,7 +256,7 @@ def send(
     run: Running, number: int, at_ms: int, *, keys: int = 1, topic: str = "in", kafka: Kafka | None = None
 ) -> None:
     """Produce ``number`` records with one event time to partition 0 of a source topic, spread over ``keys`` keys."""
-    producer = Producer(clients.properties(kafka or run.pipeline.kafka))
+    producer = clients.producer(clients.properties(kafka or run.pipeline.kafka))
     for i in range(number):
         value = b'{"ts":%d,"customer":"c%d","country":"x","amount":1}' % (at_ms, i % keys)
         producer.produce(f"{run.pipeline.name}.{topic}", value, partition=0)

@@ -1,22 +1,14 @@
-"""``surecount void`` beside real jobs. Event times are hours of yesterday, and only records move the watermark."""
+"""``surecount void`` beside running jobs. Event times are hours of yesterday, and only records move the watermark."""
 
 from __future__ import annotations
 
 import json
-import signal
-import subprocess
-import sys
-import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any
 from uuid import uuid4
 
 import pytest
-from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
 
 import surecount as sc
 from surecount.amend.void import Voiding
@@ -27,12 +19,13 @@ from surecount.journal.reading import read_journal
 from surecount.kafka import clients
 from surecount.outputs.merging import Output, merge
 from surecount.waiting import wait_until
-from tests.support.commands import run_for
-from tests.support.pipelines import Running, read_committed
+from tests.simulation.pipelines import Simulated
+from tests.simulation.world import START_MS
+from tests.support.pipelines import read_committed
 
 WAIT_S = 240
 HOUR = 3_600_000
-T0 = (int(time.time() * 1000) // HOUR - 30) * HOUR
+T0 = START_MS - 30 * HOUR
 USAGE = """
 [source]
 topics = ["NAME.in"]
@@ -53,32 +46,18 @@ distinct = ["user"]
 [checkpoint]
 interval = "1 s"
 """
-KILLED = """
-import os, signal, sys
-from pathlib import Path
-from surecount import config
-from surecount.amend.void import Voiding
-from surecount.amend.void_request import request
-from surecount.flink.rest import Flink
-from surecount.history.ledger import history
-
-pipeline, flink = config.load(Path(sys.argv[1])), Flink(sys.argv[2])
-die = lambda: os.kill(os.getpid(), signal.SIGKILL)
-voiding = Voiding(pipeline, flink, history(pipeline, flink), 240, on_produced=die)
-voiding.void(request(pipeline, ["a2"], [], "killed"))
-"""
 
 
 @dataclass
 class Shop:
     """Sends events of the customer ada, and reads her totals."""
 
-    run: Running
+    run: Simulated
 
     def __post_init__(self) -> None:
         self.pipeline = self.run.pipeline
         self.client = sc.Client(self.run.file, directory=self.run.stack.directory)
-        self._producer = Producer(clients.properties(self.pipeline.kafka))
+        self._producer = clients.producer(clients.properties(self.pipeline.kafka))
 
     def send(self, event_id: str, at_ms: int, amount: int, user: str = "u1", customer: str = "ada") -> None:
         event = {"id": event_id, "ts": at_ms, "customer": customer, "amount": amount, "user": user}
@@ -128,8 +107,8 @@ def total(count: int, amount: int, largest: int, users: int, **marks: Any) -> di
     return {"count": count, "sum": {"amount": amount}, **measures, "distinct": {"user": users}, **marks}
 
 
-def test_void_events_are_subtracted_once_and_stay_void(make: Callable[..., Running]) -> None:
-    run = make(USAGE, partitions=1)
+def test_void_events_are_subtracted_once_and_stay_void(simulate):
+    run = simulate(USAGE)
     shop, pipeline = Shop(run), run.pipeline
     for event_id, hour, amount, user in (("a1", 0, 10, "u3"), ("a2", 0, 5, "u2"), ("a3", 0, 7, "u1")):
         shop.send(event_id, T0 + hour * HOUR, amount, user)
@@ -141,16 +120,21 @@ def test_void_events_are_subtracted_once_and_stay_void(make: Callable[..., Runni
     with pytest.raises(sc.SurecountError, match="no record with the id a9") as refusal:
         shop.voiding().void(request(pipeline, ["a1", "a9"], [], "a typo"))
     assert refusal.value.exit_code == 1
-    killed = subprocess.run([sys.executable, "-c", KILLED, run.file, run.stack.flink_url], check=False)
-    assert killed.returncode == -signal.SIGKILL
+    with run.world.process("void") as killed:
+        shop.voiding(on_produced=killed.kill).void(request(pipeline, ["a2"], [], "killed"))
+    assert killed.killed
 
     # Two operators at once: a1 by id in a closed window, and b1 by origin in an open one. The watermark stands still.
     origin, patience = f"{pipeline.first_topic}:0:3", f"{WAIT_S} s"
-    with ThreadPoolExecutor() as pool:
-        arguments = ("--id", "a1", "--origin", origin, "--reason", "wrong", "--yes", "--timeout", patience)
-        command = pool.submit(run_for, run, "void", *arguments, "--wait", "1 s")
-        shop.voiding().void(request(pipeline, ["a1"], [origin], "wrong"), 0)
-        assert "run `surecount void PIPELINE --settle` when the windows up to" in command.result()
+    said = []
+
+    def overtake() -> None:
+        if not said:
+            arguments = ("--id", "a1", "--origin", origin, "--reason", "wrong", "--yes", "--timeout", patience)
+            said.append(run.command("void", *arguments, "--wait", "1 s"))
+
+    shop.voiding(on_produced=overtake).void(request(pipeline, ["a1"], [origin], "wrong"), 0)
+    assert "run `surecount void PIPELINE --settle` when the windows up to" in said[0]
     [entry] = read_journal(pipeline).voids
     assert (entry.ids, entry.counts, entry.reason) == ((("a1",), ("b1",)), {"usage": -2}, "wrong")
     assert shop.total(T0) == total(2, 12, 7, 2)
@@ -184,7 +168,7 @@ def test_void_events_are_subtracted_once_and_stay_void(make: Callable[..., Runni
     assert shop.total(T0 + 5 * HOUR) == total(1, 3, 3, 1)
     assert run.read(pipeline.topics.rejects) == []
 
-    again = run_for(run, "void", "--id", "a1", "--origin", origin, "--reason", "again", "--yes", "--timeout", patience)
+    again = run.command("void", "--id", "a1", "--origin", origin, "--reason", "again", "--yes", "--timeout", patience)
     assert "2 events were void already\nnothing to change" in again
     assert (shop.total(T0), len(read_journal(pipeline).entries)) == (total(2, 12, 7, 2), 4)
     report = shop.client.audit(timeout_s=WAIT_S)
@@ -193,17 +177,14 @@ def test_void_events_are_subtracted_once_and_stay_void(make: Callable[..., Runni
     assert report.to_dict()["books"][0]["voided"] == 3
 
 
-def test_a_month_whose_early_input_is_deleted_is_subtracted_from(make: Callable[..., Running]) -> None:
-    run = make(USAGE.replace('event_id = "id"\n', "").replace('"1 h"', '"1 month"'), partitions=1)
+def test_a_month_whose_early_input_is_deleted_is_subtracted_from(simulate):
+    run = simulate(USAGE.replace('event_id = "id"\n', "").replace('"1 h"', '"1 month"'))
     shop, topic = Shop(run), run.pipeline.first_topic
-    month = (datetime.now(UTC) - timedelta(days=70)).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
-    start = int(month.timestamp()) * 1000
+    start = int(datetime(2024, 10, 1, tzinfo=UTC).timestamp()) * 1000
     for day, (amount, user) in enumerate(((8, "u1"), (1, "u2"), (3, "u3"), (9, "u4"), (2, "u3"))):
         shop.send("", start + 24 * day * HOUR, amount, user)
     run.submit(bounded=True)
-    admin = AdminClient(clients.properties(run.pipeline.kafka))
-    for deleted in admin.delete_records([TopicPartition(topic, 0, 2)]).values():
-        deleted.result(WAIT_S)
+    run.delete_before(topic, 2)
 
     def void(offset: int) -> Any:
         return shop.client.void(origins=[f"{topic}:0:{offset}"], reason="wrong", timeout_s=WAIT_S)
@@ -215,7 +196,7 @@ def test_a_month_whose_early_input_is_deleted_is_subtracted_from(make: Callable[
     assert (void(2).unsettled, shop.total(start)) == ((), total(4, 20, 9, 4))
     assert [span.begin for span in void(3).unsettled] == [start]
     assert shop.total(start) == total(3, 11, 9, 4, unsettled={"max": ["amount"], "distinct": ["user"]})
-    settled = run_for(run, "void", "--settle")
+    settled = run.command("void", "--settle")
     assert "nothing to change" in settled and "this cannot be settled" in settled
 
     shop.send("", start, 1)  # no job reads it

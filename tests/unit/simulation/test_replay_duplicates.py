@@ -6,8 +6,7 @@ import json
 from collections import Counter
 from dataclasses import replace
 
-from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import TopicPartition
 from typer.testing import CliRunner
 
 from surecount import config
@@ -20,7 +19,7 @@ from surecount.ops.submit import submit
 from surecount.rejects.duplicates import IN_CLEAN, IN_REPLAY, REPEATED
 from surecount.rejects.replay import replay
 from surecount.waiting import wait_until
-from tests.support.records import GOOD
+from tests.simulation.world import START_MS
 
 PIPELINE = """
 [source]
@@ -45,16 +44,16 @@ duplicates = "NAME.duplicates"
 [checkpoint]
 interval = "1 s"
 """
-OLD, NEW = GOOD["ts"], GOOD["ts"] + 60_000
+OLD, NEW = START_MS - 600_000, START_MS - 540_000
 
 
 def event(name, ts, amount=1):
     return json.dumps({"id": name, "ts": ts, "amount": amount}).encode()
 
 
-def test_old_copies_are_left_out_and_other_old_records_count_once(make):
-    run = make(PIPELINE, partitions=1)
-    outputs, producer = run.pipeline.topics, Producer(clients.properties(run.pipeline.kafka))
+def test_old_copies_are_left_out_and_other_old_records_count_once(simulate):
+    run = simulate(PIPELINE)
+    outputs, producer = run.pipeline.topics, clients.producer(clients.properties(run.pipeline.kafka))
 
     def send(*names, ts, amount=1):
         for name in names:
@@ -103,10 +102,10 @@ def test_old_copies_are_left_out_and_other_old_records_count_once(make):
     assert "count again" not in report.summary()
 
 
-def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(make):
-    run = make(PIPELINE, partitions=1)
+def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(simulate):
+    run = simulate(PIPELINE)
     outputs, properties = run.pipeline.topics, clients.properties(run.pipeline.kafka)
-    producer = Producer(properties)
+    producer = clients.producer(properties)
 
     def reject(*names):
         stated = {"job": run.pipeline.ingest_job.name, "reason": "beyond_horizon", "pathway": "main", "topic": "raw"}
@@ -130,7 +129,7 @@ def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(mak
         "1 left out, 1 of them as duplicates",
         f"  1 beyond_horizon: {IN_CLEAN}",
     ]
-    admin = AdminClient(properties)
+    admin = clients.admin(properties)
     for done in admin.delete_records([TopicPartition(outputs.clean, 0, 2)]).values():
         done.result(30)
     # The duplicate stays left out, although its clean record is gone.
