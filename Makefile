@@ -6,7 +6,7 @@ ARGS ?=
 # Tests start hundreds of Python processes, which would compile the same modules each time.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup docs dist demo bench chaos interleavings test test-all test-long test-fast soak lint lock images clean
+.PHONY: help setup docs dist demo bench chaos histories interleavings test test-all test-long test-fast soak lint lock images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -29,20 +29,23 @@ bench: setup ## measurements on a separate cluster: make bench ARGS="latency"
 chaos: setup ## breaks things on purpose for 10 minutes, and judges every record: make chaos ARGS="--seed 7"
 	@$(BIN)/surecount chaos examples/pathways.toml --minutes 10 $(ARGS)
 
+histories: setup ## simulated years with kills, against a plain model: make histories ARGS="1-1000"
+	@$(BIN)/python -m tests.simulation.histories $(ARGS)
+
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)
 
-test: setup ## unit tests, and jobs with a real kill and a restore: about 8 minutes; ARGS="PATH …" goes to pytest
+test: setup ## unit tests, and jobs with a real kill and a restore: about 10 minutes; ARGS="PATH …" goes to pytest
 ifeq ($(ARGS),)
 	@$(BIN)/python -m tests.suite --quick
 else
 	@$(BIN)/python -m pytest $(ARGS)
 endif
 
-test-all: setup ## all groups of tests, or some: make test-all ARGS="backup view"; ARGS=--list names them
+test-all: setup ## all groups of tests, or some: make test-all ARGS="upgrade view"; ARGS=--list names them
 	@$(BIN)/python -m tests.suite $(ARGS)
 
-test-long: setup ## of those, only the tests that take minutes each: backups, two operators, pathways, tutorials
+test-long: setup ## of those, only the tests that take minutes each: failover, two operators, pathways, tutorials
 	@$(BIN)/python -m pytest tests/cluster tests/job -m long -n 2 --dist loadfile --no-loadscope-reorder --durations 25 $(ARGS)
 
 soak: setup ## hundreds of kills of spools, views and their servers; before a release

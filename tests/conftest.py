@@ -50,6 +50,7 @@ def pytest_collection() -> Iterator[None]:
     gc.disable()
     yield
     gc.freeze()
+    gc.set_threshold(20_000, 20, 20)  # Python's 700, 10, 10 cost a fifteenth of the unit tests' time
     gc.enable()
 
 

@@ -13,15 +13,17 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.suite.groups import DEFAULT, ROOT, WHOLE, Group, files_of
+from tests.suite.groups import HALF, ROOT, Group, files_of
 
-PASSED, FAILED, STOPPED, NOT_RUN = "passed", "FAILED", "stopped", "not run"
+PASSED, FAILED, LEFT_OUT = "passed", "FAILED", "left out"
 HANGS_AFTER_MINUTES = 15.0
-"""A group fails if the time limit stops it after this time, and after three times its estimate."""
+"""Even the group of a platform fails if the time limit stops it after this time, and after three times its estimate."""
+
+OVERTIME_MINUTES = 12.0
+"""A group that may not be left out fails so long after the time limit."""
 
 _POLL_S = 0.05
 _CLEAN_UP_S = 60.0
-_NO_TESTS = 5  # pytest's exit code
 
 
 @dataclass(frozen=True)
@@ -37,7 +39,7 @@ class Outcome:
 
 
 class _Process:
-    """The process of a group. Its output is printed at its end, or at once if the group runs alone."""
+    """The process of a group. Its output is printed at its end, or at once if it has most of the machine."""
 
     def __init__(self, group: Group, folder: Path) -> None:
         self.group = group
@@ -53,15 +55,13 @@ class _Process:
         with self._log.open("wb") as log:
             self._popen = subprocess.Popen(
                 [sys.executable, *arguments], cwd=ROOT, start_new_session=True, stdin=subprocess.DEVNULL,
-                stdout=None if group.share == WHOLE else log, stderr=subprocess.STDOUT,
+                stdout=None if group.share > HALF else log, stderr=subprocess.STDOUT,
             )  # fmt: skip
 
     def outcome(self) -> Outcome | None:
         """None while it runs."""
         if (code := self._popen.poll()) is None:
             return None
-        if code == _NO_TESTS and self.group == DEFAULT:
-            return Outcome(self.group, NOT_RUN, why="it has no tests")
         if code == 0:
             return Outcome(self.group, PASSED, self._minutes())
         why = self._failed_tests() or f"exit code {code}"
@@ -77,7 +77,7 @@ class _Process:
             return Outcome(self.group, FAILED, minutes, f"{failed}; then stopped", self._causes())
         if minutes > max(HANGS_AFTER_MINUTES, 3 * pace * self.group.minutes):
             return Outcome(self.group, FAILED, minutes, "stopped after three times its estimate: it may hang")
-        return Outcome(self.group, STOPPED, minutes, "the time was up; no test had failed until then")
+        return _out_of_time(self.group, minutes, "the time was up; no test had failed until then")
 
     def close(self, deadline: float) -> None:
         """Let it clean up until ``deadline``, then kill it. Print its output."""
@@ -105,34 +105,36 @@ class _Process:
 def run(groups: Sequence[Group], minutes: float = float("inf")) -> list[Outcome]:
     """Start the groups in their order, and return an outcome for each. A failure does not stop other groups.
 
-    A group starts only if it is expected to end within ``minutes`` from now. Those that still run then are stopped.
+    The group of a platform starts only if it is expected to end within ``minutes`` from now, and is stopped then.
+    Others have :data:`OVERTIME_MINUTES` more.
     """
-    deadline = time.monotonic() + 60 * minutes
+    began = time.monotonic()
+
+    def minutes_left(group: Group) -> float:
+        return minutes + (0 if group.is_platform else OVERTIME_MINUTES) - (time.monotonic() - began) / 60
+
     waiting, running, outcomes = list(groups), list[_Process](), list[Outcome]()
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="surecount-suite-")))
-        stack.callback(_stop_all, running, outcomes)  # also at Ctrl-C
+        stack.callback(_end, running, outcomes)  # at Ctrl-C
         while waiting or running:
-            for process in list(running):
-                if outcome := process.outcome():
-                    running.remove(process)
-                    outcomes.append(outcome)
-                    process.close(0)
-            left = (deadline - time.monotonic()) / 60
-            if waiting and (needed := waiting[0].minutes * pace_of(outcomes)) > left:
-                why = f"needs about {needed:.1f} min, and {max(left, 0):.1f} were left"
-                outcomes.append(Outcome(waiting.pop(0), NOT_RUN, why=why))
-            elif waiting and waiting[0].share + sum(process.group.share for process in running) <= 1:
-                group = waiting.pop(0)
-                if group == DEFAULT and not files_of(group):
-                    outcomes.append(Outcome(group, NOT_RUN, why="it has no tests"))
-                else:
-                    running.append(_Process(group, folder))
-            elif left <= 0:
-                break
-            else:
+            ending = [process for process in running if process.outcome() or minutes_left(process.group) <= 0]
+            running[:] = [process for process in running if process not in ending]
+            _end(ending, outcomes)
+            if not waiting or waiting[0].share + sum(process.group.share for process in running) > 1:
                 time.sleep(_POLL_S)  # until a group ends, or the time is up
+                continue
+            group = waiting.pop(0)
+            needed, left = group.minutes * pace_of(outcomes), max(0, minutes_left(group))
+            if left <= (needed if group.is_platform else 0):
+                outcomes.append(_out_of_time(group, 0.0, f"needs about {needed:.1f} min, and {left:.1f} were left"))
+            else:
+                running.append(_Process(group, folder))
     return sorted(outcomes, key=lambda outcome: groups.index(outcome.group))
+
+
+def _out_of_time(group: Group, minutes: float, why: str) -> Outcome:
+    return Outcome(group, LEFT_OUT if group.is_platform else FAILED, minutes, why)
 
 
 def pace_of(outcomes: Sequence[Outcome]) -> float:
@@ -142,7 +144,7 @@ def pace_of(outcomes: Sequence[Outcome]) -> float:
     return max(0.5, sum(outcome.minutes for outcome in passed) / estimated) if estimated else 1.0
 
 
-def _stop_all(running: Sequence[_Process], outcomes: list[Outcome]) -> None:
+def _end(running: Sequence[_Process], outcomes: list[Outcome]) -> None:
     pace = pace_of(outcomes)
     outcomes.extend([process.stop(pace) for process in running])
     deadline = time.monotonic() + _CLEAN_UP_S
