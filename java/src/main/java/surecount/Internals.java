@@ -29,6 +29,17 @@ public final class Internals {
     /** A class with an empty {@code member}, or one of its members. */
     record Part(String owner, String member) {
 
+        /** Java 17 caches the class of a record whose generated method has run, and so keeps the job's class loader. */
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Part part && owner.equals(part.owner) && member.equals(part.member);
+        }
+
+        @Override
+        public int hashCode() {
+            return 31 * owner.hashCode() + member.hashCode();
+        }
+
         @Override
         public String toString() {
             return member.isEmpty() ? owner : owner + "." + member;
