@@ -30,12 +30,14 @@ class Owner:
         self._desk, self._stage, self._model = desk, desk.stage, desk.model
         self._producer, self._questions = Producer(desk.stage, desk.model), Questions(desk)
         self._step, self._random = Step("start"), Random(0)
+        self._may_lack_watermark = False
 
     def take(self, step: Step) -> None:
         self._step, self._random = step, Random(step.seed)
         self._stage.begin(step.seed)
         self._desk.steps += 1
         self._desk.said = ""
+        self._may_lack_watermark |= step.kind in ("kill", "pause", "upgrade") or step.trouble == "jobs_killed"
         self._desk.tell(f"{iso(self._stage.now_ms)} {step}")
         if hasattr(self._questions, step.kind):
             getattr(self._questions, step.kind)(self._random)
@@ -72,8 +74,12 @@ class Owner:
         self._stage.advance_to((self._stage.now_ms // DAY + days) * DAY + 9 * HOUR)
         now = self._stage.now_ms
         events = self._new(self._random.randint(2, 9), now - min(days * DAY, 30 * HOUR) - MINUTE, now)
+        self._send_with_ticks(events)
+
+    def _send_with_ticks(self, events: list[Event]) -> None:
         self._producer.send(self._random, events, with_ticks=True)
         self._stage.settle()
+        self._may_lack_watermark = False
 
     def _new(self, number: int, begin: int, end: int) -> list[Event]:
         return [self._producer.new(self._random, begin, end) for _ in range(number)]
@@ -99,6 +105,9 @@ class Owner:
         if old := self._sent(lambda age: age > _OLD):
             day = self._random.choice(old[-self._random.choice([20, 500]) :])["ts"] // DAY * DAY
             again = [event for event in old if day <= event["ts"] < day + DAY and self._model.rules.has_ids]
+            if self._may_lack_watermark:  # a restored ingest job would count what it still can tell from a copy
+                self._stage.settle()
+                self._send_with_ticks([])
             self._send([*again, *self._new(2, day, day + DAY)])
             self._stage.work_a_little()
 

@@ -130,6 +130,9 @@ class Questions:
         unsure = {start for of, start in self._model.doubled | self._model.warned if of == aggregate}
         if any(begin <= start < end for start in unsure):
             return
+        if answer["verdict"] == "differs" and all(self._lacks_adjustment(aggregate, d) for d in answer["differences"]):
+            self._desk.known("short_explanation", answer["differences"])
+            return
         if answer["verdict"] not in ("adds_up", "open"):
             raise Fault("the records do not add up", {**answer, "records": "…"})
         try:
@@ -169,8 +172,14 @@ class Questions:
             window = one.get("aggregate"), ms_of(one["start"]) if one.get("start") else None
             if window in self._model.doubled:
                 self._desk.known("copy_after_recount", one)
+            elif one.get("start") and self._lacks_adjustment(one["aggregate"], one):
+                self._desk.known("expired_adjustment", one)
             elif window not in self._model.warned:
                 raise Fault(kind, one)
+
+    def _lacks_adjustment(self, aggregate: str, difference: Any) -> bool:
+        start = ms_of(difference["start"])
+        return (aggregate, start) in self._model.amended and start <= self._desk.outputs_gone_ms
 
     def follow(self, _: Random) -> None:
         """The continuous audit goes on from where it was killed."""

@@ -1,11 +1,11 @@
-"""The shortest histories of the faults that are not fixed yet. When one is fixed, remove it from ``KNOWN``."""
+"""A history for each of the faults that are not fixed yet. When one is fixed, remove it from ``KNOWN``."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.simulation.histories.faults import KNOWN
-from tests.simulation.histories.plan import Plan, Step
+from tests.simulation.histories.plan import Plan, Step, plan_of
 from tests.simulation.histories.rules import Rules
 from tests.simulation.histories.running import simulate
 from tests.support.examples import full_suite_only
@@ -24,7 +24,8 @@ def with_outputs_of_a_week(*steps):
 PLANS = {
     "incomplete_bill": Plan(1, Rules(), (days(40), ADD_AN_AGGREGATE, Step("close"))),
     "short_view": with_outputs_of_a_week(days(2), days(20), Step("new_view", 1), Step("query")),
-    "short_explanation": with_outputs_of_a_week(days(2), days(9), days(9), Step("explain")),
+    "short_explanation": plan_of(135),
+    "expired_adjustment": plan_of(238),
     "copy_after_recount": Plan(
         1, Rules(remembers=True), (days(20, 0), CHANGE_THE_FILTER, Step("mend", 1), Step("old"), Step("query", 1))
     ),
