@@ -44,23 +44,23 @@ QUICK = (
 )
 """The groups of `make test`, which has 10 minutes."""
 
-DEFAULT = Group("other", 13, THIRD)
+DEFAULT = Group("other", 11, THIRD)
 """The files that no group names, and the tests marked ``long`` in the files of `make test`."""
 
 # fmt: off
 REST = (
     DEFAULT,
-    Group("histories", 6, THIRD, command=("-m", "tests.simulation.histories", "--processes", "1")),
-    Group("chaos", 7, 2 * THIRD, "cluster/test_chaos"),
-    Group("measures", 6, THIRD,
+    Group("histories", 7, THIRD, command=("-m", "tests.simulation.histories", "--processes", "1")),
+    Group("chaos", 5, 2 * THIRD, "cluster/test_chaos"),
+    Group("measures", 9, THIRD,
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
           "job/test_event_times"),
-    Group("recount", 7, THIRD,
+    Group("recount", 5, THIRD,
           "cluster/test_amended_inputs job/test_counting job/test_day_sent_again job/test_continuous_audit"),
-    Group("periods", 6, THIRD,
+    Group("periods", 7, THIRD,
           "cluster/test_periods job/test_journal_operations job/test_audit_journal job/test_sifter job/test_replay "
           "job/test_kafka_contracts"),
-    Group("python", 11, THIRD,
+    Group("python", 9, THIRD,
           "cluster/test_python job/test_own_streams cluster/test_schema_registry job/test_waiting job/test_transform"),
     Group("hostile", 8, THIRD,
           "job/test_adversary job/test_large_records job/test_worker_memory job/test_many_windows"),
@@ -68,26 +68,26 @@ REST = (
     Group("submit", 8, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_private_parts cluster/test_benchmarks "
           "cluster/test_pathways job/test_relay"),
-    Group("send", 6, THIRD, "job/test_send* job/test_admin job/test_spool*"),
-    Group("view", 10.5, THIRD, "job/test_view* cluster/test_view_page"),
-    Group("doctor", 10, THIRD,
+    Group("send", 9, THIRD, "job/test_send* job/test_admin job/test_spool*"),
+    Group("view", 8, THIRD, "job/test_view* cluster/test_view_page"),
+    Group("doctor", 7.5, THIRD,
           "cluster/test_doctor* cluster/test_topic_ids cluster/test_transactions job/test_flink_metrics "
           "cluster/test_topic_pattern"),
     Group("monitor", 6, THIRD, "cluster/test_monitor* cluster/test_alerts"),
     Group("stack", 4, THIRD, "cluster/test_stack cluster/test_entrypoint cluster/test_cli"),
-    Group("upgrade", 13, THIRD,
+    Group("upgrade", 11, THIRD,
           "cluster/test_upgrade cluster/test_refusals cluster/test_two_operators cluster/test_backup"),
     Group("failover", 2, THIRD, "cluster/test_high_availability"),
     Group("released-samples", 6.5, THIRD, "cluster/test_released_samples cluster/test_view*"),
-    Group("released", 13.5, THIRD, "cluster/test_released*"),
+    Group("released", 12, THIRD, "cluster/test_released*"),
     Group("tutorials", 8.5, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
-    Group("security", 15, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
-    Group("wheel", 8, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
+    Group("security", 17, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
+    Group("wheel", 10, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
     Group("any-kafka", 6, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
     Group("oauth", 4, THIRD, "cluster/test_oauth", is_platform=True),
-    Group("company", 9, THIRD, "cluster/test_company", is_platform=True),
-    Group("stock-flink", 8, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
-    Group("s3", 7, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
+    Group("company", 11, THIRD, "cluster/test_company", is_platform=True),
+    Group("stock-flink", 11, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
+    Group("s3", 9, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
 )
 """The groups that `make test-all` adds."""
 # fmt: on
