@@ -8,11 +8,13 @@ import random
 import socket
 import sqlite3
 import subprocess
+import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -54,9 +56,9 @@ def simulated_system(world: World) -> Iterator[pytest.MonkeyPatch]:
         patch.setattr(clock, "in_use", VirtualClock(world))
         stack.callback(random.setstate, random.getstate())
         random.seed(f"{world.seed} random")
-        entropy = random.Random(f"{world.seed} entropy")
-        patch.setattr(os, "urandom", entropy.randbytes)  # for uuid4
-        patch.setattr(random, "_urandom", entropy.randbytes)  # for secrets
+        entropy = _entropy(world.seed)
+        patch.setattr(os, "urandom", entropy)  # for uuid4
+        patch.setattr(random, "_urandom", entropy)  # for secrets
         patch.setattr(socket, "gethostname", lambda: "simulation")
         patch.setattr(getpass, "getuser", lambda: "operator")
         patch.setattr(subprocess.Popen, "_execute_child", _refuse_program)
@@ -65,6 +67,19 @@ def simulated_system(world: World) -> Iterator[pytest.MonkeyPatch]:
         _replace_sqlite_clock(world, patch)
         _replace_threads(world, patch)
         yield patch
+
+
+def _entropy(seed: int) -> Callable[[int], bytes]:
+    """Each line of code has its own random bytes. Some draw only once in a process, and would shift all others."""
+    stream_of = cache(lambda module, line: random.Random(f"{seed} entropy {module} {line}"))
+
+    def urandom(size: int) -> bytes:
+        caller = sys._getframe(1)
+        while caller.f_globals.get("__name__") in ("uuid", "secrets", "random"):
+            caller = caller.f_back
+        return stream_of(caller.f_globals.get("__name__"), caller.f_lineno).randbytes(size)
+
+    return urandom
 
 
 def _refuse_program(_process: object, command: object, *_: object) -> None:

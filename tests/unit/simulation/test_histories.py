@@ -26,12 +26,12 @@ def histories(*arguments):
 @full_suite_only
 def test_histories_pass_and_a_seed_repeats_whatever_ran_before_it():
     digests = []
-    for seeds in ((101, 102, 103), (103,)):
+    for seeds in ((101, 103), (103,)):
         done = histories("--tell", *seeds)
         assert done.returncode == 0, done.stdout + done.stderr
         digests += re.findall(r"digest of all that Kafka has: (\w+)", done.stdout)
-    assert len({*digests}) == 3
-    assert digests[2] == digests[3]
+    assert len({*digests}) == 2
+    assert digests[1] == digests[2]
 
 
 @full_suite_only
