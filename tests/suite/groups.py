@@ -38,7 +38,7 @@ class Group:
 
 
 QUICK = (
-    Group("unit", 6.5, WHOLE, "unit/*", options="-n auto --dist worksteal"),
+    Group("unit", 8.5, WHOLE, "unit/*", options="-n auto --dist worksteal"),
     Group("restore", 2.5, HALF, "cluster/test_life job/test_kept_savepoints"),
     Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources job/test_fields"),
 )
