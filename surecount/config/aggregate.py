@@ -11,6 +11,7 @@ from surecount.config.base import Model
 from surecount.config.conditions import Condition
 from surecount.config.fields import KeyField, SumField, ValueField, key_field, sum_field
 from surecount.config.names import AggregateName, FieldPath
+from surecount.config.units import duration
 from surecount.config.windows import Anchor, WindowLength, ZoneName, window_of
 from surecount.engine import spec as specs
 
@@ -22,7 +23,7 @@ _NUMBERS = ("int", "decimal", "float")
 class Aggregate(Model):
     """Count records and measure fields, per key and tumbling window."""
 
-    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor")
+    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor", "running")
 
     name: AggregateName
     """Name of the aggregate in results. State is kept under it, so a renamed aggregate starts from nothing."""
@@ -49,6 +50,8 @@ class Aggregate(Model):
     """The time zone whose calendar and clock the windows follow, such as `Europe/Berlin`. Without it, UTC."""
     anchor: Anchor | None = None
     """A local time at which a window starts, such as `2026-01-15T00:00`. A month without that day takes its last."""
+    running: duration("100 ms", "1 d") | None = None  # type: ignore[valid-type]
+    """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
 
     # Not a setting: the run ledger keeps them.
     _rules: tuple[specs.ZoneRules, ...] = PrivateAttr(())
