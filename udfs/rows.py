@@ -15,8 +15,8 @@ REJECTS, END = -1, -2
 """REJECTS: a block of rejected records. END: the end of a batch, with its event times."""
 
 MERGED = Types.ROW([Types.INT(), BYTES])
-"""From :mod:`udfs.windows`. RESULT or CORRECTION, and a block of :mod:`surecount.engine.result_blocks`."""
-RESULT, CORRECTION = 0, 1
+"""From :mod:`udfs.windows`. RESULT, CORRECTION or RUNNING, and a block of :mod:`surecount.engine.result_blocks`."""
+RESULT, CORRECTION, RUNNING = 0, 1, 3
 LIMIT = 2
 """In place of these: the bytes are the subtask's limit for the watermark (``ClosingReporter.java``)."""
 

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from pyflink.common import Row
-from pyflink.datastream import RuntimeContext
+from pyflink.datastream import RuntimeContext, TimeDomain
 
 from surecount import _released
 from surecount.engine import flows, result_blocks
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges
 from surecount.engine.bucket_windows import BucketWindows, Step
+from surecount.engine.running_totals import Pace, RunningTotals
 from surecount.engine.spec import Spec
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
-from surecount.udfs.rows import CORRECTION, LIMIT, RESULT
+from surecount.udfs.rows import CORRECTION, LIMIT, RESULT, RUNNING
 from surecount.udfs.worker import names_limit
 
 __getattr__ = _released.names(window_settings="flink_settings")
@@ -43,9 +44,19 @@ class Windows(BucketState):
 
     If an aggregate or a measure is new, each subtask of the source first sends every bucket the newest event time of
     its snapshot. These elements precede the first checkpoint. Those after a later restart are ignored.
+
+    ``running`` has the intervals of running totals in ms, by aggregate. A bucket with changed keys has a
+    processing-time timer to write them.
     """
 
-    def __init__(self, spec: Spec, patience_ms: int, changes: AggregateChanges = NO_CHANGES) -> None:
+    def __init__(
+        self,
+        spec: Spec,
+        patience_ms: int,
+        changes: AggregateChanges = NO_CHANGES,
+        running: Mapping[str, int] | None = None,
+    ) -> None:
+        self._intervals = dict(running or {})
         self._changes = changes
         self._spec = spec
         self._patience_ms = patience_ms
@@ -53,6 +64,8 @@ class Windows(BucketState):
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
         self._windows = BucketWindows(self._spec, self, self._changes)
+        self._running, self._pace = RunningTotals(self._spec, self._intervals, self._windows), Pace()
+        self._running_timers: dict[int, int] = {}
         self._starting_buckets: set[int] = set()
         self._timers: dict[int, int] = {}
         self._closing_bytes = CLOSING_BYTES // self._spec.buckets
@@ -69,7 +82,10 @@ class Windows(BucketState):
         if len(value) == _NEWEST_BYTES and bucket in self._starting_buckets:
             self._windows.start(int.from_bytes(value, "little", signed=True))
         has_partials = len(value) > _NEWEST_BYTES
-        step = self._windows.append(bytes(value) if has_partials else b"", watermark)
+        partials = bytes(value) if has_partials else b""
+        step = self._windows.append(partials, watermark)
+        self._running.note(bucket, partials)
+        self._plan_running(bucket, context.timer_service())
         if has_partials:
             self._waiting.note(step.newest, watermark, now_ms())
         yield from self._emit(step, bucket, context)
@@ -79,6 +95,9 @@ class Windows(BucketState):
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
+        if _context.time_domain() == TimeDomain.PROCESSING_TIME:
+            yield from self._write_running(timestamp, _context)
+            return
         bucket = self._visit(_context)
         if timestamp >= self._timers[bucket]:
             self._timers[bucket] = _LAST_WATERMARK
@@ -92,11 +111,30 @@ class Windows(BucketState):
         self.enter(bucket)
         if bucket not in self._timers:
             self._windows.migrate()
+            self._running.start(bucket)
             if not self._windows.has_started():
                 self._starting_buckets.add(bucket)
             self._timers[bucket] = _LAST_WATERMARK
             context.timer_service().register_event_time_timer(_LAST_WATERMARK)
         return bucket
+
+    def _plan_running(self, bucket: int, timers: Any) -> None:
+        planned_ms = self._running_timers.get(bucket, _LAST_WATERMARK)
+        if (due_ms := self._running.due_ms(bucket)) is not None and due_ms < planned_ms:
+            turn_ms = self._pace.turn(bucket, max(due_ms, timers.current_processing_time()))
+            if turn_ms < planned_ms:
+                self._running_timers[bucket] = turn_ms
+                timers.register_processing_time_timer(turn_ms)
+
+    def _write_running(self, timestamp: int, context: Any) -> Iterator[Row]:
+        if self._running_timers.get(context.get_current_key()) != timestamp:
+            return  # it is from a snapshot, or an earlier timer has replaced it
+        bucket, timers = self._visit(context), context.timer_service()
+        del self._running_timers[bucket]
+        if self._pace.allows(began_ms := timers.current_processing_time()):
+            yield from (Row(RUNNING, block) for block in self._running.step(bucket, began_ms))
+            self._pace.spent(bucket, began_ms, timers.current_processing_time())
+        self._plan_running(bucket, timers)
 
     def _report_limit(self, bucket: int) -> Iterator[Row]:
         self._grown[bucket] = 0
@@ -117,4 +155,6 @@ class Windows(BucketState):
             if is_late:
                 for aggregate, records in emitted.records().items():
                     self._flows.count(flows.LATE + aggregate, records)
+            else:
+                yield from (Row(RUNNING, block) for block in self._running.tombstones(bucket, emitted.rows))
             yield from (Row(CORRECTION if is_late else RESULT, block) for block in result_blocks.blocks(emitted))

@@ -15,7 +15,8 @@ import numpy as np
 from surecount.engine import combine, families, window_bounds
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges, measure_name
 from surecount.engine.combine import Combined
-from surecount.engine.page_tree import NEVER
+from surecount.engine.families import Family
+from surecount.engine.page_tree import NEVER, Position, Words
 from surecount.engine.result_blocks import Emitted, Marks
 from surecount.engine.set_pages import SetPage
 from surecount.engine.spec import Spec
@@ -130,6 +131,25 @@ class BucketWindows:
                 ends.append(max(end, trees.rows.first))
         return min(ends) - 1 if ends else None
 
+    def open_ends(self, family: Family) -> tuple[int, int]:
+        """Return the earliest and the latest end of a family's open windows. Without any, the first is greater."""
+        rows = self._trees_of(self._read(), family).rows
+        return rows.first, rows.last
+
+    def open_rows(
+        self, family: Family, first: Position, last: Position, near: Words | None
+    ) -> tuple[WindowPage | None, Position | None]:
+        """Return the first of :meth:`~surecount.engine.page_tree.PageTree.leaves`. It has all rows of its keys."""
+        return next(self._trees_of(self._read(), family).rows.leaves(first, last, near), (None, None))
+
+    def totals(self, page: WindowPage) -> Emitted:
+        """Return the results that some keys would get now, given all their open rows. State does not change."""
+        state = self._read()
+        return self._totals(state, self._trees_of(state, page.family), page)
+
+    def _trees_of(self, state: WindowState, family: Family) -> FamilyTrees:
+        return state.trees_of(self._families[family.signature], self._store)
+
     def _read(self) -> WindowState:
         data = self._store.read_manifest()
         if data is None:
@@ -158,12 +178,15 @@ class BucketWindows:
     def _results(self, state: WindowState, until: int) -> Iterator[Emitted]:
         for trees in self._trees(state):
             while (page := trees.rows.pop(until)) is not None:
-                page = WindowFormat(trees.family).merged(page).in_order()
-                if trees.sets:
-                    both = zip(trees.family.with_sets, trees.sets, strict=True)
-                    page = page.with_columns({measure.column: sets.count(page) for measure, sets in both})
-                state.closed = max(state.closed, int(page.times[-1]))
-                yield Emitted(page, self._marks(state, page, is_result=True))
+                state.closed = max(state.closed, int(page.times.max()))
+                yield self._totals(state, trees, page)
+
+    def _totals(self, state: WindowState, trees: FamilyTrees, page: WindowPage) -> Emitted:
+        page = WindowFormat(trees.family).merged(page).in_order()
+        if trees.sets:
+            both = zip(trees.family.with_sets, trees.sets, strict=True)
+            page = page.with_columns({measure.column: sets.count(page) for measure, sets in both})
+        return Emitted(page, self._marks(state, page, is_result=True))
 
     def _correct(self, state: WindowState, trees: FamilyTrees, combined: Combined, until: int) -> Emitted:
         """Return the late rows as corrections, and append the others."""

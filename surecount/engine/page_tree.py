@@ -172,9 +172,16 @@ class PageTree(Generic[P]):
         self._set_root(self._drop(self._root.node, until, times))
         return max(times)
 
-    def scan(self, first: Position, last: Position) -> Iterator[P]:
-        """Return the rows from ``first`` to ``last``, and maybe others of these times, a leaf at a time, not merged."""
-        return self._scan(self._root.node, first, last, [])
+    def scan(self, first: Position, last: Position, near: Words | None = None) -> Iterator[P]:
+        """Return the rows from ``first`` to ``last``, and maybe others of these times, a leaf at a time, not merged.
+
+        With ``near``, only rows are sure to come whose hashes have the upper half of one of these sorted words.
+        """
+        return (page for page, _ in self.leaves(first, last, near))
+
+    def leaves(self, first: Position, last: Position, near: Words | None) -> Iterator[tuple[P, Position | None]]:
+        """Like :meth:`scan`, each page with the position from which a later scan can continue. None after the last."""
+        return self._scan(self._root.node, first, last, near, [], None)
 
     def look_up(self, times: Int64s, hashes: Words, visit: Callable[[Rows, P | None], P | None]) -> None:
         """Call ``visit`` for each leaf that would have some of these positions.
@@ -291,7 +298,9 @@ class PageTree(Generic[P]):
             return self._parents(node, [n for child in self._children(node) for n in self._drop(child, until, times)])
         return [node] if node.contents else []
 
-    def _scan(self, node: Node, first: Position, last: Position, inherited: list[P]) -> Iterator[P]:
+    def _scan(
+        self, node: Node, first: Position, last: Position, near: Words | None, inherited: list[P], end: Position | None
+    ) -> Iterator[tuple[P, Position | None]]:
         pages = inherited
         for segment in node.segments:
             if segment.low <= last[0] and first[0] <= segment.high:
@@ -300,7 +309,7 @@ class PageTree(Generic[P]):
                     page = page.take(np.flatnonzero((first[0] <= page.times) & (page.times <= last[0])))
                 pages.append(page)
         if node.children is None or last[0] < node.children.low or node.children.high < first[0]:
-            yield from [self._format.joined(pages)] if pages else []
+            yield from [(self._format.joined(pages), end)] if pages else []
             return
         children, passed = self._children(node), dict[int, P]()
         pivots = [child.start for child in children[1:]]
@@ -310,7 +319,10 @@ class PageTree(Generic[P]):
             passed = {at: page.take(rows) for at, rows in _parts(page.times, page.hashes, pivots)}
             del page
         for at in range(sum(pivot <= first for pivot in pivots), 1 + sum(pivot <= last for pivot in pivots)):
-            yield from self._scan(children[at], first, last, [passed.pop(at)] if at in passed else [])
+            following = pivots[at] if at < len(pivots) and pivots[at] <= last else end
+            if near is None or _has_any(max(first, pivots[at - 1]) if at else first, following or last, near):
+                of_child = [passed.pop(at)] if at in passed else []
+                yield from self._scan(children[at], first, last, near, of_child, following)
 
     def _look_up(
         self, node: Node, probes: _Probes, visit: Callable[[Rows, P | None], P | None], *, may_split: bool = True
@@ -379,6 +391,12 @@ class _Probes:
 
     def concern(self, segment: Segment) -> bool:
         return bool(((segment.low <= self.times) & (self.times <= segment.high)).any())
+
+
+def _has_any(first: Position, last: Position, near: Words) -> bool:
+    """Return whether a hash from ``first`` to ``last`` may have the upper half of one of these sorted words."""
+    at = int(np.searchsorted(near, np.uint64(first[1] >> 32 << 32)))
+    return first[0] < last[0] or (at < len(near) and int(near[at]) >> 32 <= last[1] >> 32)
 
 
 def _encoded(page: Page) -> tuple[bytes, int, int]:

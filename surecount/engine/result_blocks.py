@@ -1,7 +1,8 @@
-"""Encode results and corrections as JSON (docs/records.md), by columns, in blocks for ``Results.java``.
+"""Encode results, corrections and running totals as JSON (docs/records.md), by columns, in blocks for ``Results.java``.
 
 Records of one aggregate and window are a *run*, whose shared texts a block has once. A record's key is
 ``head + key + key_tail``, and its value is ``head + key + middle + rest + tail``. The JVM puts them together.
+A record with an empty ``rest`` is a tombstone.
 
 Layout, little-endian:
 
@@ -77,17 +78,34 @@ class Emitted:
 
 def blocks(emitted: Emitted, key_end: str = "") -> Iterator[bytes]:
     """Encode the records. ``key_end`` is added to the key of each."""
-    page = emitted.rows
+    return _blocks(emitted.rows, _rests(emitted), _tails(emitted), key_end)
+
+
+def running_blocks(totals: Emitted, as_of_ms: int) -> Iterator[bytes]:
+    """Encode the totals of open windows, as they were at a time."""
+    as_of = _rfc3339(np.full(len(totals.rows.runs), as_of_ms))
+    return _blocks(totals.rows, _rests(totals), _tails(totals, [',"open":true,"as_of":"', as_of, '"']), has_end=True)
+
+
+def tombstone_blocks(page: WindowPage) -> Iterator[bytes]:
+    """Encode a tombstone for the running total of each row."""
+    return _blocks(page, pa.repeat(_scalar(""), len(page)), pa.repeat(_scalar(""), len(page.runs)), has_end=True)
+
+
+def _blocks(
+    page: WindowPage, rests: pa.Array, tails: pa.Array, key_end: str = "", *, has_end: bool = False
+) -> Iterator[bytes]:
+    """A key that ``has_end`` tells windows apart that begin together, after an upgrade has changed their length."""
     runs, members = page.runs, page.members[page.runs]
     bounds = _rfc3339(np.concatenate([page.starts[runs], page.times[runs]]))
     start, end = bounds[: len(runs)], bounds[len(runs) :]
     of_runs = [
         _joined([[f'{{"aggregate":"{member.name}","key":' for member in page.family.members]], members),
-        _joined([',"start":"', start, f'"}}{key_end}'], members),
+        _joined([',"start":"', start, *(('","end":"', end) if has_end else ()), f'"}}{key_end}'], members),
         _joined([',"start":"', start, '","end":"', end, '","count":'], members),
-        _tails(emitted),
+        tails,
     ]
-    keys, rests = _keys(page), _rests(emitted)
+    keys = _keys(page)
     sizes = offsets(keys)[:-1].astype(np.int64) + offsets(rests)[:-1]
     if sizes[-1] + _RUN_BYTES * len(runs) < BLOCK_BYTES:
         yield block(np.diff(runs, append=len(page)), [*of_runs, keys, rests])
@@ -107,7 +125,7 @@ def block(run_sizes: Int64s, columns: Sequence[pa.Array]) -> bytes:
 
 
 def records(data: bytes) -> Iterator[tuple[str, str]]:
-    """Return the keys and values of a block, put together as the JVM does it."""
+    """Return the keys and values of a block, put together as the JVM does it. A tombstone's value is empty."""
     _, _, runs, rows = _HEAD.unpack_from(data)
     numbers = np.frombuffer(data, "<i4", 5 * runs + 2 * rows, _HEAD.size).tolist()
     bounds = accumulate(numbers[runs:], initial=_HEAD.size + 4 * len(numbers))
@@ -116,8 +134,8 @@ def records(data: bytes) -> Iterator[tuple[str, str]]:
     for run in range(runs):
         head, key_tail, middle, tail = texts[run : 4 * runs : runs]
         for _ in range(numbers[run]):
-            key = next(keys)
-            yield f"{head}{key}{key_tail}", f"{head}{key}{middle}{next(rests)}{tail}"
+            key, rest = next(keys), next(rests)
+            yield f"{head}{key}{key_tail}", rest and f"{head}{key}{middle}{rest}{tail}"
 
 
 _Part: TypeAlias = str | list[str] | pa.Array
@@ -165,14 +183,14 @@ def _rfc3339(times_ms: Int64s) -> pa.Array:
     return pa.Array.from_buffers(pa.string(), len(texts), [None, pa.py_buffer(ends), pa.py_buffer(texts[is_kept])])
 
 
-def _tails(emitted: Emitted) -> pa.Array:
+def _tails(emitted: Emitted, more: Sequence[_Part] = ()) -> pa.Array:
     members = emitted.rows.members[emitted.rows.runs]
     parts: list[_Part] = []
     if emitted.late_by_ms is not None:
         parts += (',"late_by_ms":', json_integers(pa.array(emitted.late_by_ms)))
     if emitted.marks:
         parts.append(pa.array([_marked(emitted.marks.get(run)) for run in range(len(members))], pa.string()))
-    return _joined([*parts, "}"], members)
+    return _joined([*parts, *more, "}"], members)
 
 
 def _marked(marks: Marks | None) -> str:

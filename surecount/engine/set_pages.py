@@ -113,7 +113,7 @@ class SetTree(PageTree[SetPage]):
         names, counts = names[order], np.zeros(len(rows), np.int64)
         first, last = int(rows.times.min()), int(rows.times.max())
         lowest, highest = rows.hashes[rows.times == first].min(), rows.hashes[rows.times == last].max() | _LOWER_HALF
-        for page in self.scan((first, int(lowest)), (last, int(highest))):
+        for page in self.scan((first, int(lowest)), (last, int(highest)), np.sort(rows.hashes)):
             of_page = _names(page.values.keys[:, :2])
             at = np.searchsorted(names, of_page).clip(max=len(names) - 1)
             is_wanted = names[at] == of_page

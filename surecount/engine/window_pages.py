@@ -136,6 +136,20 @@ class WindowPage:
         return b"".join([*parts, partials.encode(self.partial, self.family.shape)])
 
 
+def decode_labels(data: bytes) -> tuple[Int64s, int]:
+    """Return the labels of an encoded page, and where its partial begins."""
+    rows, *numbers = _HEADER.unpack_from(data)
+    labels, at = np.empty((4, rows), np.int64), _HEADER.size
+    for label, low, width in zip(labels, numbers[:4], numbers[4:], strict=True):
+        if width:
+            label[:] = np.frombuffer(data, f"<u{width}", rows, at)
+            label += low
+            at += -(-width * rows // 8) * 8
+        else:
+            label.fill(low)
+    return labels, at
+
+
 @dataclass(frozen=True)
 class WindowFormat:
     """The :class:`~surecount.engine.page_tree.PageFormat` of a family's rows."""
@@ -143,15 +157,7 @@ class WindowFormat:
     family: Family
 
     def decode(self, data: bytes) -> WindowPage:
-        rows, *numbers = _HEADER.unpack_from(data)
-        labels, at = np.empty((4, rows), np.int64), _HEADER.size
-        for label, low, width in zip(labels, numbers[:4], numbers[4:], strict=True):
-            if width:
-                label[:] = np.frombuffer(data, f"<u{width}", rows, at)
-                label += low
-                at += -(-width * rows // 8) * 8
-            else:
-                label.fill(low)
+        labels, at = decode_labels(data)
         return WindowPage(self.family, labels, partials.decode(memoryview(data)[at:], self.family.shape))
 
     def joined(self, pages: Sequence[WindowPage]) -> WindowPage:

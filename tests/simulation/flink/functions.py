@@ -5,6 +5,8 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import Any, NamedTuple, Self
 
+from pyflink.datastream import TimeDomain
+
 from tests.simulation.flink.metrics import MetricGroup
 from tests.simulation.flink.operators import END_OF_TIME, NO_TIME, Attempt, Operator
 
@@ -48,6 +50,7 @@ class KeyedState(NamedTuple):
 
     entries: dict[tuple[str, int, object], bytes]
     timers: list[Timer]
+    processing_timers: tuple[Timer, ...] = ()
 
 
 class KeyedProcess(Process):
@@ -60,6 +63,7 @@ class KeyedProcess(Process):
         self.entries = dict(state.entries) if state else {}
         self.key = -1
         self._timers = sorted(state.timers) if state else []
+        self._processing_timers = sorted(state.processing_timers) if state else []
         self._last_timers: list[Timer] = []
         self._is_in_bundle = False
         self._watermark = self._next_watermark = NO_TIME
@@ -71,7 +75,8 @@ class KeyedProcess(Process):
     def snapshot(self) -> KeyedState:
         self._end_bundle()
         missed = self._last_timers if self._last_timers and self.world.chance.random() < 0.5 else ()
-        return KeyedState(dict(self.entries), [timer for timer in self._timers if timer not in missed])
+        timers = [timer for timer in self._timers if timer not in missed]
+        return KeyedState(dict(self.entries), timers, tuple(t for t in self._processing_timers if t not in missed))
 
     def on_element(self, row: Any) -> None:
         if not self._is_in_bundle:
@@ -96,16 +101,24 @@ class KeyedProcess(Process):
         if not self._is_in_bundle:
             self._last_timers = []
         self._end_bundle()
+        self._fire(self._processing_timers, self.world.now_ms, TimeDomain.PROCESSING_TIME)
 
     def _end_bundle(self) -> None:
         self._is_in_bundle = False
         if self._next_watermark > self._watermark:
             self._watermark = self._next_watermark
-            while self._timers and self._timers[0][0] <= self._watermark:
-                timestamp, self.key = heappop(self._timers)
-                for row in self._function.on_timer(timestamp, self):
-                    self.emit(row)
+            self._fire(self._timers, self._watermark, TimeDomain.EVENT_TIME)
             self.emit_watermark(self._watermark)
+
+    def _fire(self, timers: list[Timer], until: int, domain: TimeDomain) -> None:
+        self._domain = domain
+        while timers and timers[0][0] <= until:
+            timestamp, self.key = heappop(timers)
+            for row in self._function.on_timer(timestamp, self):
+                self.emit(row)
+
+    def time_domain(self) -> TimeDomain:
+        return self._domain
 
     def get_state(self, descriptor: Any) -> _State:
         return _State(self, descriptor.name)
@@ -122,8 +135,17 @@ class KeyedProcess(Process):
         return self._watermark
 
     def register_event_time_timer(self, timestamp: int) -> None:
-        if (timer := (timestamp, self.key)) not in self._timers:
-            heappush(self._timers, timer)
+        self._register(self._timers, timestamp)
+
+    def current_processing_time(self) -> int:
+        return self.world.now_ms
+
+    def register_processing_time_timer(self, timestamp: int) -> None:
+        self._register(self._processing_timers, timestamp)
+
+    def _register(self, timers: list[Timer], timestamp: int) -> None:
+        if (timer := (timestamp, self.key)) not in timers:
+            heappush(timers, timer)
             if self._is_in_bundle:
                 self._last_timers.append(timer)
 
