@@ -24,7 +24,8 @@ x-limits:
   jobmanager: &jobmanager-limits { cpus: 2, mem_limit: 1536m }
   taskmanager: &taskmanager-limits { cpus: 2, mem_limit: 4g }
   monitoring: &monitoring-limits { cpus: 1, mem_limit: 512m }
-  view: &view-limits { cpus: 1, mem_limit: 1g }
+  serve: &serve-limits { cpus: 2, mem_limit: 3g }
+  postgres: &postgres-limits { cpus: 1, mem_limit: 1g }
 
 # Not more often, since every check starts a Python process.
 x-check: &check
@@ -190,27 +191,45 @@ services:
       jobmanager-1: { condition: service_healthy }
       taskmanager-1: { condition: service_healthy }
 
-  # With `docker compose --profile view up`. It waits for the topics, which `submit` creates. docs/view.md describes it.
-  view:
-    <<: [*server, *view-limits]
-    hostname: view
-    profiles: [view]
+  # With `docker compose --profile serve up`: the view with its page, the continuous audit and the monitor.
+  # They wait for the topics, which `submit` creates. The page's token: docker compose exec serve cat /state/view-token
+  serve:
+    <<: [*server, *serve-limits]
+    hostname: serve
+    profiles: &with-serve [serve, view, monitoring]
+    init: true # reaps the children of a part that was killed
     entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
-    command: [view, shop-compose.toml]
+    command:
+      - serve
+      - shop-compose.toml
+      - --listen=serve:8080
+      - --metrics=serve:9464
+      - --state=/state/audit
+      - --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
+    environment: *flink
     volumes:
+      - state:/state # the run ledger, the audit's state and the token
       - /var/lib/surecount
       - ${PIPELINES:-./examples}:/pipelines:ro
     working_dir: /pipelines
+    ports: ["127.0.0.1:8080:8080"]
     depends_on:
       kafka-1: { condition: service_healthy }
       postgres: { condition: service_healthy }
+    healthcheck:
+      <<: *check
+      test:
+        - CMD
+        - /opt/surecount/.venv/bin/python
+        - -c
+        - from urllib.request import urlopen; urlopen("http://serve:9464/healthz"); urlopen("http://serve:8080")
 
   # From this machine: psql postgresql://surecount@localhost/surecount
   postgres:
-    <<: [*contained, *view-limits]
+    <<: [*contained, *postgres-limits]
     image: ${POSTGRES_IMAGE:-postgres:17}
     user: postgres
-    profiles: [view]
+    profiles: *with-serve
     environment:
       POSTGRES_USER: surecount
       # As everywhere in this file, there is no login. Only containers and this machine reach the port.
@@ -221,31 +240,7 @@ services:
       <<: *check
       test: [CMD, pg_isready, --username=surecount, --host=localhost]
 
-  # With `docker compose --profile monitoring up`. docs/prometheus.md describes them.
-  monitor:
-    <<: [*server, *monitoring-limits]
-    hostname: monitor
-    profiles: [monitoring]
-    entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
-    command:
-      - monitor
-      - shop-compose.toml
-      - --listen=monitor:9464
-      - --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
-    environment: *flink
-    volumes:
-      - state:/state # the run ledger
-      - /var/lib/surecount
-      - ${PIPELINES:-./examples}:/pipelines:ro
-    working_dir: /pipelines
-    healthcheck:
-      <<: *check
-      test:
-        - CMD
-        - /opt/surecount/.venv/bin/python
-        - -c
-        - import urllib.request; urllib.request.urlopen("http://monitor:9464/healthz")
-
+  # With `docker compose --profile monitoring up`. docs/prometheus.md describes the services from here on.
   # Writes the pipeline's alert rules and dashboards for Prometheus and Grafana, and ends.
   rules:
     <<: [*server, *monitoring-limits]

@@ -6,7 +6,7 @@ resources:
   - state.yaml
   - session.yaml
   - commands.yaml
-  - view.yaml
+  - serve.yaml
   - network.yaml
 configMapGenerator:
   - name: pipelines

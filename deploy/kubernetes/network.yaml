@@ -1,6 +1,6 @@
 # Which pods accept connections from which. Works only if the cluster's network enforces NetworkPolicies.
 #
-# Flink's ports are open between its pods, its REST API also to the commands and to the operator, and its metrics to
+# Flink's ports are open between its pods, its REST API also to surecount and to the operator, and its metrics to
 # Prometheus. PyFlink listens for its Python workers on random ports of all interfaces. The workers are in the same pod,
 # so no other pod needs these ports.
 apiVersion: networking.k8s.io/v1
@@ -23,6 +23,8 @@ spec:
     - from:
         - podSelector:
             matchLabels: { app: surecount-commands }
+        - podSelector:
+            matchLabels: { app: surecount-serve }
         - namespaceSelector:
             matchLabels: { kubernetes.io/metadata.name: flink-operator } # change to the operator's namespace
       ports:
@@ -72,3 +74,18 @@ spec:
   podSelector:
     matchLabels: { app: surecount-view }
   policyTypes: [Ingress]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: surecount-serve
+spec:
+  podSelector:
+    matchLabels: { app: surecount-serve }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - namespaceSelector:
+            matchLabels: { kubernetes.io/metadata.name: monitoring } # change to the namespace of Prometheus
+      ports:
+        - { port: 9464, protocol: TCP } # metrics

@@ -9,3 +9,14 @@ spec:
   resources:
     requests:
       storage: 100Gi
+---
+# For the state of the continuous audit.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: surecount-audit
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: 20Gi

@@ -1,4 +1,4 @@
-# Keeps results in PostgreSQL. The two pods share the partitions, and each takes over if the other one ends.
+# Optional: more views beside that of serve.yaml. They share the partitions, and take over from one that ends.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

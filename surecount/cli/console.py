@@ -62,11 +62,14 @@ Directory = Annotated[
     Path,
     typer.Option("--dir", envvar="SURECOUNT_DIR", help="Use the local stack in this folder."),
 ]
+FLINK_VARIABLE = "SURECOUNT_FLINK"
 FlinkUrl = Annotated[
     str | None,
     typer.Option(
         "--flink",
         metavar="URL[,URL]",
+        envvar=FLINK_VARIABLE,
+        show_envvar=False,
         help="Use the Flink cluster with these JobManagers; default: the local stack.",
     ),
 ]
@@ -238,11 +241,11 @@ def marked(mark: str, style: str, text: str) -> Text:
     return Text.assemble((mark, style), f" {text}")
 
 
-def listen_address(listen: str) -> tuple[str, int]:
-    """Read the HOST:PORT of ``--listen``."""
+def listen_address(listen: str, option: str = "--listen") -> tuple[str, int]:
+    """Read the HOST:PORT of an option."""
     host, _, port = listen.rpartition(":")
     if not host or not port.isdecimal() or int(port) > 65_535:
-        raise SurecountError(f"--listen {listen}: not an address", "write HOST:PORT, such as 127.0.0.1:9464")
+        raise SurecountError(f"{option} {listen}: not an address", "write HOST:PORT, such as 127.0.0.1:9464")
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from surecount import clock
+from surecount.audit.follow.state import Status, status_of
 from surecount.config import Pipeline
 from surecount.doctor import CHECKS, gather
 from surecount.doctor.facts import Facts, Flow, JobFacts, Split, Unknown
@@ -18,13 +20,15 @@ from surecount.flink.rest import Flink
 _EVERY_S = 15.0
 _OUTDATED_S = 90.0
 """After this time an answer is not shown any more: no page was open, or the checks hang."""
+_VERDICT_MS = 15 * 60_000
 
 
 class Health:
     """Asks Kafka and Flink in a thread, every 15 s while a page is open. A call returns the last answer."""
 
-    def __init__(self, pipeline: Pipeline, flink: Flink) -> None:
-        self._pipeline, self._flink = pipeline, flink
+    def __init__(self, pipeline: Pipeline, flink: Flink, audits: Path | None = None) -> None:
+        """``audits`` is the folder with the state of a continuous audit."""
+        self._pipeline, self._flink, self._audits = pipeline, flink, audits
         self._last: tuple[float, dict[str, Any]] = (float("-inf"), {})
         self._is_wanted = threading.Event()
         threading.Thread(target=self._run, name="view health", daemon=True).start()
@@ -49,7 +53,27 @@ class Health:
             health = {"error": error.message}
         except Exception as error:  # noqa: BLE001  # the next round may work; its text may hold anything
             health = {"error": f"The checks failed with {type(error).__name__}; run `surecount doctor`."}
+        if self._audits is not None:
+            health["audit"] = audit_verdict(self._pipeline, self._audits)
         self._last = clock.monotonic(), health
+
+
+def audit_verdict(pipeline: Pipeline, folder: Path) -> dict[str, str]:
+    """What the continuous audit has found, as a check. It is ok only if it has compared windows, and still runs."""
+    try:
+        status = status_of(folder, pipeline.name) or Status()
+    except SurecountError as error:
+        return {"state": "unknown", "told": error.message}
+    if status.differences:
+        return {"state": "fail", "told": f"The books do not balance. Differences: {status.differences:,}."}
+    if not (status.verdict_ms and status.windows):
+        return {"state": "unknown", "told": "The audit has compared no window yet."}
+    if clock.now_ms() - status.verdict_ms > _VERDICT_MS + 2 * pipeline.checkpoint.interval:
+        return {"state": "unknown", "told": f"The audit's last verdict is of {times.to_rfc3339(status.verdict_ms)}."}
+    told = f"The audit has found no difference in {status.windows:,} window{'s' * (status.windows > 1)}."
+    if unproven := status.unjudged + status.unproven_entries:
+        return {"state": "warn", "told": f"{told} Windows and journal entries that it cannot prove: {unproven:,}."}
+    return {"state": "ok", "told": told}
 
 
 def summary(facts: Facts) -> dict[str, Any]:

@@ -43,6 +43,10 @@ def view(
         list[str] | None,
         typer.Option(metavar=_GONE, help="With --rebuild: lose results that Kafka has deleted."),
     ] = None,
+    audits: Annotated[
+        Path | None,
+        typer.Option("--audit", metavar="FOLDER", help="Show the verdict of the audit with this --state folder."),
+    ] = None,
 ) -> None:
     """Keep results and corrections in a database, for queries.
 
@@ -71,7 +75,9 @@ def view(
     with ending_within(_END_S), ExitStack() as running:
         stores = members(loaded, tell)
         if listen is not None:
-            url = running.enter_context(serving(loaded, listen, _flink(places.find(directory, pipeline), flink)))
+            url = running.enter_context(
+                serving(loaded, listen, _flink(places.find(directory, pipeline), flink), audits)
+            )
             out.print(f"page at {url}, API at {url}/v1", soft_wrap=True)
         filling = running.enter_context(Filling(loaded, stores, tell))
         for member in stores:
@@ -110,7 +116,7 @@ def _flink(directory: Path, flink: str | None) -> Flink | None:
 
 
 @contextmanager
-def serving(pipeline: Pipeline, listen: str, flink: Flink | None) -> Iterator[str]:
+def serving(pipeline: Pipeline, listen: str, flink: Flink | None, audits: Path | None = None) -> Iterator[str]:
     """Serve the page and the API until the end of the block. Yields the address."""
     # A view without a page needs no web server.
     from surecount import http_server
@@ -121,7 +127,7 @@ def serving(pipeline: Pipeline, listen: str, flink: Flink | None) -> Iterator[st
         raise SurecountError(
             f"--listen {listen}: other machines could read all results", "set view.token_file, or listen at 127.0.0.1"
         )
-    health = dict if flink is None else Health(pipeline, flink)
+    health = dict if flink is None else Health(pipeline, flink, audits)
     app = application(Answers(pipeline), health, partial(_history, pipeline, flink))
     try:
         listener = http_server.listen(host, port)

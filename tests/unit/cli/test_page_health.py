@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
+from surecount import clock
+from surecount.audit.follow.state import Status
 from surecount.cli import page_health
 from surecount.cli.page_health import summary
 from surecount.doctor.facts import Away, Split
@@ -54,3 +58,20 @@ def test_an_old_answer_is_not_shown_and_broken_checks_are_no_health(monkeypatch)
         assert health() == {"health": {"error": "The checks are running."}}
     health._check()
     assert "IndexError" in health()["health"]["error"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "state"),
+    [
+        ({}, "ok"),
+        ({"differences": 1}, "fail"),
+        ({"unjudged": 1}, "warn"),
+        ({"windows": 0}, "unknown"),
+        ({"verdict_ms": 1}, "unknown"),
+    ],
+)
+def test_the_audit_is_ok_only_with_a_recent_verdict_on_some_windows(monkeypatch, tmp_path, changes, state):
+    assert page_health.audit_verdict(healthy.FACTS.pipeline, tmp_path)["state"] == "unknown"
+    status = replace(Status(windows=5, verdict_ms=clock.now_ms()), **changes)
+    monkeypatch.setattr(page_health, "status_of", lambda *_: status)
+    assert page_health.audit_verdict(healthy.FACTS.pipeline, tmp_path)["state"] == state

@@ -170,7 +170,7 @@ def test_compose_has_the_expected_services_with_restricted_rights() -> None:
     kinds = [name.partition("-")[0] for name in SERVICES]
     counts = {kind: kinds.count(kind) for kind in kinds}
     servers = {"kafka": 3, "zookeeper": 1, "jobmanager": 2, "taskmanager": 2}
-    others = ("surecount", "view", "postgres", "monitor", "rules", "prometheus", "alertmanager", "grafana")
+    others = ("surecount", "serve", "postgres", "rules", "prometheus", "alertmanager", "grafana")
     assert counts == servers | dict.fromkeys(others, 1)
     for name, service in SERVICES.items():
         assert set(service.get("depends_on", {})) <= set(SERVICES), name
@@ -252,17 +252,17 @@ def test_deployed_examples_differ_from_the_shop_example_only_in_their_servers(fi
 
 def test_monitoring_is_optional_and_reads_every_process_of_flink() -> None:
     optional = {name for name, service in SERVICES.items() if service.get("profiles") == ["monitoring"]}
-    assert optional == {"monitor", "rules", "prometheus", "alertmanager", "grafana"}
+    assert optional == {"rules", "prometheus", "alertmanager", "grafana"}
     files = {path.name: yaml.safe_load(path.read_text(encoding="utf-8")) for path in MONITORING.glob("*.yml")}
     port = conf_value(CONF, "metrics.reporter.prom.port").partition("-")[0]  # the first of the range is free
     reporters = {name: f"{name}:{port}" for name in SERVICES if "manager-" in name}
     assert files["prometheus.yml"] == local_monitoring.prometheus_config(
-        f"/generated/{local_monitoring.GENERATED_RULES}", reporters, "monitor:9464", "alertmanager:9093"
+        f"/generated/{local_monitoring.GENERATED_RULES}", reporters, "serve:9464", "alertmanager:9093"
     )
     assert files["alertmanager.yml"] == local_monitoring.ALERTMANAGER_CONFIG
-    for name in optional - {"monitor", "rules"}:
+    for name in optional - {"rules"}:
         assert "./deploy/monitoring:/monitoring:ro" in SERVICES[name]["volumes"]
-    assert "--listen=monitor:9464" in SERVICES["monitor"]["command"]
+    assert "--metrics=serve:9464" in SERVICES["serve"]["command"] and "monitoring" in SERVICES["serve"]["profiles"]
     (source,) = yaml.safe_load((MONITORING / "grafana/datasources/prometheus.yaml").read_text())["datasources"]
     assert source["url"] == "http://prometheus:9090"
 
@@ -321,7 +321,10 @@ def test_kustomize_names_existing_files_and_pods_mount_existing_objects() -> Non
         assert all((KUBERNETES / file).is_file() for file in generator["files"])
         made.add(generator["name"])
     pods = [_load(name)["spec"]["podTemplate"]["spec"] for name in ("session.yaml", "application.yaml")]
-    for pod in [*pods, *(_load(name)["spec"]["template"]["spec"] for name in ("commands.yaml", "view.yaml"))]:
+    for pod in [
+        *pods,
+        *(_load(name)["spec"]["template"]["spec"] for name in ("commands.yaml", "serve.yaml", "view.yaml")),
+    ]:
         volumes = {volume["name"]: volume for volume in pod["volumes"]}
         assert pod["securityContext"] == {
             "runAsNonRoot": True,
@@ -385,6 +388,22 @@ def test_between_pods_only_flinks_own_ports_are_open() -> None:
     app = _load("commands.yaml")["spec"]["template"]["metadata"]["labels"]
     allowed = policies["surecount-jobmanager"]["ingress"][1]["from"][0]["podSelector"]["matchLabels"]
     assert allowed == app == policies["surecount-commands"]["podSelector"]["matchLabels"]
+
+
+def test_both_deployments_run_serve_with_lasting_state_and_access_to_flink() -> None:
+    pod = _load("serve.yaml")["spec"]["template"]
+    [container] = pod["spec"]["containers"]
+    compose, kubernetes = (
+        load(name).make_context(name, words).params
+        for name, *words in (SERVICES["serve"]["command"], container["args"][1:])
+    )
+    token_file = config.load(PROJECT / "examples" / compose["pipeline"]).view.token_file
+    assert Path(compose["state"]).parent == Path(token_file).parent == Path("/state")
+    assert {"name": "audit", "mountPath": str(kubernetes["state"])} in container["volumeMounts"]
+    assert urlsplit(kubernetes["flink"]).hostname == f"{_load('session.yaml')['metadata']['name']}-rest"
+    to_rest = _parts("network.yaml")[0]["spec"]["ingress"][1]["from"]
+    assert {"podSelector": {"matchLabels": pod["metadata"]["labels"]}} in to_rest
+    assert "serve.yaml" in _load("kustomization.yaml")["resources"]
 
 
 # --- Commands in documents ---------------------------------------------------------------------

@@ -1,0 +1,115 @@
+"""The command ``surecount serve``."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from surecount import config, http_server
+from surecount.cli.clusters import flink_url
+from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
+from surecount.errors import SurecountError
+from surecount.flink.storage import Folder
+from surecount.local.parts import keep_running
+from surecount.local.processes import owner_of_port
+from surecount.local.stack import DEFAULT_DIRECTORY
+
+_PARTS = ("view", "audit", "monitor")
+# -P: a folder `udfs` in the working directory must not hide surecount's.
+_SURECOUNT = (sys.executable, "-P", "-u", "-m", "surecount.cli.main")
+
+
+def serve(
+    pipeline: PipelineFile,
+    listen: Annotated[
+        str, typer.Option(metavar="HOST:PORT", help="Serve the page and the HTTP API here.")
+    ] = "127.0.0.1:8080",
+    metrics: Annotated[
+        str, typer.Option(metavar="HOST:PORT", help="Serve /metrics and /healthz here.")
+    ] = "127.0.0.1:9464",
+    state: Annotated[
+        Path | None, typer.Option(metavar="FOLDER", help="Keep the audit's state here; default: DIR/audit.")
+    ] = None,
+    sample: Annotated[float | None, typer.Option(help="Audit only this fraction of the keys.")] = None,
+    backups: Annotated[
+        str | None, typer.Option(metavar="FOLDER", help="Look for backups in this folder, a path or URI.")
+    ] = None,
+    without: Annotated[list[str] | None, typer.Option(metavar="PART", help="Leave out view, audit or monitor.")] = None,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
+) -> None:
+    """Run the view with its page, the continuous audit and the monitor.
+
+    Each part is a process. One that ends starts again, after a pause of 1 to 60 s. All end with this command.
+
+    If the file that view.token_file names does not exist, it is created with a random token.
+    """
+    loaded, parts = config.load(pipeline), _chosen(without or [])
+    if sample is not None and not 0 < sample <= 1:
+        raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
+    if parts != ["view"]:
+        flink_url(directory, flink)  # raises if there is no cluster to ask
+    with ExitStack() as ports:
+        if "monitor" in parts:
+            metrics = _reserve("--metrics", metrics, ports)
+        if "view" in parts:
+            _ensure_token(loaded.view.token_file, listen)
+            listen = _reserve("--listen", listen, ports)
+    audits = state or (directory / "audit" if "audit" in parts else None)
+    options = {
+        "view": _options(listen=listen, audit=audits),
+        "audit": ["--follow", *_options(state=audits, sample=sample)],
+        "monitor": _options(listen=metrics, audit=audits, backups=backups),
+    }
+    keep_running(
+        {part: [*_SURECOUNT, part, *options[part], f"--dir={directory}", "--", str(pipeline)] for part in parts},
+        os.environ | ({FLINK_VARIABLE: flink} if flink else {}),  # not an argument: it may have a password
+        lambda part, line: out.print(f"{part}: {line}", soft_wrap=True),
+    )
+
+
+def _chosen(without: list[str]) -> list[str]:
+    if unknown := [part for part in without if part not in _PARTS]:
+        raise SurecountError(f"--without {unknown[0]}: no such part", f"choose from {', '.join(_PARTS)}")
+    if not (parts := [part for part in _PARTS if part not in without]):
+        raise SurecountError("--without leaves nothing to run", "keep at least one part")
+    return parts
+
+
+def _options(**values: object) -> list[str]:
+    return [f"--{name}={value}" for name, value in values.items() if value is not None]
+
+
+def _reserve(option: str, address: str, ports: ExitStack) -> str:
+    """Hold an address while ``ports`` is open. Returns it with a fixed port, which a restarted part keeps."""
+    host, port = listen_address(address, option)
+    try:
+        socket = ports.enter_context(http_server.listen(host, port).socket)
+    except OSError as error:
+        by = f", by {holder}" if (holder := owner_of_port(port)) else ""
+        raise SurecountError(f"{option} {address}: {error.strerror}{by}", "choose another address") from error
+    return f"{address.rpartition(':')[0]}:{socket.getsockname()[1]}"
+
+
+def _ensure_token(token_file: str | None, listen: str) -> None:
+    """Create a missing token. Raises SurecountError if other machines could read without one."""
+    if token_file is None:
+        if listen_address(listen)[0] not in http_server.LOCAL:
+            hint = "set view.token_file, or listen at 127.0.0.1"
+            raise SurecountError(f"--listen {listen}: other machines could read all results", hint)
+        return
+    file = Path(os.path.expandvars(token_file)).absolute()
+    if os.access(file, os.R_OK):
+        return
+    token = f"{secrets.token_urlsafe()}\n".encode()
+    if not (os.access(file.parent, os.W_OK) and Folder(file.parent.as_uri()).create(file.name, token)):
+        raise SurecountError(
+            f"view.token_file: {file} can be neither read nor created", "check the path and its rights"
+        )
+    out.print(f"wrote a new token to {file}", soft_wrap=True)
