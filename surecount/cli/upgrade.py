@@ -74,6 +74,10 @@ def upgrade(
 
 
 def _show(plans: Sequence[Plan]) -> None:
+    """Print each job with its own changes, then the changes that jobs share."""
+    by_jobs: dict[tuple[str, ...], list[str]] = {}
+    for change in dict.fromkeys(change for one in plans for change in one.changes):
+        by_jobs.setdefault(tuple(one.job.name for one in plans if change in one.changes), []).append(change)
     for one in plans:
         name = one.job.name
         if not one.changes:
@@ -86,5 +90,9 @@ def _show(plans: Sequence[Plan]) -> None:
                 f" {one.downtime.checkpoint_s:.1f} s, its last start {one.downtime.start_s:.0f} s)"
             )
         out.print(f"{name}{down}", soft_wrap=True)
-        for change in one.changes:
+        for change in by_jobs.pop((name,), ()):
+            out.print(f"  {change}", soft_wrap=True)
+    for names, changes in by_jobs.items():
+        out.print(f"in {' and '.join(names)}", soft_wrap=True)
+        for change in changes:
             out.print(f"  {change}", soft_wrap=True)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from operator import attrgetter
 from typing import Any
 
 from surecount.config import Job, Pipeline, format_duration
-from surecount.config.describe import condition_text, field_text, window_text
+from surecount.config.conditions import Condition
+from surecount.config.describe import field_text, window_text
 from surecount.engine.aggregate_changes import added_measures
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.flink import zone_rules
@@ -79,7 +82,8 @@ def plan(
     changes = (
         *_aggregates(was, pipeline),
         *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
-        *_settings(config_of(was), config_of(pipeline)),
+        *(_running(was, pipeline) if job.kind == "aggregate" else ()),
+        *_settings(was, pipeline),
         *(_remembered(was, pipeline) if job.kind == "ingest" else ()),
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
@@ -117,6 +121,10 @@ def _aggregates(was: Pipeline, now: Pipeline) -> Iterator[str]:
         elif before[name] == after[name]:
             yield f"aggregate {name!r} is unchanged"
         else:
+            old, new = (_written(one.where) for side in (was, now) for one in side.aggregate if one.name == name)
+            if before[name].where != after[name].where:
+                where = f"{new} reads a field in another way" if old == new else f"{old} → {new}"
+                yield f"aggregate {name!r}: where {where}; open windows keep what they have counted"
             yield from (f"aggregate {name!r}: {change}" for change in _aggregate(before[name], after[name]))
 
 
@@ -124,9 +132,6 @@ def _aggregate(was: Aggregate, now: Aggregate) -> Iterator[str]:
     if was.window != now.window:
         windows = f"{window_text(was.window)} → {window_text(now.window)}"
         yield f"window {windows}; open windows keep their bounds"
-    if was.where != now.where:
-        before, after = (" and ".join(map(condition_text, one.where)) or "not set" for one in (was, now))
-        yield f"where {before} → {after}; open windows keep what they have counted"
     if was.key != now.key:
         yield f"key {_listed(was.key)} → {_listed(now.key)}"
     added = added_measures(was, now)
@@ -143,15 +148,38 @@ def _aggregate(was: Aggregate, now: Aggregate) -> Iterator[str]:
         )
 
 
+def _running(was: Pipeline, now: Pipeline) -> Iterator[str]:
+    before = {aggregate.name: aggregate.running for aggregate in was.aggregate}
+    for aggregate in now.aggregate:
+        old, new = (_text(ms and format_duration(ms)) for ms in (before.get(aggregate.name), aggregate.running))
+        if old != new:
+            yield f"aggregate {aggregate.name!r}: running {old} → {new}"
+
+
 def _listed(fields: Iterable[Field]) -> str:
     return ", ".join(map(field_text, fields)) or "none"
 
 
-def _settings(was: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:
-    before, after = dict(_flat(was)), dict(_flat(now))
+def _settings(was: Pipeline, now: Pipeline) -> Iterator[str]:
+    before, after = dict(_flat(config_of(was))), dict(_flat(config_of(now)))
     for name in sorted({*before, *after}):
-        if before.get(name) != after.get(name):
-            yield f"{name}: {_text(before.get(name))} → {_text(after.get(name))}"
+        if before.get(name) == after.get(name):
+            continue
+        if name in ("source.where", "source.check"):
+            old, new = (_written(attrgetter(name)(side)) for side in (was, now))
+        else:
+            old, new = _text(before.get(name)), _text(after.get(name))
+        yield f"{name}: {old} → {new}"
+
+
+def _written(conditions: Sequence[Condition]) -> str:
+    """Conditions as a pipeline file has them: ``[{ field = "type", equals = "prompt" }]``."""
+
+    def table(condition: Condition) -> str:
+        settings = condition.model_dump(mode="json", exclude_defaults=True).items()
+        return "{ " + ", ".join(f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in settings) + " }"
+
+    return f"[{', '.join(map(table, conditions))}]" if conditions else "not set"
 
 
 def _remembered(was: Pipeline, now: Pipeline) -> Iterator[str]:

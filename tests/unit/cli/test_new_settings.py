@@ -30,7 +30,7 @@ def test_the_plan_shows_places_filters_and_rounding():
 def test_an_upgrade_names_and_allows_a_filter_and_an_optional_key():
     was, now = shop(), shop({"field": "customer", "optional": True}, where=[{"field": "t", "equals": "x"}])
     where, key = upgrade_plan._aggregates(was, now)
-    assert "where not set → t (string): one of x" in where
+    assert 'where not set → [{ field = "t", equals = "x" }];' in where
     assert "customer (string) → customer (string, optional)" in key
     assert not [*restore_rules._aggregates(was, now)]
     assert [refusal.code for refusal in restore_rules._aggregates(now, was)] == ["aggregate_key"]

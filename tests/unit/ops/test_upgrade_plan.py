@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import tomllib
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from surecount import config
+from surecount.cli import upgrade
 from surecount.config import Pipeline
 from surecount.flink.run_ledger import Run, config_of
 from surecount.ops.upgrade_plan import Plan, plan, recount_command
@@ -192,3 +194,26 @@ def test_a_change_of_remember_says_what_happens_to_old_records(was, now, texts):
     planned = plan(after, after.ingest_job, replace(RUN, config=config_of(before)), "code", VERSIONS)
     assert all(text in change for text, change in zip(texts, planned.changes, strict=True))
     assert (planned.refusals, planned.recount) == ((), ())
+
+
+@pytest.mark.parametrize("setting", ["where", "check"])
+def test_a_changed_filter_is_printed_as_it_was_written_and_once(setting: str, capsys: Any) -> None:
+    old = '[{ field = "plan", not_one_of = ["tést", "a \\"b\\""] }]'
+    new = '[{ header = "paid", exists = true }, { field = "x", min = 0 }]'
+    was, now = (
+        pipeline(source={**CONTENT["source"], "event_id": "id", **tomllib.loads(f"{setting} = {text}")})
+        for text in (old, new)
+    )
+    upgrade._show([plan(now, job, replace(RUN, config=config_of(was)), "code", VERSIONS) for job in now.jobs])
+    assert capsys.readouterr().out.splitlines() == [
+        "shop.ingest",
+        "shop.aggregate",
+        "in shop.ingest and shop.aggregate",
+        f"  source.{setting}: {old} → {new}",
+    ]
+
+
+def test_running_totals_are_a_change() -> None:
+    first, second = CONTENT["aggregate"]
+    changes = planned(pipeline(aggregate=[first | {"running": "10 s"}, second])).changes
+    assert "aggregate 'a': running not set → 10 s" in changes
