@@ -76,7 +76,7 @@ class Application:
         whole = False
         try:
             headers: dict[bytes, bytes] = dict(scope["headers"])
-            if not self._has_tokens:
+            if not self._has_tokens and path not in ("/events", _HEALTH):
                 _check_host(scope, headers)
             if path != _HEALTH:
                 self._tokens.check(headers.get(b"authorization", b""))
@@ -197,7 +197,10 @@ class _Answers:
 
 
 def _check_host(scope: Message, headers: Mapping[bytes, bytes]) -> None:
-    """Raise RequestError for a foreign name. No web page reaches a Unix socket, or has the certificate for HTTPS."""
+    """Raise RequestError for a foreign name. Only that tells a web page's GET from a program's; its POST has Origin.
+
+    No web page reaches a Unix socket, or has the certificate for HTTPS.
+    """
     host = headers.get(b"host", b"localhost").decode("latin-1")
     if not is_this_machine(host) and scope["client"] and scope["scheme"] == "http":
         raise RequestError(
