@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 
 from surecount.errors import SurecountError
 
@@ -15,7 +15,8 @@ PAGE = "docs/object-storage.md"
 
 # Flink chooses its plugin by the scheme: s3a is Hadoop's, s3p is Presto's, and both serve s3.
 _URI = re.compile(r"s3[ap]?://(.*)", re.DOTALL)
-_WITH_SETTINGS = re.compile(r"[^/]*@|[^/]*:.*@|.*\?", re.DOTALL)
+_WITH_CREDENTIALS = re.compile(r"[^/]*@|[^/]*:.*@|.*\?.*(@|%40)", re.DOTALL)
+_OPTIONS = ("endpoint_override", "scheme", "region", "allow_bucket_creation", "allow_bucket_deletion")
 
 _ENDPOINT = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
 _REGION = ("AWS_REGION", "AWS_DEFAULT_REGION")
@@ -35,16 +36,26 @@ def is_s3(uri: str) -> bool:
 def path_of(uri: str) -> str:
     """The bucket and key of an S3 URI, as ``bucket/key``.
 
-    Raises SurecountError, without the URI, if it has credentials or options: it would be printed, and stored in the
-    run ledger.
+    Raises SurecountError, without the URI, if it has credentials or an unknown option, which may be one: it would be
+    printed, and stored in the run ledger.
     """
     scheme, _, path = uri.partition("://")
-    if _WITH_SETTINGS.match(path):
+    if _WITH_CREDENTIALS.match(path) or options_of(uri).keys() - _OPTIONS:
         raise SurecountError(
-            f"a URI that begins with {scheme}:// contains credentials or options",
+            f"a URI that begins with {scheme}:// contains credentials or options other than {', '.join(_OPTIONS)}",
             f"write it as {scheme}://BUCKET/FOLDER, and set the environment variables in {PAGE}",
         )
-    return unquote(path).rstrip("/")
+    return unquote(path.partition("?")[0]).rstrip("/")
+
+
+def options_of(uri: str) -> dict[str, str]:
+    """The options of an S3 URI, as Arrow names them."""
+    return dict(parse_qsl(uri.partition("?")[2], keep_blank_values=True))
+
+
+def allows(uri: str, option: str) -> bool:
+    """Whether a boolean option of an S3 URI is on."""
+    return options_of(uri).get(option, "").lower() in ("true", "1")
 
 
 def endpoint(environment: Mapping[str, str]) -> str | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -47,11 +47,17 @@ class Folder:
     @property
     def name(self) -> str:
         """The last part of the URI."""
-        return self.uri.rstrip("/").rpartition("/")[2]
+        return self._split()[0].rpartition("/")[2]
 
     def folder(self, name: str) -> Folder:
         """The subfolder ``name``, which need not exist."""
-        return Folder(f"{self.uri.rstrip('/')}/{name}")
+        place, options = self._split()
+        return Folder(f"{place}/{name}{options}")
+
+    def _split(self) -> tuple[str, str]:
+        """The URI without S3's options, and these with their question mark."""
+        place = self.uri.partition("?")[0] if s3.is_s3(self.uri) else self.uri
+        return place.rstrip("/"), self.uri.removeprefix(place)
 
     def folders(self) -> list[Folder]:
         """The subfolders; empty if this folder does not exist."""
@@ -130,6 +136,8 @@ class Folder:
         draft = _draft_name(name)
         try:
             if system.type_name == "s3":
+                if s3.allows(self.uri, "allow_bucket_creation"):
+                    system.create_dir(path.partition("/")[0])
                 objects = _Objects(system, path)
                 if only_new:
                     return agreement.create(objects, name, content)
@@ -215,8 +223,14 @@ class Folder:
     def _system(self) -> tuple[Any, str]:
         try:
             if s3.is_s3(self.uri):
-                path = s3.path_of(self.uri)
-                return _s3_system(path.partition("/")[0], s3.endpoint(os.environ), s3.region(os.environ)), path
+                path, options = s3.path_of(self.uri), s3.options_of(self.uri)
+                return _s3_system(
+                    path.partition("/")[0],
+                    options.get("endpoint_override") or s3.endpoint(os.environ),
+                    options.get("region") or s3.region(os.environ),
+                    scheme=options.get("scheme"),
+                    **{name: s3.allows(self.uri, name) for name in options if name.startswith("allow_")},
+                ), path
             system, path = fs.FileSystem.from_uri(self.uri)
         except (OSError, ArrowException) as error:
             raise self._unreachable(error) from error
@@ -233,13 +247,26 @@ class Folder:
 
 
 @lru_cache(maxsize=8)  # a client keeps its connections, and the credentials of a role
-def _s3_system(bucket: str, endpoint: str | None, region: str | None) -> Any:
-    return fs.S3FileSystem(
-        endpoint_override=endpoint,
-        region=region if endpoint else fs.resolve_s3_region(bucket),
-        connect_timeout=_CONNECT_S,
-        request_timeout=_SILENCE_S,
-    )
+def _s3_system(bucket: str, endpoint: str | None, region: str | None, **options: Any) -> Any:
+    connect = partial(fs.S3FileSystem, connect_timeout=_CONNECT_S, request_timeout=_SILENCE_S, **options)
+    if endpoint:
+        return connect(endpoint_override=endpoint, region=region)
+    # The look-up asks Amazon's global address, which a private network may not reach.
+    if region and _has_bucket(system := connect(region=region), bucket):
+        return system
+    return connect(region=fs.resolve_s3_region(bucket))
+
+
+def _has_bucket(system: Any, bucket: str) -> bool:
+    """False if the store says that a bucket is in another region than the client's."""
+    try:
+        system.get_file_info(bucket)
+    except OSError as error:
+        if "HTTP status 301" in str(error) or "bucket is located in" in str(error):
+            return False
+        if not s3.is_denial(str(error)):  # a user may have rights to some folders only
+            raise
+    return True
 
 
 @dataclass(frozen=True)

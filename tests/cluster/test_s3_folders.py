@@ -48,6 +48,18 @@ def test_all_schemes_reach_the_same_files(s3: S3Server, tmp_path: Path, monkeypa
     assert s3.objects("files") == []
 
 
+def test_a_folder_with_options_is_copied_there_and_back(s3: S3Server, tmp_path: Path) -> None:
+    local = Folder(tmp_path.as_uri())
+    remote = Folder(f"{s3.uri('options')}?scheme=http&endpoint_override={s3.endpoint.removeprefix('http://')}")
+    local.folder("savepoint-1").write("_metadata", b"12")
+    with s3.exported(AWS_ENDPOINT_URL_S3=f"{s3.endpoint}/another"):
+        remote.prove_writable()
+        local.copy(remote)
+        remote.copy(local.folder("back"))
+    assert s3.objects("options") == ["options/savepoint-1/_metadata"]
+    assert (tmp_path / "back" / "savepoint-1" / "_metadata").read_bytes() == b"12"
+
+
 def test_of_commands_at_the_same_moment_one_adds_its_run(s3: S3Server) -> None:
     ledger, together = Ledger(Folder(s3.uri("two")), "shop.aggregate"), threading.Barrier(3)
 

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import os
+from functools import partial
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 from types import SimpleNamespace
 
 import pytest
+from pyarrow import fs
 
 from surecount.errors import SurecountError
 from surecount.flink import launch, s3
 from surecount.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, Folders
 from surecount.flink.storage import Folder, uri_of
+from tests.support.s3 import OPERATOR
 
 ENTROPY = {"s3.entropy.key": "_entropy_"}
 
@@ -67,3 +73,45 @@ def test_messages_name_variables_instead_of_their_values() -> None:
 def test_flink_gets_the_metadata_file_of_a_snapshot_on_s3() -> None:
     assert launch._pointer("s3p://b/c/job/chk-1") == "s3p://b/c/job/chk-1/_metadata"
     assert launch._pointer("file:///s/savepoint-1") == "file:///s/savepoint-1"
+
+
+@pytest.fixture
+def store(monkeypatch):
+    """A store in eu-west-1 whose objects hold their paths. Yields its address. It redirects other regions."""
+
+    class Request(BaseHTTPRequestHandler):
+        def do_HEAD(self):
+            self.send_response(200 if "/eu-west-1/" in self.headers["Authorization"] else 301)
+            self.send_header("Content-Length", str(len(self.path)))
+            self.end_headers()
+
+        def do_GET(self):
+            self.do_HEAD()
+            self.wfile.write(self.path.encode())
+
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    files = dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"), os.devnull)
+    for name, value in (OPERATOR | files | {"AWS_EC2_METADATA_DISABLED": "true"}).items():
+        monkeypatch.setenv(name, value)
+    with ThreadingHTTPServer(("127.0.0.1", 0), Request) as server:
+        address = f"127.0.0.1:{server.server_port}"
+        # It stands in for Amazon, too.
+        monkeypatch.setattr(fs, "S3FileSystem", partial(fs.S3FileSystem, endpoint_override=f"http://{address}"))
+        monkeypatch.setattr(fs, "resolve_s3_region", {"elsewhere": "eu-west-1"}.__getitem__)
+        Thread(target=server.serve_forever, args=[0.01]).start()
+        yield address
+        server.shutdown()
+
+
+def test_options_of_a_uri_hold_for_its_subfolders_and_override_variables(store, monkeypatch) -> None:
+    monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://{store}/another")
+    monkeypatch.setenv("AWS_REGION", "us-east-2")
+    folder = Folder(uri_of(f"s3://bucket/a/?endpoint_override={store}&scheme=http&region=eu-west-1")).folder("b")
+    assert (folder.name, folder.read("c")) == ("b", b"/bucket/a/b/c")
+
+
+@pytest.mark.parametrize(("bucket", "region"), [("near", "eu-west-1"), ("elsewhere", "us-east-2")])
+def test_the_region_is_looked_up_only_if_aws_region_lacks_the_bucket(store, monkeypatch, bucket, region) -> None:
+    monkeypatch.setenv("AWS_REGION", region)
+    assert Folder(f"s3://{bucket}/a").read("b") == f"/{bucket}/a/b".encode()
