@@ -33,7 +33,8 @@ _RECENT_S = flows.SPANS_S["recent"]
 class Panel:
     """A panel with its queries by legend. ``unit`` is Grafana's name of a unit.
 
-    A panel of ``faults`` shows the present numbers, red from 1 on. Others are graphs, from 0 unless ``is_signed``.
+    A panel of ``faults`` shows the present numbers, red from 1 on, and is grey without any. Others are graphs, from 0
+    unless ``is_signed``.
     """
 
     title: str
@@ -93,13 +94,8 @@ def _pipeline() -> dashboard.Dashboard:
             Panel(
                 "Clusters down", "short", {"{{cluster}}": f"{_of_pipeline(catalog.CLUSTER_UP)} == bool 0"}, faults=True
             ),
-            Panel(
-                "Failed checks",
-                "short",
-                {"{{check}}": f"({_of_pipeline(catalog.CHECK_STATE)} == bool 2) > 0"},
-                faults=True,
-            ),
-            Panel("Broken checks", "short", {"{{check}}": f"{_of_pipeline(catalog.CHECK_BROKEN)} > 0"}, faults=True),
+            Panel("Failed checks", "short", _checks(f"{_of_pipeline(catalog.CHECK_STATE)} == bool 2"), faults=True),
+            Panel("Broken checks", "short", _checks(_of_pipeline(catalog.CHECK_BROKEN)), faults=True),
             Panel("Lost commits", "short", {"{{job}}": _of_pipeline(catalog.LOST_COMMITS)}, faults=True),
         ],
         "Books": [
@@ -280,6 +276,12 @@ def _variable(name: str, query: str) -> dashboard.QueryVariable:
     return found.refresh(models.VariableRefresh.ON_TIME_RANGE_CHANGED)
 
 
+def _checks(expr: str) -> dict[str, str]:
+    """The checks for which ``expr`` is above 0; or else a 0, but only while the monitor reports checks."""
+    none = f'label_replace(0 * count({_of_pipeline(catalog.CHECK_STATE)}), "check", "none", "", "")'
+    return {"{{check}}": f"({expr}) > 0 or on () {none}"}
+
+
 def _with_rows(found: dashboard.Dashboard, rows: Mapping[str, Sequence[Panel]]) -> dashboard.Dashboard:
     for title, panels in rows.items():
         found.with_row(dashboard.Row(title))
@@ -289,21 +291,23 @@ def _with_rows(found: dashboard.Dashboard, rows: Mapping[str, Sequence[Panel]]) 
 
 
 def _built(panel: Panel, width: int) -> Builder[models.Panel]:
-    targets: list[Builder[Any]] = [
+    queries = [
         _query(expr, ref_id).legend_format(legend)
         for ref_id, (legend, expr) in zip(ascii_uppercase, panel.queries.items(), strict=False)
     ]
+    # Over a range, a panel would show the last value of a monitor that has died.
+    targets: list[Builder[Any]] = [query.instant() if panel.faults else query for query in queries]
     if not panel.faults:
         graph = timeseries.Panel().title(panel.title).unit(panel.unit).datasource(_SOURCE).targets(targets)
         return (graph if panel.is_signed else graph.min(0)).span(width).height(8)
-    shown = stat.Panel().title(panel.title).unit(panel.unit).datasource(_SOURCE).targets(targets).no_value("none")
+    shown = stat.Panel().title(panel.title).unit(panel.unit).datasource(_SOURCE).targets(targets).no_value("no data")
     return shown.thresholds(_RED_FROM_1).text_mode(BigValueTextMode.VALUE_AND_NAME).span(width).height(4)
 
 
 _RED_FROM_1 = (
     dashboard.ThresholdsConfig()
     .mode(models.ThresholdsMode.ABSOLUTE)
-    .steps([models.Threshold(color="green"), models.Threshold(1, "red")])
+    .steps([models.Threshold(color="gray"), models.Threshold(0, "green"), models.Threshold(1, "red")])
 )
 
 

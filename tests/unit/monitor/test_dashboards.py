@@ -78,3 +78,19 @@ def test_every_panel_shows_data(tmp_path: Path) -> None:
     }
     expected = {(f"count({expr}) > bool 0", 30): ["{}"] for _, expr in queries()}
     run_promtool(tmp_path, {**metrics, **flink}, expected)
+
+
+def test_state_panels_ask_for_the_present_and_are_not_green_without_data() -> None:
+    states = [panel for _, panel in PANELS if panel["type"] == "stat"]
+    assert len(states) >= 8
+    for panel in states:
+        assert all(target["instant"] and not target["range"] for target in panel["targets"])
+        steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"]
+        assert [(step["value"], step["color"]) for step in steps] == [(None, "gray"), (0, "green"), (1, "red")]
+
+
+@needs_prometheus
+def test_no_failed_checks_are_reported_only_while_the_monitor_lives(tmp_path: Path) -> None:
+    expr = dict(queries())["pipeline: Failed checks"] + " + 1"
+    metrics = {'surecount_check_state{pipeline="shop",check="x"}': "0x10"}
+    run_promtool(tmp_path, metrics, {(expr, 2): ['{check="none"}'], (expr, 30): []})
