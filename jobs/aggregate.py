@@ -4,6 +4,11 @@
                               │                                └─ corrections
                               └─ rejects
 
+With ``deduplicate = "inline"``, records go by their event id first:
+
+    … decode ─ columns by id ─ deduplicate ─┬─ partials by bucket ─ windows …
+                                            └─ offsets of dropped records
+
 ``surecount submit`` submits the job. By hand:
 
     flink run -py jobs/aggregate.py -pyfs FOLDER --pipeline shop.toml
@@ -38,10 +43,11 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
 
     # Decode, filter and check each batch, and combine it into partials: one count and its sums for each key and window.
     # Keep these in Flink's state. When the watermark passes the end of a window, emit one result for each key. Records
-    # that arrive later become corrections, and those that cannot be used become rejects.
+    # that arrive later become corrections, and those that cannot be used become rejects. Inline deduplication
+    # drops the copies of an event before they are combined.
     counted = datastream.aggregate(records)
 
-    # Write the three outputs in Kafka transactions, which the sinks commit when a checkpoint is complete.
+    # Write the outputs in Kafka transactions, which the sinks commit when a checkpoint is complete.
     datastream.write(counted)
 
 

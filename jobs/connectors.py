@@ -19,6 +19,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.config import Job, Pipeline
 from surecount.engine import record_batches, tokens
+from surecount.engine.event_times import OfRecords
 from surecount.jobs.sinks import producer_properties as producer_properties  # a released name
 from surecount.jobs.sinks import sink as sink  # a released name
 from surecount.jobs.uids import with_recovery_number
@@ -93,8 +94,8 @@ def record_batch_properties(
         "surecount.record.batch.most": str(pipeline.source.max_value),
         "surecount.record.batch.max.key.and.headers": str(record_batches.MAX_KEY_AND_HEADERS),
     }
-    # The ingest job has a second source, for the replay topic.
-    if job.pattern is not None and (job.kind != "ingest" or pipeline.topics.replay not in topics):
+    # A job that deduplicates has a second source, for the replay topic.
+    if job.pattern is not None and (not pipeline.deduplicates or pipeline.topics.replay not in topics):
         properties["surecount.topic.pattern"] = job.pattern
         properties["surecount.record.batch.foreign"] = "*"
         properties["surecount.run"] = uuid4().hex
@@ -168,6 +169,18 @@ def watermarks(
     clock = (idle_clock.after_ms, idle_clock.behind_ms) if idle_clock else (0, 0)
     name = client_id(job, uid)
     return get_gateway().jvm.surecount.Watermarks(behind_ms, idle_after, _MAX_CLOCK_SKEW_MS, *clock, name)
+
+
+def event_times(pipeline: Pipeline, *, bounded: bool) -> OfRecords:
+    """Return how event times advance the watermark.
+
+    A relay that catches up after an outage copies old records, which would hold back the watermark of all pathways. If
+    another pathway has no relay, its records show the present event time, and the relay's copies count as newer.
+    """
+    relayed = [pipeline.is_relayed(pathway) for pathway in pipeline.pathways]
+    if bounded or all(relayed) or not any(relayed):
+        return OfRecords()
+    return OfRecords(pipeline.source.idle_after // 2, pipeline.source.horizon // 2)
 
 
 def decode_batches(

@@ -20,8 +20,8 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.config import Pipeline
 from surecount.engine.clean_rows import sources
-from surecount.engine.event_times import OfRecords
 from surecount.jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
+from surecount.jobs.connectors import event_times as event_times  # a released name
 from surecount.jobs.sinks import largest_record, sink
 from surecount.jobs.submission import Bundle, run
 from surecount.private_parts import java_of
@@ -87,18 +87,6 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     if topics.duplicates is not None:
         duplicates = clean.getSideOutput(java.Outgoing.DUPLICATES)
         sink(duplicates, pipeline, job, "duplicate", topics.duplicates, "24_sink", arguments)
-
-
-def event_times(pipeline: Pipeline, *, bounded: bool) -> OfRecords:
-    """Return how event times advance the watermark.
-
-    A relay that catches up after an outage copies old records, which would hold back the watermark of all pathways. If
-    another pathway has no relay, its records show the present event time, and the relay's copies count as newer.
-    """
-    relayed = [pipeline.is_relayed(pathway) for pathway in pipeline.pathways]
-    if bounded or all(relayed) or not any(relayed):
-        return OfRecords()
-    return OfRecords(pipeline.source.idle_after // 2, pipeline.source.horizon // 2)
 
 
 def bundles(pipeline: Pipeline) -> Mapping[str, Bundle]:

@@ -21,6 +21,8 @@ def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid
     # Windows may have keys from before sink.max_record was lowered. Write their results whole, if the topic takes them.
     limit = _allowed(topic) if kind in _SINKS_OF_RESULTS else largest_record(pipeline, topic) or LARGEST_RECORD
     properties = producer_properties(pipeline, limit)
+    if kind == "dropped":
+        properties["surecount.partition"] = "0"  # readers search the list by its order
     largest = room_of_results(limit) if kind in _SINKS_OF_RESULTS else room(limit)
     written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, largest)
     outgoing.sinkTo(written).name(kind).uid(with_recovery_number(uid, arguments))
@@ -73,4 +75,4 @@ def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict
 
 _GUARANTEE = "EXACTLY_ONCE"
 
-_SINKS_OF_RESULTS = ("results", "corrections")
+_SINKS_OF_RESULTS = ("results", "corrections", "running")

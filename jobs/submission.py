@@ -138,6 +138,9 @@ _BUNDLE_SIZE, _BUNDLE_TIME = "python.fn-execution.bundle.size", "python.fn-execu
 _STATEFUL = ("SourceTransformation", "SinkTransformation", "OneInputTransformation")
 
 
+UNALIGNED = "execution.checkpointing.unaligned.enabled"
+"""Such a checkpoint could come between the pieces of a batch, which inline deduplication holds outside of state."""
+
 _PATIENT = {"execution.checkpointing.tolerable-failed-checkpoints": str((1 << 31) - 1)}
 """Checkpoints expire while decoding waits. The sinks restart the job if that endangers a transaction."""
 
@@ -155,6 +158,7 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             "pipeline.global-job-parameters": ",".join(f"{name}:{value}" for name, value in _parameters(pipeline)),
             "python.execution-mode": "process",
             **({} if max_uncommitted_ms(pipeline) is None else _PATIENT),
+            **({UNALIGNED: "false"} if pipeline.is_inline else {}),
             **settings,
         }
     )

@@ -82,14 +82,18 @@ class Decode(ProcessFunction):
         for aggregate in self._spec.aggregates:
             if number := decoded.filtered + (decoded.unwanted[aggregate.name] if self.applies_where else 0):
                 self._flows.count(flows.FILTERED + aggregate.name, number)
-        for bucket, piece in (dict.fromkeys(self._untouched_buckets, b"") | decoded.pieces).items():
+        for bucket, piece in self._completed(decoded.pieces, numbered).items():
             yield Row(bucket, piece)
-        self._untouched_buckets = range(0)
         if decoded.rejected:
             self._rejected_at = clock.monotonic()
             with LIMIT.lifted():  # a reject may be as large as a record that did not fit, and has to be written
                 yield Row(REJECTS, rejected.block(decoded.rejected, self._job, self.header_names))
         yield Row(END, decoded.times.encode(batch))
+
+    def _completed(self, pieces: dict[int, bytes], _batch: Batch) -> dict[int, bytes]:
+        """Return all that the buckets get for a batch."""
+        untouched, self._untouched_buckets = self._untouched_buckets, range(0)
+        return dict.fromkeys(untouched, b"") | pieces
 
     def _wait_limit_s(self) -> float:
         """Return how long decoding may wait.
@@ -148,7 +152,7 @@ class DecodeAndIdentify(Decode):
         return ((bucket, of_bucket.encode()) for bucket, of_bucket in found)
 
 
-class DecodeReplayed(DecodeAndIdentify):
+class ReadsReplays(Decode):
     """Decodes the replay topic, whose records do not advance the watermark. Markers are no records."""
 
     def __init__(self, job: str, spec: Spec, topic: str) -> None:
@@ -169,3 +173,7 @@ class DecodeReplayed(DecodeAndIdentify):
 
     def _add_origins(self, found: SourceRecords, _source: clean_rows.Int64s, partition: clean_rows.Int64s) -> Arrived:
         return arrive_again(found, partition, self._topic)
+
+
+class DecodeReplayed(ReadsReplays, DecodeAndIdentify):
+    """Decodes the replay topic for the ingest job."""

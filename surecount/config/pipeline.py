@@ -39,7 +39,9 @@ class JournalTopics(NamedTuple):
 
 
 class Topics(Model):
-    """The topics that the pipeline writes. ``clean``, ``replay`` and ``duplicates`` exist with ingest only."""
+    """The topics that the pipeline writes. Only those that its settings need exist."""
+
+    dumped_if_set = ("dropped", "running")
 
     results: TopicName
     """Results: one record per key and window."""
@@ -50,9 +52,14 @@ class Topics(Model):
     clean: TopicName
     """Accepted events, written by ingest and read by the aggregate job."""
     replay: TopicName
-    """Corrected rejects, written by `surecount rejects replay` and read by ingest."""
+    """Corrected rejects, written by `surecount rejects replay` and read by the job that deduplicates."""
     duplicates: TopicName | None = None
     """Copies of duplicate records. Without this topic, ingest only counts them."""
+    dropped: TopicName | None = None
+    """With `deduplicate = "inline"`: the offsets of duplicates, and of records that were too old. Default:
+    `NAME.dropped`."""
+    running: TopicName | None = None
+    """Totals of open windows, if an aggregate has `running`. Compacted. Default: `NAME.running`."""
     # Excluded from dumps: jobs and the run ledger do not depend on them.
     journal: TopicName | None = Field(None, exclude=True)
     """One entry for each recount, void and closed period, kept forever. Default: `NAME.journal`."""
@@ -104,7 +111,10 @@ class Pipeline(Model):
     @classmethod
     def _default_topics(cls, data: Any) -> Any:
         if isinstance(data, dict) and isinstance(data.get("name"), str):
-            kinds = (kind for kind, setting in Topics.model_fields.items() if setting.is_required())
+            kinds = [kind for kind, setting in Topics.model_fields.items() if setting.is_required()]
+            aggregates = data["aggregate"] if isinstance(data.get("aggregate"), list) else []
+            kinds += ["running"] if any(_given(one, "running") is not None for one in aggregates) else []
+            kinds += ["dropped"] if _given(data.get("source"), "deduplicate") == "inline" else []
             defaults = {kind: f"{data['name']}.{kind}" for kind in kinds}
             given = data.get("topics", {})
             if isinstance(given, dict):
@@ -123,6 +133,11 @@ class Pipeline(Model):
     @model_validator(mode="after")
     def _topics_differ(self) -> Self:
         duplicates = self.topics.duplicates
+        if duplicates is not None and self.is_inline:
+            raise ValueError(
+                f'topics.duplicates = {duplicates!r}: with deduplicate = "inline", no record is copied; remove it: '
+                "topics.dropped lists the duplicates, and `surecount explain` shows them"
+            )
         if duplicates is not None and not self.has_ingest:
             raise ValueError(
                 f"topics.duplicates = {duplicates!r}: only ingest detects duplicates; "
@@ -137,7 +152,7 @@ class Pipeline(Model):
                 )
         topics = [(self.kafka_of(p).bootstrap_servers, topic) for p in self.pathways for topic in p.topics]
         topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in job.outputs]
-        topics += [(self.kafka.bootstrap_servers, self.topics.replay)] if self.has_ingest else []
+        topics += [(self.kafka.bootstrap_servers, self.topics.replay)] if self.deduplicates else []
         if twice := next((t for t in topics if topics.count(t) > 1), None):
             raise ValueError(f"topic {twice[1]!r} is named twice; every source and every output needs its own topic")
         return self
@@ -193,9 +208,39 @@ class Pipeline(Model):
         return self
 
     @property
-    def has_ingest(self) -> bool:
-        """Whether an ingest job reads the raw topics: if there are pathways or an ``event_id``."""
+    def deduplicates(self) -> bool:
+        """Whether a job removes duplicates, and reads the replay topic: if there are pathways or an ``event_id``."""
         return bool(self.source.pathway) or self.source.event_id is not None
+
+    @property
+    def is_inline(self) -> bool:
+        """Whether that is the aggregate job."""
+        return self.source.deduplicate == "inline"
+
+    @property
+    def has_ingest(self) -> bool:
+        """Whether that is an ingest job, which writes the clean topic."""
+        return self.deduplicates and not self.is_inline
+
+    @property
+    def has_running(self) -> bool:
+        """Whether an aggregate has running totals."""
+        return any(aggregate.running is not None for aggregate in self.aggregate)
+
+    @property
+    def dropped_topic(self) -> str:
+        """The list of dropped records. It exists only if :attr:`is_inline`."""
+        return self.topics.dropped or f"{self.name}.dropped"
+
+    @property
+    def running_topic(self) -> str:
+        """The topic of running totals. It exists only if :attr:`has_running`."""
+        return self.topics.running or f"{self.name}.running"
+
+    @property
+    def reading_job(self) -> Job:
+        """The job that checks the raw records, and removes duplicates if any does."""
+        return self.ingest_job if self.has_ingest else self.aggregate_job
 
     @property
     def pathways(self) -> tuple[Pathway, ...]:
@@ -269,10 +314,8 @@ class Pipeline(Model):
     @property
     def jobs(self) -> tuple[Job, ...]:
         """The pipeline's jobs, upstream first: relays, ingest, aggregate."""
-        if not self.has_ingest:
-            return (self.aggregate_job,)
         relays = (self.relay_job(pathway) for pathway in self.pathways if self.is_relayed(pathway))
-        return (*relays, self.ingest_job, self.aggregate_job)
+        return (*relays, *([self.ingest_job] if self.has_ingest else []), self.aggregate_job)
 
     def job(self, short_name: str) -> Job:
         """Find a job by a short name from a command line, a file or Flink. Raises SurecountError if there is none."""
@@ -302,6 +345,10 @@ class Pipeline(Model):
         topics = self.topics
         outputs = [topics.results, topics.corrections, *([] if self.has_ingest else [topics.rejects])]
         sinks = ["rejects", "results", "corrections"]
+        if self.is_inline:
+            outputs, sinks = [*outputs, self.dropped_topic], [*sinks, "dropped"]
+        if self.has_running:
+            outputs, sinks = [*outputs, self.running_topic], [*sinks, "running"]
         inputs, pattern = self.aggregated_topics, None if self.has_ingest else self.source.topic_pattern
         return Job("aggregate", *self._job_names("aggregate"), self.kafka, inputs, outputs, sinks, pattern=pattern)
 
@@ -332,18 +379,21 @@ class Pipeline(Model):
     @property
     def copies(self) -> list[str]:
         """The topics between two jobs of the pipeline. Only its jobs write them, so their headers are trusted."""
-        if not self.has_ingest:
-            return []
-        return [*(self.relay_topic(p) for p in self.pathways if self.is_relayed(p)), self.topics.clean]
+        relayed = [self.relay_topic(p) for p in self.pathways if self.is_relayed(p)]
+        return [*relayed, self.topics.clean] if self.has_ingest else relayed
 
     @property
     def replayed_topics(self) -> list[str]:
         """The topics that ``surecount rejects replay`` writes."""
+        if self.is_inline:
+            return [self.topics.replay]
         return [*self.aggregated_topics, *([self.topics.replay] if self.has_ingest else [])]
 
     @property
     def aggregated_topics(self) -> list[str]:
         """The topics that the aggregate job reads."""
+        if self.is_inline:
+            return [*self.ingested_topics, self.topics.replay]
         return [self.topics.clean] if self.has_ingest else self._main
 
     def spec(self) -> specs.Spec:
@@ -406,6 +456,11 @@ class Pipeline(Model):
     def group_id(self, user: str) -> str:
         """The consumer group of a job, or of a command that keeps its position in Kafka."""
         return f"surecount.{self.name}.{user}"
+
+
+def _given(table: object, setting: str) -> object:
+    """A setting of a table that may not be validated yet."""
+    return table.get(setting) if isinstance(table, dict) else getattr(table, setting, None)
 
 
 def _in_clean_records(place: specs.Place | None) -> specs.Place | None:

@@ -53,7 +53,7 @@ class Source(Model):
 
     dumped_if_set = (
         *("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields", "files"),
-        "remember",
+        *("remember", "deduplicate"),
     )
 
     topics: list[TopicName] = Field(default_factory=list)
@@ -88,7 +88,10 @@ class Source(Model):
     event_time: EventTimeField | Literal["kafka"] = "kafka"
     """The field that holds the event time, or `kafka` for the record's timestamp."""
     event_id: FieldPath | KeyField | Annotated[list[FieldPath | KeyField], Field(min_length=1)] | None = None
-    """The field or fields that identify an event. If set, an ingest job removes duplicates."""
+    """The field or fields that identify an event. If set, each event counts once."""
+    deduplicate: Literal["ingest", "inline"] = "ingest"
+    """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
+    `ingest`: a job of its own, which writes each event once to `topics.clean`. It cannot be changed later."""
     horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
     """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory;
     for ids, prefer `remember`."""
@@ -163,6 +166,8 @@ class Source(Model):
 
     @model_validator(mode="after")
     def _remembers_ids(self) -> Self:
+        if self.deduplicate == "inline" and self.event_id is None:
+            raise ValueError('deduplicate = "inline" compares event ids, but there are none; set event_id')
         if self.remember is None:
             return self
         if self.event_id is None:

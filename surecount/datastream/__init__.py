@@ -4,6 +4,8 @@ read                     aggregate                                        write
 Kafka ─ batches ─────┬── decode ─┬─ partials by bucket ─ windows ─┬────── results
 your own DataStream ─┘           │                                └────── corrections
                                  └─────────────────────────────────────── rejects
+
+With ``deduplicate = "inline"``, :mod:`surecount.datastream.inline` comes between decode and windows.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ from pyflink.datastream import DataStream, StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
 from surecount import config, pipelines
-from surecount.datastream import own_streams
+from surecount.datastream import inline, own_streams
 from surecount.datastream.parts import SOURCE, Part, bundles, watermarks_of
 from surecount.engine.aggregate_changes import AggregateChanges
 from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
@@ -29,7 +31,7 @@ from surecount.jobs.connectors import key_by_bucket, read_batches, split_blocks
 from surecount.jobs.sinks import largest_record, sink
 from surecount.private_parts import java_of
 from surecount.udfs import bucket_state
-from surecount.udfs.decode import DecodeAndCombine
+from surecount.udfs.decode import Decode, DecodeAndCombine
 from surecount.udfs.pyflink_patches import bundled, configured
 from surecount.udfs.rows import DECODED, MERGED
 from surecount.udfs.windows import Windows
@@ -45,6 +47,7 @@ class Records:
 
     _part: Part
     _batches: DataStream
+    _replayed: DataStream | None = None
 
 
 @dataclass(frozen=True)
@@ -56,6 +59,7 @@ class Counted:
     _corrections: Any
     _rejects: Any
     _is_of_kafka: bool
+    _dropped: Any = None
 
     @cached_property
     def results(self) -> DataStream:
@@ -94,7 +98,8 @@ def read(
     """Read the committed records of a pipeline's topics, for one call of :func:`aggregate`.
 
     A job without a snapshot begins at the earliest records. With ``source.event_id`` or pathways, this reads the clean
-    topic, so the ingest job has to run, too: ``surecount submit --job ingest``.
+    topic, so the ingest job has to run, too: ``surecount submit --job ingest``. With ``deduplicate = "inline"``, it
+    reads the raw topics and the replay topic, and :func:`aggregate` removes the duplicates.
 
     - ``pipeline``: a :class:`Pipeline`, or the path of a pipeline file.
     - ``uid``: the prefix of the operators' uids, also in ``aggregate`` and ``write``. Default: the pipeline's name.
@@ -106,11 +111,17 @@ def read(
 
     # Gather records into batches: to call Python once per record would be too slow.
     # The JVM scans JSON values. Python gets only the fields that the pipeline uses, as columns of tokens.
-    batches = read_batches(
-        environment, settings, job, job.inputs, part.arguments,
-        uid=part.uid(SOURCE), projected=True, batch_time_ms=settings.performance.batch_time,
-    )  # fmt: skip
-    return Records(part, batches)
+    def batches(topics: list[str], source: str) -> DataStream:
+        return read_batches(
+            environment, settings, job, topics, part.arguments,
+            uid=part.uid(source), projected=True, batch_time_ms=settings.performance.batch_time,
+        )  # fmt: skip
+
+    if not settings.is_inline:
+        return Records(part, batches(job.inputs, SOURCE))
+    # Replayed records have their own source, since they must not hold back the watermark.
+    part.prepare_replays()
+    return Records(part, batches([*settings.ingested_topics], SOURCE), batches([settings.topics.replay], "replayed"))
 
 
 def aggregate(
@@ -129,7 +140,8 @@ def aggregate(
       newest event time that it has seen, less ``source.out_of_orderness``.
 
     Raises SurecountError for an invalid pipeline, a type of elements that is not in the table below, and settings that
-    need Kafka: ``event_id``, pathways, and fields from a record's key, headers, topic or partition.
+    need Kafka: pathways, and fields from a record's key, headers, topic or partition. With ``event_id``, your own
+    stream needs ``deduplicate = "inline"``, and aligned checkpoints.
 
     | elements of your stream | are read |
     |---|---|
@@ -159,26 +171,38 @@ def aggregate(
     source_topics = tuple(SourceTopic("", topic) for topic in job.inputs)  # no pathway
     # Behind ingest, the watermark follows that of the ingest job, which each clean record carries.
     event_times: EventTimes = of_ingest if settings.has_ingest else OfRecords()
-    decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
+    decode: Decode = DecodeAndCombine(job.name, spec, source_topics, event_times)
+    if settings.is_inline:
+        decode = inline.decoding(part, spec)
     note_name = decode.note_waiting()
     rows = part.chained(batches, bundled(batches, decode, DECODED, bundle["decode"].settings), "decode")
 
     # Watermarks begin here, where event times are known.
     marks = watermarks_of(part)
-    if changes.need_newest:  # a window that began before the newest event time of the savepoint is marked as partial
+    # A window that began before the newest event time of the savepoint is marked as partial. And each bucket needs an
+    # element after a start, to write its running totals again.
+    if changes.need_newest or settings.has_running:
         marks = marks.tellingNewestTo(spec.buckets)
     closing = part.uid("closing")
     if isinstance(records, Records):
         router = java.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
     else:
         router = java.StreamDecoded(None if stream_watermarks else marks, closing)
+    if settings.is_inline:
+        router = router.sendingIds(inline.pieces(settings))
     routed = java_of(rows).transform("watermarks", DECODED.get_java_type_info(), router)
     accepted = part.chained(rows, DataStream(routed), "decode_watermarks").name(part.uid("watermarks"))
-    rejects = routed.getSideOutput(java.Outgoing.REJECTS)
+    rejects, dropped = routed.getSideOutput(java.Outgoing.REJECTS), None
+
+    # With inline deduplication, the accepted records are not combined yet. Drop the copies among them first.
+    if settings.is_inline:
+        replayed = records._replayed if isinstance(records, Records) else None
+        accepted, rejects, dropped = inline.deduplicate(part, spec, accepted, rejects, replayed)
 
     # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
     # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
-    windows = Windows(spec, settings.watermark_patience, changes)
+    running = {one.name: one.running for one in settings.aggregate if one.running}
+    windows = Windows(spec, settings.watermark_patience, changes, running)
     of_windows = {**bundle["windows"].settings, **bucket_state.SETTINGS}
     merged = configured(key_by_bucket(accepted), windows, MERGED, of_windows)
     part.named(merged, "windows").set_max_parallelism(settings.state.max_parallelism)
@@ -189,7 +213,7 @@ def aggregate(
     # Python sends results and corrections in blocks. Split them into records in the JVM.
     results = split_blocks(part.chained(merged, DataStream(reported), "closing"), java.Results(), part.uid("unpack"))
     corrections = results.getSideOutput(java.Outgoing.CORRECTIONS)
-    return Counted(part, results, corrections, rejects, isinstance(records, Records))
+    return Counted(part, results, corrections, rejects, isinstance(records, Records), dropped)
 
 
 def write(counted: Counted) -> None:
@@ -208,6 +232,12 @@ def write(counted: Counted) -> None:
     sink(counted._rejects, pipeline, job, "rejects", topics.rejects, part.uid("10_sink"), part.arguments)
     sink(counted._results, pipeline, job, "results", topics.results, part.uid("15_sink"), part.arguments)
     sink(counted._corrections, pipeline, job, "corrections", topics.corrections, part.uid("19_sink"), part.arguments)
+    if counted._dropped is not None:
+        listed = inline.list_dropped(part, counted._dropped)
+        sink(listed, pipeline, job, "dropped", pipeline.dropped_topic, part.uid("dropped_sink"), part.arguments)
+    if pipeline.has_running:
+        running = counted._results.getSideOutput(get_gateway().jvm.surecount.Outgoing.RUNNING)
+        sink(running, pipeline, job, "running", pipeline.running_topic, part.uid("running_sink"), part.arguments)
 
 
 def add_jars(environment: StreamExecutionEnvironment) -> None:

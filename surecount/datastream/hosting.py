@@ -20,6 +20,7 @@ from surecount.config.units import format_size
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode, package_for
 from surecount.flink.job_jars import CONNECTOR, OURS, SURECOUNT_JAR, ZSTD
+from surecount.jobs.submission import UNALIGNED
 from surecount.kafka import topics
 from surecount.kafka.record_limits import limits_of
 from surecount.local.layout import FLINK_JARS, how_to_install
@@ -83,6 +84,16 @@ def check_settings(j_environment: Any) -> None:
         )
 
 
+def check_aligned(j_environment: Any) -> None:
+    """Raise SurecountError unless checkpoints are aligned, which inline deduplication needs."""
+    settings = _settings(j_environment)
+    is_loose = settings.get_string("execution.checkpointing.mode", "").upper() == "AT_LEAST_ONCE"
+    if is_loose or j_environment.getCheckpointConfig().isUnalignedCheckpointsEnabled():
+        raise SurecountError(
+            'deduplicate = "inline" needs aligned checkpoints', f"use the mode EXACTLY_ONCE, without {UNALIGNED}"
+        )
+
+
 def prepare_sinks(j_environment: Any, pipeline: Pipeline) -> None:
     """Create missing output topics. Raises SurecountError if the sinks could not commit, or not write each record."""
     checkpoints = j_environment.getCheckpointConfig()
@@ -100,7 +111,7 @@ def prepare_sinks(j_environment: Any, pipeline: Pipeline) -> None:
         )
     topics.ensure_outputs(pipeline)
     for topic, limit in limits_of(pipeline, pipeline.aggregate_job).items():
-        if limit < (pipeline.sink.max_record or LARGEST_RECORD):
+        if topic != pipeline.dropped_topic and limit < (pipeline.sink.max_record or LARGEST_RECORD):
             raise SurecountError(
                 f"{topic} takes records of up to {limit:,} bytes, so a larger one would stop the job",
                 f'set sink.max_record = "{format_size(limit >> 10 << 10)}"',

@@ -76,10 +76,10 @@ def _with_topic(pipeline: Any) -> Any:
 
 
 def _check_needs_no_kafka(pipeline: config.Pipeline) -> None:
-    if pipeline.has_ingest:
+    if pipeline.has_ingest or pipeline.source.pathway:
         raise SurecountError(
             f"{pipeline.name} has source.event_id or pathways, but only the ingest job removes duplicates",
-            "use read(), and run `surecount submit --job ingest`; or leave these settings out",
+            'set deduplicate = "inline", without pathways; or use read(), and run `surecount submit --job ingest`',
         )
     if field := next((field for field in pipeline.spec().used if field.place.kind != "value"), None):
         raise SurecountError(

@@ -54,6 +54,8 @@ class Part:
         part = cls(j_environment, loaded, f"{uid or loaded.name}.", arguments, is_submitted=False)
         part.check_unused("decode")
         hosting.check_settings(j_environment)
+        if loaded.is_inline:
+            hosting.check_aligned(j_environment)
         hosting.add_code(j_environment, file, loaded)
         hosting.add_jars(j_environment)
         return part
@@ -80,6 +82,13 @@ class Part:
                 "give each pipeline its own name or uid=, and pass the records of a read() to one aggregate() only",
             )
 
+    def prepare_replays(self) -> None:
+        """Create the replay topic for a user's job. Raises SurecountError."""
+        if not self.is_submitted:
+            from surecount.kafka import topics
+
+            topics.ensure_outputs(self.pipeline)
+
     def prepare_sinks(self) -> None:
         """Do for the sinks of a user's job what ``surecount submit`` does for its own. Raises SurecountError."""
         if not self.is_submitted:
@@ -93,16 +102,15 @@ def bundles(pipeline: config.Pipeline) -> Mapping[str, Bundle]:
     """Return how much each Python operator gets before the JVM waits for its answers: a number of elements, or ms.
 
     ``decode`` gets up to 8 batches. For each batch, it returns up to one element for each bucket. ``windows`` gets
-    those of 8 batches at once.
+    those of 8 batches at once, and so does ``deduplicate``.
     """
     performance = pipeline.performance
-    if not performance.replace_internals:
-        # PyFlink's own operators share one configuration, and do not end a bundle early.
-        return dict.fromkeys(("decode", "windows"), Bundle(1, performance.bundle_time))
-    return {
-        "decode": Bundle(8, performance.bundle_time),
-        "windows": Bundle(8 * pipeline.state.buckets, 20),
-    }
+    one_batch, of_buckets = Bundle(1, performance.bundle_time), Bundle(8 * pipeline.state.buckets, 20)
+    sizes = {"decode": Bundle(8, performance.bundle_time), "windows": of_buckets}
+    if pipeline.is_inline:
+        sizes |= {"decode_replayed": one_batch, "deduplicate": of_buckets}
+    # PyFlink's own operators share one configuration, and do not end a bundle early.
+    return sizes if performance.replace_internals else dict.fromkeys(sizes, one_batch)
 
 
 def watermarks_of(part: Part) -> Any:

@@ -10,13 +10,14 @@ import logging
 import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import cache
 
 import numpy as np
 import pyarrow as pa
 
 from surecount.engine import failures, memory, rejected
-from surecount.engine.clean_rows import Arrived, Origin, ReadTopics
+from surecount.engine.clean_rows import Arrived, Origin, ReadAt, ReadTopics
 from surecount.engine.decode import Batch as Values
 from surecount.engine.decode import Columns, Decoder, Rejected
 from surecount.engine.envelopes import Envelopes
@@ -85,7 +86,7 @@ class BatchDecoder:
         ``originals`` locates the values as they came from Kafka, if ``batch`` was rebuilt from single records.
         """
         records = read_records(*batch.columns)
-        arrived = self._add_origins(records, batch.source[records.record_batch], batch.partition[records.record_batch])
+        arrived = self._arrived(records, batch.source, batch.partition, originals)
         topics = [topic for _, topic in arrived.read_topics]
         envelopes = Envelopes(arrived.keys, arrived.headers, topics, arrived.topic_number, arrived.partition)
         columns, refused = self._decode_values(
@@ -98,9 +99,24 @@ class BatchDecoder:
         decoded.filtered = len(whole.filtered_rows)
         decoded.unwanted.update({name: np.count_nonzero(~wanted) for name, wanted in whole.wanted.items()})
         if refused:
-            values_at = OriginalValues(records.record_batch, records.starts()) if originals is None else originals
+            values_at = OriginalValues(arrived.read_at().record_batch, arrived.read_at().start)
             decoded.rejected = rejected.of_batch(refused, arrived, values_at, records.size)
         return decoded
+
+    def _arrived(
+        self, records: SourceRecords, source: Int64s, partition: Int64s, originals: OriginalValues | None
+    ) -> Arrived:
+        """Add origins. ``source`` and ``partition`` are those of the record batches."""
+
+        @cache
+        def locate() -> ReadAt:
+            codes, place = np.unique(source << 32 | partition, return_inverse=True)
+            places = [(self.read_topics[code >> 32][1], code & 0xFFFF_FFFF) for code in codes.tolist()]
+            at = originals or OriginalValues(records.record_batch, records.starts())
+            return ReadAt(places, place[records.record_batch], records.offset, at.record_batch, at.start, records.size)
+
+        arrived = self._add_origins(records, source[records.record_batch], partition[records.record_batch])
+        return replace(arrived, locate=locate)
 
     def _decode_halves(self, batch: Batch) -> DecodedBatch:
         singles = split(batch.columns)
@@ -159,7 +175,7 @@ class BatchDecoder:
         originals = OriginalValues(np.array(record_batches), np.array([single.start]))
         try:
             records = read_records(*(pa.array([column], pa.binary()) for column in single.columns))
-            arrived = self._add_origins(records, batch.source[record_batches], batch.partition[record_batches])
+            arrived = self._arrived(records, batch.source[record_batches], batch.partition[record_batches], originals)
             one = Rejected(0, rejected.reason_of(error), rejected.detail_of(error))
             return rejected.of_batch([one], arrived, originals, records.size)[0]
         except Exception:  # noqa: BLE001  # adding the origin raises, too: use the topic that was read

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
@@ -48,14 +48,14 @@ _ALIGNMENT = 64
 
 Int64s = npt.NDArray[np.int64]
 
-_HEADERS = pa.map_(pa.string(), pa.binary())
+HEADERS_TYPE = pa.map_(pa.string(), pa.binary())
 _SCHEMA = pa.schema(
     [
         ("id", pa.binary(16)),
         ("time", pa.int64()),
         ("key", pa.binary()),
         ("value", pa.binary()),
-        ("headers", _HEADERS),
+        ("headers", HEADERS_TYPE),
         ("topic", pa.int32()),
         ("partition", pa.int32()),
         ("offset", pa.int64()),
@@ -80,6 +80,21 @@ ReadTopics = tuple[tuple[str, str], ...]
 
 
 @dataclass(frozen=True)
+class ReadAt:
+    """Where a job has read each record, whatever origin it states. ``place`` is an index into ``places``.
+
+    ``record_batch``, ``start`` and ``size`` locate its value in the JVM.
+    """
+
+    places: list[tuple[str, int]]
+    place: Int64s
+    offset: Int64s
+    record_batch: Int64s
+    start: Int64s
+    size: Int64s
+
+
+@dataclass(frozen=True)
 class Arrived:
     """Records with their origins, one entry each. Columns that may have nulls are Arrow arrays.
 
@@ -100,6 +115,12 @@ class Arrived:
     relayed_ms: Int64s
     read_topics: ReadTopics
     replayed: bool = False
+    locate: Callable[[], ReadAt] | None = None
+
+    def read_at(self) -> ReadAt:
+        """Return where the records of a job's batch were read."""
+        assert self.locate is not None
+        return self.locate()
 
     def origin(self, row: int) -> Origin:
         """Return the origin of the record in a row."""
@@ -289,6 +310,12 @@ class Records:
         return self if mask.all() else Records(self.batch.filter(pa.array(mask)), self.read_topics)
 
 
+def check_has_values(arrived: Arrived) -> None:
+    """Raise RejectedError if a record was too large for its relay."""
+    if pc.any(pc.equal(arrived.headers.keys, SIZE_HEADER)).as_py():
+        raise RejectedError(RECORD_TOO_LARGE, "a relay copied it without its value: it is larger than a sink can write")
+
+
 def by_bucket(
     arrived: Arrived, columns: Columns, event_id: Sequence[Field], buckets: int
 ) -> Iterator[tuple[int, Records]]:
@@ -296,8 +323,7 @@ def by_bucket(
 
     Raises RejectedError if a record's key and headers are too large, or if it was too large for its relay.
     """
-    if pc.any(pc.equal(arrived.headers.keys, SIZE_HEADER)).as_py():
-        raise RejectedError(RECORD_TOO_LARGE, "a relay copied it without its value: it is larger than a sink can write")
+    check_has_values(arrived)
     if len(columns.rows) == 0:
         return
     if pc.any(pc.equal(arrived.headers.keys, WITHHELD_HEADER)).as_py():

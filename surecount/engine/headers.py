@@ -21,6 +21,11 @@ RELAYED_HEADER = "surecount.relayed"
 copy in s since 1970 (or 0), and the topic. It is one header, because Flink copies headers entry by entry."""
 SIZE_HEADER = "surecount.size"
 """On a record that was too large to be written with its value: the value's length in bytes."""
+OMITTED_HEADER = "surecount.omitted"
+"""On a record that was written without some of its parts: their names."""
+READ_AT_HEADER = "surecount.read_at"
+"""On a reject of a job that deduplicates inline: where it has read the record, as TOPIC:PARTITION:OFFSET. For a relay's
+copy and for a replay, that is not the origin."""
 WITHHELD_HEADER = "surecount.withheld"
 """In a worker, in place of a key and headers that are too large to leave the JVM (``Withheld.java``). Rejects get them
 back there."""

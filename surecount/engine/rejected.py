@@ -20,11 +20,13 @@ from surecount.engine import binary, failures, reasons
 from surecount.engine.arrow_columns import offsets
 from surecount.engine.clean_rows import Arrived, Origin, ReadTopics, Records, split_headers
 from surecount.engine.decode import Rejected
-from surecount.engine.headers import PREFIX
+from surecount.engine.headers import PREFIX, READ_AT_HEADER
 from surecount.engine.record_batches import LAYOUT, Int64s, Single, offsets_from_lengths
 
 HEADERS = ("pathway", "topic", "partition", "offset", "reason", "timestamp", "detail")
 """Names, without prefix, of the headers that describe a rejected record. Job and version are always added."""
+READ_AT = READ_AT_HEADER.removeprefix(PREFIX)
+"""One more, which descriptions have if it is known."""
 
 _BLOCK = struct.Struct("<4sii")  # magic, layout, number of records
 _MAGIC = b"SCRJ"
@@ -69,6 +71,7 @@ def of_batch(
     chosen = pa.array(rows)
     values = arrived.values.take(chosen)
     is_in_block = sizes[rows] <= np.diff(offsets(values))
+    read = arrived.read_at() if arrived.locate else None
     return [
         RejectedRecords(
             np.where(is_in_block, _IN_BLOCK, originals.record_batch[rows]),
@@ -83,6 +86,7 @@ def of_batch(
                 _texts(one.reason for one in rejected),
                 _numbers(pa.array(arrived.kafka_ms[rows])),
                 _texts(one.detail for one in rejected),
+                *([read_at(read.places, read.place[rows], read.offset[rows])] if read else []),
             ),
         )
     ]
@@ -110,6 +114,7 @@ def of_single(single: Single, error: BaseException, origin: Origin) -> RejectedR
     description = (
         *(origin.pathway, origin.topic, origin.partition, origin.offset),
         *(reason_of(error), int(single.entry["kafka_ms"]), detail_of(error)),
+        f"{origin.topic}:{origin.partition}:{origin.offset}",
     )
     return RejectedRecords(
         *(np.array([record_batch]), np.array([start]), np.array([size])),
@@ -136,8 +141,15 @@ def too_old(records: Records, watermark: int, forgotten: int | None = None) -> R
             _texts([reasons.BEYOND_HORIZON] * len(times)),
             _numbers(column("kafka_ms")),
             _texts(f"event time {time}, {why}" for time in times),
+            *([column(READ_AT)] if READ_AT in records.batch.schema.names else []),
         ),
     )
+
+
+def read_at(places: Sequence[tuple[str, int]], place: Int64s, offset: Int64s) -> pa.Array:
+    """Return the header :data:`READ_AT` of some records. ``place`` is an index into the topics and partitions."""
+    partitions = _texts(f"{topic}:{partition}:" for topic, partition in places).take(pa.array(place))
+    return _concat_rows(partitions, _numbers(pa.array(offset)))
 
 
 def _topic_columns(read_topics: ReadTopics, topic_number: Int64s) -> tuple[pa.Array, pa.Array]:
@@ -173,7 +185,7 @@ def _encode(records: RejectedRecords, job: str, names: Sequence[str]) -> pa.Buff
     for name in names:
         pieces += [
             pa.scalar(_prefix_length(_header_name(name))),
-            *_lengths_and_values(records.description[HEADERS.index(name)]),
+            *_lengths_and_values(records.description[(*HEADERS, READ_AT).index(name)]),
         ]
     pieces.append(
         pa.scalar(

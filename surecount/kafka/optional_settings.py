@@ -14,6 +14,7 @@ from surecount.kafka.settings import LONGEST_TIME_MS, TIME_LIMITS
 _SIZE = "max.message.bytes"
 OPTIONAL = (
     _SIZE, *TIME_LIMITS, "unclean.leader.election.enable", "min.insync.replicas", "cleanup.policy", "retention.bytes",
+    "segment.ms",
 )  # fmt: skip
 """Settings for which a lower value or the broker's default may do. The topic is checked once it exists."""
 

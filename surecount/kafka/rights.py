@@ -173,7 +173,7 @@ def _operator(pipeline: Pipeline) -> Iterator[Needed]:
 
 
 def _reader(pipeline: Pipeline) -> Iterator[Needed]:
-    for topic in pipeline.topics.all:
+    for topic in (*pipeline.topics.all, *([pipeline.running_topic] if pipeline.has_running else [])):
         yield Needed("reader", pipeline.kafka, Right("topic", topic, ("Read",)), "is read")
     groups = Right("group", f"{pipeline.name}.", ("Read",), prefixed=True)
     yield Needed("reader", pipeline.kafka, groups, "readers use groups whose names begin with it")
@@ -221,7 +221,7 @@ def _of_journal(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
 
 def _of_pattern(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
     """The right on the topics of ``source.topic_pattern``. ACLs know only the beginnings of names, or all topics."""
-    replay: tuple[Operation, ...] = () if pipeline.has_ingest else ("Write",)
+    replay: tuple[Operation, ...] = () if pipeline.deduplicates else ("Write",)
     by_role: dict[Role, tuple[Operation, ...]] = {
         "jobs": ("Read",),
         "producer": ("Write", "DescribeConfigs", "Read"),
@@ -247,7 +247,7 @@ def raw_topics(pipeline: Pipeline) -> Iterator[tuple[Kafka, list[str]]]:
 def _output_topics(pipeline: Pipeline) -> list[str]:
     """The topics that the jobs and `rejects replay` write."""
     written = [topic for job in pipeline.jobs for topic in job.outputs]
-    return [*written, *([pipeline.topics.replay] if pipeline.has_ingest else [])]
+    return [*written, *([pipeline.topics.replay] if pipeline.deduplicates else [])]
 
 
 def _sink_topics(pipeline: Pipeline, job: Job) -> list[str]:

@@ -31,6 +31,8 @@ _SMALLEST_SEGMENT_BYTES = 1 << 20
 _FOREVER = "-1"
 AHEAD_MS = 3_600_000
 """Kafka's default since 4.0 for how far a timestamp may be ahead of the broker's clock."""
+_COMPACTED = {"message.timestamp.type": "LogAppendTime", "cleanup.policy": "compact", "segment.ms": "3600000"}
+"""For running totals. Kafka does not compact the segment that it writes, so a new reader has to read all of that."""
 APPLY = "surecount topics PIPELINE --apply"
 
 
@@ -41,8 +43,8 @@ def largest_batches(pipeline: Pipeline) -> dict[str, int]:
     if _keys_are_parts_of_values(pipeline):
         # A result holds its key twice, as record key and in the value.
         result = 2 * pipeline.source.max_value + HEADROOM_BYTES
-        largest |= dict.fromkeys((pipeline.topics.results, pipeline.topics.corrections), result)
-    return largest
+        largest |= dict.fromkeys((pipeline.topics.results, pipeline.topics.corrections, *_running(pipeline)), result)
+    return largest | dict.fromkeys(_dropped(pipeline), KAFKA_MAX_MESSAGE_BYTES)
 
 
 def _keys_are_parts_of_values(pipeline: Pipeline) -> bool:
@@ -81,8 +83,10 @@ def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -
     # The replay topic is the only lasting evidence of what was replayed: committed offsets expire.
     replay = {**stamped, "retention.ms": _FOREVER}
     special = {**dict.fromkeys(_copies(pipeline), copy), **dict.fromkeys(_replay(pipeline), replay)}
+    special |= dict.fromkeys(_running(pipeline), _COMPACTED)
+    in_order = dict.fromkeys(_dropped(pipeline), 1)
     return [
-        _topic(name, partitions, cluster, _capped(pipeline, largest), special.get(name, stamped))
+        _topic(name, in_order.get(name, partitions), cluster, _capped(pipeline, largest), special.get(name, stamped))
         for name, largest in largest_batches(pipeline).items()
     ]
 
@@ -109,11 +113,19 @@ def _capped(pipeline: Pipeline, size: int) -> int:
 
 def output_names(pipeline: Pipeline) -> list[str]:
     """The topics that the jobs and ``surecount rejects replay`` write."""
-    return [*_copies(pipeline), *_replay(pipeline), *pipeline.topics.all]
+    return [*_copies(pipeline), *_replay(pipeline), *pipeline.topics.all, *_dropped(pipeline), *_running(pipeline)]
+
+
+def _dropped(pipeline: Pipeline) -> list[str]:
+    return [pipeline.dropped_topic] if pipeline.is_inline else []
+
+
+def _running(pipeline: Pipeline) -> list[str]:
+    return [pipeline.running_topic] if pipeline.has_running else []
 
 
 def _replay(pipeline: Pipeline) -> list[str]:
-    return [pipeline.topics.replay] if pipeline.has_ingest else []
+    return [pipeline.topics.replay] if pipeline.deduplicates else []
 
 
 def _copies(pipeline: Pipeline) -> list[str]:
@@ -138,7 +150,7 @@ def _topic(name: str, partitions: int, cluster: Cluster, max_bytes: int, own: Ma
         **own,
         "max.message.bytes": str(max_bytes),
         # Several records have the same key, and compaction would keep only the last of them.
-        "cleanup.policy": "delete",
+        "cleanup.policy": own.get("cleanup.policy", "delete"),
         "unclean.leader.election.enable": "false",
     }
     if cluster.replicas != BROKERS_DEFAULT:
@@ -233,7 +245,10 @@ def _keeping_faults(topic: Topic, wanted: Topic, pipeline: Pipeline) -> Iterator
     if topic.timestamp_type != wanted.timestamp_type:
         why = _WHY_TIMESTAMPS[wanted.timestamp_type]
         yield _fault(topic, "message.timestamp.type", wanted.timestamp_type, f": {why}")
-    if topic.name != pipeline.topics.results and "compact" in topic.config.get("cleanup.policy", ""):
+    if topic.name in _running(pipeline):
+        if topic.config.get("cleanup.policy", "compact") != "compact":
+            yield _fault(topic, "cleanup.policy", "compact", ": retention would delete the totals of quiet keys")
+    elif topic.name != pipeline.topics.results and "compact" in topic.config.get("cleanup.policy", ""):
         why = ": several records have the same key, and compaction keeps only the last"
         yield _fault(topic, "cleanup.policy", "delete", why)
 
@@ -290,6 +305,8 @@ def short_of_retention(pipeline: Pipeline, topic: Topic, wanted_ms: int | None =
 
 def _retention_faults(topic: Topic, wanted: Topic, pipeline: Pipeline, raw: Sequence[Topic]) -> Iterator[Fault]:
     """No fault shortens a topic."""
+    if topic.name in _running(pipeline):
+        return
     wanted_ms = wanted_retention_ms(pipeline, raw)
     is_short = any(_kept_ms(topic.retention_ms) < _kept_ms(source.retention_ms) for source in raw)
     if topic.name == pipeline.topics.replay:

@@ -292,14 +292,17 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
         )
     if job.kind == "aggregate":
         yield from _aggregates(was, now, before_upgrade)
-    if job.kind == "ingest" and was.source.id_fields != now.source.id_fields:
+    if was.is_inline != now.is_inline:
+        yield changed_mode(was)
+        return
+    if now.deduplicates and job.kind == now.reading_job.kind and was.source.id_fields != now.source.id_fields:
         yield Refusal(
             "event_id",
             f"its event ids come from {was.source.event_id!r}, but source.event_id is {now.source.event_id!r}: "
             "duplicates of earlier events would not be detected",
             "change it back, or give the pipeline another name",
         )
-    for kind in _OUTPUTS.get(job.kind, ()):
+    for kind in (*_OUTPUTS.get(job.kind, ()), *(["dropped"] if "dropped" in job.sinks else [])):
         before, after = getattr(was.topics, kind), getattr(now.topics, kind)
         if before != after:
             yield Refusal(
@@ -307,6 +310,16 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
                 f"its {kind} are in {before}, but topics.{kind} is {after}",
                 "change it back; the audit reads one topic only",
             )
+
+
+def changed_mode(was: Pipeline) -> Refusal:
+    """Refuse to begin or to end inline deduplication."""
+    return Refusal(
+        "deduplicate",
+        f'it has run {"with" if was.is_inline else "without"} deduplicate = "inline", and its state does not fit '
+        "the other mode",
+        "change it back; to move, let a second pipeline take over at the end of a period (docs/ingest.md)",
+    )
 
 
 def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:

@@ -25,7 +25,7 @@ from surecount.kafka import consumer_groups, patterns, topics
 from surecount.kafka.record_limits import limits_of
 from surecount.local import job_settings
 from surecount.ops.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
-from surecount.ops.restore_rules import EARLIEST, refused_successor
+from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_successor
 from surecount.ops.unfinished import Outcome, check_not_finished, check_same, outcome_of
 from surecount.temporary import Folder
 
@@ -79,6 +79,8 @@ def submit(
     folders = Folders.of(flink)
     ledger = Ledger(folders.savepoints, job.name)
     runs = ledger.runs()
+    if job.kind == "ingest":
+        _check_never_inline(pipeline, folders)
     start = _Start(pipeline, job, parallelism, bounded, snapshot, accepted, code)
     if unsubmitted := _unsubmitted_run(job, flink, folders, runs):
         start = _as_recorded(start, unsubmitted, ledger)
@@ -94,7 +96,7 @@ def submit(
             jars.check()
             launch(
                 start.pipeline, flink, jars.environment, start.job, run, shipped.parent, settings=settings,
-                moved=origin is not None and origin.moved, resets=offset_resets(start.job, run), waiting=waiting,
+                moved=_drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
                 earlier=lineage([other for other in runs if other.number <= origin.run.number]) if origin else (),
             )  # fmt: skip
         except RefusedError as refused:
@@ -114,6 +116,22 @@ class _Start:
     snapshot: str | None
     accepted: Collection[str]
     code: bytes | None
+
+
+def _drops_state(start: _Start, origin: Snapshot | None) -> bool:
+    """Whether the snapshot has state that the job does not take: after a recovery, or of the sink of running totals."""
+    if origin is None:
+        return False
+    had_running = start.job.kind == "aggregate" and origin.run.pipeline().has_running
+    return origin.moved or (had_running and not start.pipeline.has_running)
+
+
+def _check_never_inline(pipeline: Pipeline, folders: Folders) -> None:
+    """Refuse an ingest job beside an aggregate job that deduplicates. It would write every reject again."""
+    runs = Ledger(folders.savepoints, pipeline.aggregate_job.name).runs()
+    if begun(runs) and (was := runs[-1].pipeline()).is_inline:
+        refusal = changed_mode(was)
+        raise SurecountError(f"{pipeline.name}: {refusal.message}", refusal.hint, exit_code=1)
 
 
 def _unsubmitted_run(job: Job, flink: Flink, folders: Folders, runs: Sequence[Run]) -> Run | None:
@@ -210,7 +228,7 @@ def _record(
         transactional_id_prefix=job.transactional_id_prefix(),
         accepted=tuple(start.accepted),
         topic_ids=ids_of_topics(job) or (origin.run.topic_ids if origin else {}),
-        output_ids=topics.ids_of(pipeline.kafka, job.outputs),
+        output_ids=topics.ids_of(pipeline.kafka, [one for one in job.outputs if one != pipeline.topics.running]),
         limits=limits_of(pipeline, job),
         zones=_zones(pipeline, job, runs, is_rollback=start.code is not None),
         begins=first_offsets(job),

@@ -10,7 +10,7 @@ from surecount.udfs import rows
 from tests.simulation.flink.operators import MAIN
 from tests.support.blocks import read_copies, read_rejects
 
-REJECTS, CORRECTIONS, DUPLICATES = "rejects", "corrections", "duplicates"
+REJECTS, CORRECTIONS, DUPLICATES, RUNNING = "rejects", "corrections", "duplicates", "running"
 
 
 class Outgoing(NamedTuple):
@@ -24,8 +24,8 @@ class Outgoing(NamedTuple):
 
 def results(kind: int, block: bytes) -> Iterator[tuple[str, Outgoing]]:
     """``Results.java``."""
-    output = {rows.RESULT: MAIN, rows.CORRECTION: CORRECTIONS}[kind]
-    return ((output, Outgoing(key.encode(), value.encode())) for key, value in result_blocks.records(block))
+    output = {rows.RESULT: MAIN, rows.CORRECTION: CORRECTIONS, rows.RUNNING: RUNNING}[kind]
+    return ((output, Outgoing(key.encode(), value.encode() or None)) for key, value in result_blocks.records(block))
 
 
 def copies(kind: int, block: bytes) -> Iterator[tuple[str, Outgoing]]:

@@ -12,6 +12,7 @@ from typing import Any, Self
 
 from surecount.udfs import rows
 from tests.simulation.flink import blocks
+from tests.simulation.flink.inline import IdPieces
 from tests.simulation.flink.operators import END_OF_TIME, NO_TIME, Attempt, Operator
 from tests.simulation.flink.record_batches import Batcher
 from tests.simulation.flink.sources import Partition, Source
@@ -49,6 +50,11 @@ class Decoded(Operator):
         self._partitions: dict[Partition, _PartitionTimes] = {}
         self._untold_buckets = range(settings.buckets if settings else 0)
         self._watermark = NO_TIME
+        self._pieces: IdPieces | None = None
+
+    def sendingIds(self, pieces: IdPieces) -> Self:
+        self._pieces = pieces
+        return self
 
     def reporting(self, _name: str | None) -> Self:
         return self
@@ -60,6 +66,8 @@ class Decoded(Operator):
         super().open(attempt, state)
         self._source, self._batcher = self.upstream(Source), self.upstream(Batcher)
         self._newest_ms = NO_TIME if state is None else state
+        if self._pieces and state is not None:
+            self._pieces.forgotten_ms = self.world.now_ms
         self._silent_since_ms = self.world.now_ms
 
     def snapshot(self) -> int:
@@ -74,7 +82,7 @@ class Decoded(Operator):
     def on_element(self, row: Any) -> None:
         self._tell_newest()
         if row[0] >= 0:
-            self.emit(row)
+            self.emit((row[0], self._pieces.completed(row[1], self._batcher.whole_value)) if self._pieces else row)
         elif row[0] == rows.REJECTS:
             for record in blocks.rejects(bytes(row[1]), self._batcher.whole_value):
                 self.emit(record, blocks.REJECTS)
@@ -130,6 +138,10 @@ class Decoded(Operator):
         self._advance(ms)
 
     def _advance(self, watermark: int) -> None:
+        if self._pieces and self._partitions and watermark < END_OF_TIME:
+            # Only the clock passes the highest partition.
+            highest = max(times.watermark for times in self._partitions.values())
+            self._pieces.watermark = max(self._pieces.watermark, min(watermark, highest))
         if watermark > self._watermark:
             self._watermark = watermark
             self.emit_watermark(watermark)

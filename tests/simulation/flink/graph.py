@@ -21,7 +21,7 @@ from surecount.config import Pipeline, load
 from surecount.config.kept_rules import following
 from surecount.jobs import connectors, submission
 from tests.simulation.errors import Unsupported
-from tests.simulation.flink import blocks
+from tests.simulation.flink import blocks, inline
 from tests.simulation.flink.decoded import Decoded, Watermarks
 from tests.simulation.flink.functions import KeyedProcess, Process
 from tests.simulation.flink.operators import MAIN, ClosingReporter, NeverIdle, Operator, SplitBlocks
@@ -35,8 +35,15 @@ _JAVA = SimpleNamespace(
     Connectors=SimpleNamespace(source=TopicSource, sink=TransactionalSink),
     Copies=lambda: blocks.copies,
     Decoded=Decoded,
+    Deduplicated=inline.Deduplicated,
+    DroppedList=inline.DroppedList,
+    IdPieces=inline.IdPieces,
     Outgoing=SimpleNamespace(
-        TYPE=None, REJECTS=blocks.REJECTS, CORRECTIONS=blocks.CORRECTIONS, DUPLICATES=blocks.DUPLICATES
+        TYPE=None,
+        REJECTS=blocks.REJECTS,
+        CORRECTIONS=blocks.CORRECTIONS,
+        DUPLICATES=blocks.DUPLICATES,
+        RUNNING=blocks.RUNNING,
     ),
     Recounts=SimpleNamespace(source=RangeSource, sink=PlainSink, NeverIdle=NeverIdle),
     Results=lambda: blocks.results,
@@ -70,7 +77,7 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "argv", [kind, *arguments])
         patch.setattr(os, "environ", dict(variables))
-        _replace_pyflink(patch, [program, connectors, datastream])
+        _replace_pyflink(patch, [program, connectors, datastream, datastream.inline])
         parsed = submission._arguments(None)
         pipeline = following(load(parsed.pipeline), parsed.zones)
         program.build(environment, pipeline, parsed)
@@ -172,3 +179,6 @@ class DataStream:
     def _operator(self) -> Operator:
         [(operator, _)] = self.origins
         return operator
+
+
+setattr(DataStream, "global", _same)

@@ -91,7 +91,7 @@ public final class Connectors {
                 .setDeliveryGuarantee(DeliveryGuarantee.valueOf(guarantee))
                 .setTransactionNamingStrategy(TransactionNamingStrategy.POOLING)
                 .setTransactionalIdPrefix(transactionalIdPrefix)
-                .setRecordSerializer(new Written(topic, maxBytes))
+                .setRecordSerializer(new Written(topic, maxBytes).toPartition(properties.get("surecount.partition")))
                 .build();
         return new RecoveringSink(sink, of(properties));
     }

@@ -49,6 +49,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private final Watermarks watermarks;
     private String noteName;
     private String limitName;
+    private IdPieces pieces;
 
     private transient WaitNote note;
     private transient ListState<Long> newestState;
@@ -59,6 +60,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient Peers peers;
     private transient WatermarkPace pace;
     private transient SubtaskWatermark subtaskWatermark;
+    private transient IdWatermark ofIds;
     private transient String clientId;
     private transient Map<TopicPartition, Split> splits;
     private transient int batch;
@@ -94,9 +96,18 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         return this;
     }
 
+    /** The rows of buckets are pieces for inline deduplication. Returns this. */
+    public Decoded sendingIds(IdPieces pieces) {
+        this.pieces = pieces;
+        return this;
+    }
+
     @Override
     public void initializeState(StateInitializationContext context) throws Exception {
         super.initializeState(context);
+        if (pieces != null) {
+            pieces.start(getContainingTask(), context.isRestored(), output);
+        }
         if (watermarks != null) {
             partitionWatermarks = watermarks.start();
             // Not a union list: Flink takes no checkpoint with one after a subtask has finished.
@@ -138,6 +149,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             peers = watermarks.peers(getContainingTask().getEnvironment());
             peers.start();
             subtaskWatermark = new SubtaskWatermark(partitionWatermarks, progress, peers, watermarks.idleAfterMs());
+            if (pieces != null) {
+                ofIds = new IdWatermark(watermarks.withoutClock(), getContainingTask().getEnvironment(), progress);
+            }
         }
         if (noteName != null) {
             note = new WaitNote(noteName, getRuntimeContext().getTaskInfo(), getMetricGroup());
@@ -155,6 +169,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         }
         if (peers != null) {
             peers.close();
+        }
+        if (ofIds != null) {
+            ofIds.close();
         }
         if (pace != null) {
             pace.close();
@@ -196,6 +213,10 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         partitionWatermarks.tick(nowMs, Fetches.isFetching(clientId, nowMs));
         subtaskWatermark.tick();
         send();
+        if (ofIds != null) {
+            ofIds.tick(nowMs, Fetches.isFetching(clientId, nowMs));
+            pieces.tell(ofIds.current());
+        }
         splits.forEach((partition, split) -> {
             split.watermark = partitionWatermarks.watermark(partition);
             split.isIdle = subtaskWatermark.isIdle(partition);
@@ -209,7 +230,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         Row row = element.getValue();
         int number = (Integer) row.getField(0);
         if (number >= 0) {
-            output.collect(element);
+            output.collect(pieces == null ? element : pieces.completed(element, batch));
             return;
         }
         byte[] bytes = (byte[]) row.getField(1);
@@ -253,8 +274,16 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             int number = from.getInt();
             String topic = number < 0 ? FoundTopics.name(number) : topics.get(number);
             TopicPartition partition = new TopicPartition(topic, from.getInt());
-            partitionWatermarks.observe(partition, from.getLong(), from.getLong(), nowMs);
+            long timeMs = from.getLong();
+            long newestMs = from.getLong();
+            partitionWatermarks.observe(partition, timeMs, newestMs, nowMs);
+            if (ofIds != null) {
+                ofIds.observe(partition, timeMs, newestMs, nowMs);
+            }
             splits.computeIfAbsent(partition, this::split);
+        }
+        if (ofIds != null) {
+            pieces.advance(ofIds.current());
         }
         send();
     }
@@ -314,6 +343,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         if (watermark.getTimestamp() == Long.MAX_VALUE) {
             tellNewest();
             isEnded = true;
+            if (ofIds != null) {
+                pieces.end();
+            }
             send(watermark);
         }
     }

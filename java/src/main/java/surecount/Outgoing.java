@@ -33,6 +33,7 @@ public final class Outgoing {
     public static final OutputTag<byte[][]> REJECTS = new OutputTag<>("rejects", TYPE);
     public static final OutputTag<byte[][]> CORRECTIONS = new OutputTag<>("corrections", TYPE);
     public static final OutputTag<byte[][]> DUPLICATES = new OutputTag<>("duplicates", TYPE);
+    public static final OutputTag<byte[][]> RUNNING = new OutputTag<>("running", TYPE);
 
     static final int TIMESTAMP = 0;
     static final int KEY = 1;

@@ -7,7 +7,8 @@ import org.apache.flink.util.Collector;
 
 /**
  * Splits blocks of results and corrections into records. It gets rows of a kind and a block, whose layout is in {@code
- * surecount/engine/result_blocks.py}. Corrections go to a side output.
+ * surecount/engine/result_blocks.py}. Corrections and running totals go to side outputs. A running total without
+ * numbers is a tombstone.
  */
 public final class Results extends ProcessFunction<Row, byte[][]> {
 
@@ -15,6 +16,7 @@ public final class Results extends ProcessFunction<Row, byte[][]> {
 
     static final int RESULT = 0;
     static final int CORRECTION = 1;
+    static final int RUNNING = 3;
 
     /** "SCRE". */
     static final int MAGIC = 0x45524353;
@@ -56,7 +58,7 @@ public final class Results extends ProcessFunction<Row, byte[][]> {
     @Override
     public void processElement(Row row, Context context, Collector<byte[][]> out) {
         int kind = (Integer) row.getField(0);
-        if (kind != RESULT && kind != CORRECTION) {
+        if (kind != RESULT && kind != CORRECTION && kind != RUNNING) {
             throw new IllegalStateException("unknown kind of block: " + kind);
         }
         ByteBuffer block = RecordBatchLayout.view((byte[]) row.getField(1));
@@ -82,11 +84,11 @@ public final class Results extends ProcessFunction<Row, byte[][]> {
                 keyTail.copy(k, key.copy(k, head.copy(k, 0)));
                 byte[] v = new byte[head.length + key.length + middle.length + rest.length + tail.length];
                 tail.copy(v, rest.copy(v, middle.copy(v, key.copy(v, head.copy(v, 0)))));
-                byte[][] record = {null, k, v};
+                byte[][] record = {null, k, kind == RUNNING && rest.length == 0 ? null : v};
                 if (kind == RESULT) {
                     out.collect(record);
                 } else {
-                    context.output(Outgoing.CORRECTIONS, record);
+                    context.output(kind == RUNNING ? Outgoing.RUNNING : Outgoing.CORRECTIONS, record);
                 }
             }
         }

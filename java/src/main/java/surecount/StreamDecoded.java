@@ -29,6 +29,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     private final Watermarks watermarks;
     private final String limitName;
+    private IdPieces pieces;
 
     private transient ListState<Long> newestState;
     private transient PartitionWatermarks times;
@@ -46,9 +47,18 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         this.watermarks = watermarks;
     }
 
+    /** The rows of buckets are pieces for inline deduplication. Returns this. */
+    public StreamDecoded sendingIds(IdPieces pieces) {
+        this.pieces = pieces;
+        return this;
+    }
+
     @Override
     public void initializeState(StateInitializationContext context) throws Exception {
         super.initializeState(context);
+        if (pieces != null) {
+            pieces.start(getContainingTask(), context.isRestored(), output);
+        }
         newestState = context.getOperatorStateStore()
                 .getListState(new ListStateDescriptor<>("newest", LongSerializer.INSTANCE));
         if (watermarks != null) {
@@ -104,6 +114,9 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
                 times.tick(now(), true);
                 advance();
             }
+            if (pieces != null) {
+                pieces.tell(isOutputIdle ? IdPieces.IGNORED : times == null ? wanted : times.watermark(STREAM));
+            }
             getProcessingTimeService().registerTimer(now() + Decoded.TICK_MS, this::tick);
         }
     }
@@ -113,7 +126,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         int number = (Integer) element.getValue().getField(0);
         byte[] bytes = (byte[]) element.getValue().getField(1);
         if (number >= 0) {
-            output.collect(element);
+            output.collect(pieces == null ? element : pieces.completed(element, batch));
         } else if (number == Decoded.REJECTS) {
             Outgoing.rejects(
                     bytes,
@@ -167,6 +180,9 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     /** {@link Batcher} has dropped the watermarks that do not count. */
     @Override
     public void processWatermark(Watermark watermark) {
+        if (pieces != null && watermark.getTimestamp() == Long.MAX_VALUE) {
+            pieces.end();
+        }
         send(watermark.getTimestamp());
     }
 

@@ -42,6 +42,11 @@ public final class Watermarks implements Serializable {
         return this;
     }
 
+    /** Returns the same settings without the clock, under another name for {@link Peers}. */
+    Watermarks withoutClock() {
+        return new Watermarks(behindMs, idleAfterMs, aheadMs, 0, 0, clientIdPrefix + ".ids");
+    }
+
     int buckets() {
         return buckets;
     }

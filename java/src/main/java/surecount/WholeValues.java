@@ -36,11 +36,15 @@ final class WholeValues {
 
     /** Returns a value, given its position among the whole values of its record batch. */
     byte[] value(int batch, int recordBatch, int start, int size) {
+        byte[] of = recordBatch(batch, recordBatch);
+        int first = wholes(of) + start;
+        return Arrays.copyOfRange(of, first, first + size);
+    }
+
+    byte[] recordBatch(int batch, int recordBatch) {
         for (Batch found : batches) {
             if (found.number == batch) {
-                byte[] of = found.recordBatches[recordBatch];
-                int first = wholes(of) + start;
-                return Arrays.copyOfRange(of, first, first + size);
+                return found.recordBatches[recordBatch];
             }
         }
         throw new IllegalStateException("whole values of batch " + batch
@@ -60,7 +64,7 @@ final class WholeValues {
     }
 
     /** Returns the position of the whole values in a record batch. */
-    private static int wholes(byte[] recordBatch) {
+    static int wholes(byte[] recordBatch) {
         int at = RecordBatchLayout.HEAD_BYTES;
         for (int part = 0; part < RecordBatchLayout.PARTS - 1; part++) {
             at += RecordBatchLayout.view(recordBatch).getInt(RecordBatchLayout.LENGTHS_AT + Integer.BYTES * part);

@@ -43,6 +43,7 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
 
     private final String topic;
     private final int maxBytes;
+    private Integer partition;
 
     /** {@code maxBytes} limits the size of a record. 0 means no limit. */
     public Written(String topic, int maxBytes) {
@@ -50,11 +51,17 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
         this.maxBytes = maxBytes;
     }
 
+    /** Writes all records to the partition with this number, unless that is null. Returns this. */
+    Written toPartition(String number) {
+        partition = number == null ? null : Integer.valueOf(number);
+        return this;
+    }
+
     @Override
     public ProducerRecord<byte[], byte[]> serialize(byte[][] outgoing, KafkaSinkContext context, Long timestamp) {
         byte[][] parts = maxBytes > 0 && size(outgoing) > maxBytes ? withoutValue(outgoing) : outgoing;
         ProducerRecord<byte[], byte[]> record = new ProducerRecord<>(
-                topic, null, timestamp(parts[Outgoing.TIMESTAMP]), parts[Outgoing.KEY], parts[Outgoing.VALUE]);
+                topic, partition, timestamp(parts[Outgoing.TIMESTAMP]), parts[Outgoing.KEY], parts[Outgoing.VALUE]);
         for (int i = Outgoing.HEADERS; i < parts.length; i += 2) {
             record.headers().add(new String(parts[i], StandardCharsets.UTF_8), parts[i + 1]);
         }

@@ -1,0 +1,131 @@
+"""What inline deduplication makes of its frames: events to count, offsets for the list, and rejects for age."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+
+from surecount.engine import id_pieces, rejected
+from surecount.engine.clean_rows import HEADERS_TYPE, Records
+from surecount.engine.columns import Columns, Int64s
+from surecount.engine.headers import OMITTED_HEADER, WITHHELD_HEADER
+from surecount.engine.id_log import NO_WATERMARK, Admitted
+from surecount.engine.id_pieces import Frame
+
+KEPT, DUPLICATE, DIFFERING, TOO_OLD = range(4)
+"""What becomes of a record. In an entry, the offsets of KEPT are the first one that was read, and the next."""
+ENTRY = struct.Struct("<4i")
+"""Length of the topic, partition, outcome, and number of offsets. The topic and the offsets follow."""
+IGNORED = (1 << 63) - 1
+"""In place of the watermark of a subtask that holds no other back."""
+
+
+class IdWatermark:
+    """The lowest watermark of a source's subtasks. Flink's own follows the idle clock, which must not expire ids."""
+
+    def __init__(self) -> None:
+        self.ms = NO_WATERMARK
+        self._of_subtasks: dict[int, int] = {}
+
+    def note(self, subtasks: int, subtask: int, ms: int) -> None:
+        """Note the sender of a piece."""
+        self._of_subtasks[subtask] = ms
+        if len(self._of_subtasks) == subtasks and (lowest := min(self._of_subtasks.values())) != IGNORED:
+            self.ms = max(self.ms, lowest)
+
+
+class Outcomes:
+    """Gathers the frames of a batch from all buckets of a subtask, so that the next steps run once for them."""
+
+    def __init__(self) -> None:
+        self._frames: list[tuple[Frame, npt.NDArray[np.uint8]]] = []
+        self._read: list[tuple[str, int, int, Int64s]] = []
+
+    def add(self, frame: Frame, admitted: Admitted) -> None:
+        """Add a frame with records."""
+        outcomes = admitted.duplicate.astype(np.uint8)
+        outcomes[admitted.duplicate & admitted.differs], outcomes[admitted.too_old] = DIFFERING, TOO_OLD
+        self._frames.append((frame, outcomes))
+
+    def add_progress(self, frame: Frame) -> None:
+        """Add a frame without records."""
+        self._read += [(*place, KEPT, np.array(read)) for place, read in zip(frame.places, frame.read, strict=True)]
+
+    def kept(self) -> Iterator[Columns]:
+        """Return the events that count."""
+        for frames, outcomes in self._grouped(lambda frame: frame.events.schema):
+            if (is_kept := outcomes == KEPT).any():
+                yield id_pieces.columns_of(frames, is_kept)
+
+    def entries(self) -> Iterator[tuple[str, int, int, Int64s]]:
+        """Return topic, partition, outcome and offsets."""
+        yield from self._read
+        for frames, outcomes in self._grouped(lambda frame: frame.places):
+            dropped = np.flatnonzero(outcomes)
+            places, offsets = (np.concatenate([one.rows[name] for one in frames]) for name in ("place", "offset"))
+            codes, offsets = places[dropped] * 4 + outcomes[dropped], offsets[dropped]
+            for code in np.unique(codes).tolist():
+                yield *frames[0].places[code // 4], code % 4, offsets[codes == code]
+
+    def _grouped(self, by: Any) -> Iterator[tuple[list[Frame], npt.NDArray[np.uint8]]]:
+        for _, group in groupby(self._frames, lambda pair: by(pair[0])):
+            frames, outcomes = zip(*group, strict=True)
+            yield [*frames], np.concatenate(outcomes)
+
+
+def encode(watermark: int, entries: list[tuple[str, int, int, Int64s]]) -> bytes:
+    """Encode for ``DroppedOffsets.java``: the watermark as int64, then each :data:`ENTRY`."""
+    parts = [struct.pack("<q", watermark)]
+    for topic, partition, outcome, offsets in entries:
+        name = topic.encode()
+        parts += [ENTRY.pack(len(name), partition, outcome, len(offsets)), name, offsets.astype("<i8").tobytes()]
+    return b"".join(parts)
+
+
+def whole_records(frame: Frame, chosen: Int64s, pathways: dict[str, str]) -> Records:
+    """Return some records as :func:`surecount.engine.rejected.too_old` takes them. ``pathways`` are by topic.
+
+    The JVM sends the value of each record that may be too old. It can miss one only if its clock is behind that of
+    the run before. A header then says what the reject lacks, as it does for a key and headers that stayed in the JVM.
+    """
+    rows, count = frame.rows[chosen], len(chosen)
+    nothing, read_topics = pa.nulls(count, pa.binary()), [(pathways[topic], topic) for topic, _ in frame.places]
+    table = {
+        "time": rows["time"],
+        "key": nothing,
+        "value": nothing,
+        "headers": pa.array([[]] * count, HEADERS_TYPE),
+        "topic": rows["place"],
+        "partition": np.array([partition for _, partition in frame.places])[rows["place"]],
+        "offset": rows["offset"],
+        "kafka_ms": np.full(count, -1),
+        rejected.READ_AT: rejected.read_at(frame.places, rows["place"], rows["offset"]),
+    }
+    values: list[bytes | None] = [None] * count
+    if (parts := frame.spare_parts()) is not None:
+        values_at, stated_topics, spare = parts
+        table |= {name: spare[name].take(pa.array(chosen)) for name in spare.schema.names}
+        if "topic" in spare.schema.names:
+            read_topics = [(pathway, topic) for pathway, topic in stated_topics]
+        for row, (where, start, size) in enumerate(values_at[chosen].tolist()):
+            if where == id_pieces.IN_VALUES:
+                values[row] = bytes(frame.values[start : start + size])
+            elif where == id_pieces.IN_SPARE:
+                values[row] = table["value"][row].as_py()
+    table["value"] = pa.array(values, pa.binary())
+    if None in values or WITHHELD_HEADER in table["headers"].keys.unique().to_pylist():
+        table["headers"] = pa.array(map(_telling_omissions, table["headers"].to_pylist(), values), HEADERS_TYPE)
+    return Records(pa.record_batch(table), tuple(read_topics))
+
+
+def _telling_omissions(headers: list[tuple[str, bytes]], value: bytes | None) -> list[tuple[str, bytes]]:
+    kept = [header for header in headers if header[0] != WITHHELD_HEADER]
+    if value is None:
+        return [*kept, (OMITTED_HEADER, b"key, value, headers")]
+    return kept if len(kept) == len(headers) else [*kept, (OMITTED_HEADER, b"key, headers")]
