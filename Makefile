@@ -11,6 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
+setup: CHECK_MACHINE = $(PYTHON) deploy/wheel/jars.py
 setup: $(VENV)/.installed java/target/.fetched ## .venv with surecount in it, and the jars
 
 docs: $(VENV)/.installed $(VENV)-docs/.installed ## the docs site, in build/site, and its pages that follow from the code
@@ -80,6 +81,7 @@ clean: ## remove what set-up made
 $(VENV)/.installed: requirements-dev.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] < (3, 13))' 2>/dev/null || \
 		{ echo "surecount needs Python 3.11 or 3.12 as $(PYTHON); name another: make PYTHON=python3.11 …" >&2; exit 2; }
+	@$(CHECK_MACHINE)
 	@# An archive of the source may lack these two links.
 	@for name in jobs udfs; do test -d surecount/$$name || ln -sfn ../$$name surecount/$$name; done
 	@echo "installing the locked packages into $(VENV) …"
