@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+from base64 import b64encode
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import isnan
 from typing import Any, NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, unquote_to_bytes
 
 import requests
 
@@ -66,12 +68,22 @@ class Spread(NamedTuple):
 
 
 def _request(
-    method: str, url: str, path: str, tls: RestTls, body: dict[str, Any] | None = None, *, stream: bool = False
+    method: str, url: str, path: str, tls: RestTls, body: dict[str, Any] | None = None, **options: Any
 ) -> requests.Response | requests.RequestException:
     try:
-        return requests.request(method, url + path, json=body, timeout=_TIMEOUT_S, stream=stream, **tls.of_requests())
+        return requests.request(method, url + path, json=body, timeout=_TIMEOUT_S, **options, **tls.of_requests())
     except requests.RequestException as error:
         return error
+
+
+def _without_login(url: str) -> tuple[str, tuple[bytes, bytes] | None]:
+    """Split a URL into one that may be printed, and its user and password."""
+    start, at, rest = url.rpartition("@")
+    if not at:
+        return url, None
+    login = re.sub(r"^\w+://", "", start)
+    user, _, password = login.partition(":")
+    return start.removesuffix(login) + rest, (unquote_to_bytes(user), unquote_to_bytes(password))
 
 
 def _openssl_message(error: BaseException) -> str:
@@ -103,13 +115,21 @@ class Flink:
     """A Flink cluster, given by the root URL of its REST API, or by the comma-separated URLs of all its JobManagers.
 
     The attribute ``url`` is that of the JobManager that answered last. It need not be the leader, because a standby
-    forwards requests.
+    forwards requests. A URL may have a path, and ``USER:PASSWORD@`` for a proxy, which the attribute leaves out.
     """
 
     def __init__(self, url: str) -> None:
-        self._urls = [part.strip().rstrip("/") for part in url.split(",")]
+        urls = re.split(r",(?=\s*\w+://|[^@]*$)", url)  # not at a comma in a password
+        self._logins = dict(_without_login(part.strip().rstrip("/")) for part in urls)
+        self._urls = list(self._logins)
         self.url = self._urls[0]
         self._tls = RestTls.from_environment()
+
+    @property
+    def authorization(self) -> str | None:
+        """The header Authorization for ``url``, if that was given with a login."""
+        login = self._logins.get(self.url)
+        return f"Basic {b64encode(b':'.join(login)).decode()}" if login else None
 
     def get(self, path: str) -> Any:
         """GET a path and return its JSON. Raises SurecountError if Flink does not answer or refuses."""
@@ -117,7 +137,19 @@ class Flink:
 
     def _call(self, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
         response = self._request(method, path, body)
-        return response.json() if response.content else None
+        try:
+            return response.json() if response.content else None
+        except ValueError:
+            raise SurecountError(
+                f"{method} {path} at {self.url}: the answer is not JSON; it may be a proxy's login page",
+                "name Flink's REST API itself, or a proxy that takes http://USER:PASSWORD@HOST or a client certificate",
+            ) from None
+
+    def _send(
+        self, method: str, url: str, path: str, body: dict[str, Any] | None = None, *, stream: bool = False
+    ) -> requests.Response | requests.RequestException:
+        login = {"auth": self._logins[url]} if self._logins.get(url) else {}
+        return _request(method, url, path, self._tls, body, stream=stream, **login)
 
     def _request(
         self, method: str, path: str, body: dict[str, Any] | None = None, *, stream: bool = False
@@ -125,9 +157,7 @@ class Flink:
         if method != "GET" and len(self._urls) > 1:
             # A request that changes something is sent only once. This first finds a JobManager that answers.
             self._get("/overview")
-        response = (
-            self._get(path, stream=stream) if method == "GET" else _request(method, self.url, path, self._tls, body)
-        )
+        response = self._get(path, stream=stream) if method == "GET" else self._send(method, self.url, path, body)
         if isinstance(response, requests.RequestException):
             raise self._unanswered(response) from response
         if not response.ok:
@@ -152,7 +182,7 @@ class Flink:
         while True:
             answers = []
             for url in sorted(self._urls, key=lambda url: url != self.url):
-                answers.append(answer := _request("GET", url, path, self._tls, stream=stream))
+                answers.append(answer := self._send("GET", url, path, stream=stream))
                 if isinstance(answer, requests.Response) and answer.status_code < _SERVER_ERROR:
                     self.url = url
                     return answer

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import subprocess
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from threading import Thread
 
 import psutil
 import pytest
@@ -21,6 +24,7 @@ from surecount.local.layout import PROJECT
 from surecount.local.ports import HOST
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
+from tests.support.commands import run_for
 from tests.support.pipelines import PIPELINE, Running
 
 ENTRYPOINT = str(PROJECT / "deploy" / "entrypoint.sh")
@@ -37,6 +41,49 @@ def test_a_web_page_cannot_upload_a_jar_or_read_an_answer(stack: Stack) -> None:
         answer = requests.get(stack.flink_url + path, headers=page, timeout=10)
         # Flink sends the header with any answer of a handler; a browser compares it with the page's origin.
         assert answer.headers.get("Access-Control-Allow-Origin") in (None, "none"), path
+
+
+@contextmanager
+def proxied(flink_url: str) -> Iterator[str]:
+    """Serve Flink under the path /team, to a user with a password. Yields the URL with both."""
+
+    class Request(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def forward(self) -> None:
+            body, status, content = self.rfile.read(int(self.headers["Content-Length"] or 0)), 401, b"log in"
+            while self.headers["Transfer-Encoding"]:
+                body += (chunk := self.rfile.read(int(self.rfile.readline(), 16) + 2)[:-2])
+                if not chunk:
+                    break
+            is_known = self.headers["Authorization"] == f"Basic {b64encode(f'me:{PASSWORD}'.encode()).decode()}"
+            if is_known and self.path.startswith("/team/"):
+                url, headers = (
+                    flink_url + self.path.removeprefix("/team"),
+                    {"Content-Type": self.headers["Content-Type"]},
+                )
+                answer = requests.request(self.command, url, data=body, headers=headers, timeout=120)
+                status, content = answer.status_code, answer.content
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(content)))
+            self.end_headers()
+            self.wfile.write(content)
+
+        do_GET = do_POST = forward  # noqa: N815
+
+    with ThreadingHTTPServer((HOST, 0), Request) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://me:{PASSWORD}@{HOST}:{server.server_port}/team"
+        finally:
+            server.shutdown()
+
+
+def test_a_job_is_submitted_through_a_proxy_with_a_path_and_a_password(make: Callable[..., Running]) -> None:
+    run = make(PIPELINE, partitions=1)
+    with proxied(run.stack.flink_url) as url:
+        assert PASSWORD not in run_for(run, "submit", "--bounded", "--flink", url)
+        assert [job.state for job in Flink(url).jobs() if job.name == run.pipeline.aggregate_job.name] == ["FINISHED"]
 
 
 @pytest.fixture(scope="module")

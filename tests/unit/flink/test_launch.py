@@ -18,6 +18,7 @@ from surecount.local.layout import PROJECT
         ("https://flink", "https://flink:443"),
         ("http://127.0.0.1:8081", "127.0.0.1:8081"),
         ("http://127.0.0.1", "127.0.0.1:80"),
+        ("http://flink/team/", "flink:80/team"),
         ("http://[::1]:8081", "[::1]:8081"),
     ],
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
@@ -22,14 +23,15 @@ class JobManager:
     """A server that answers with ``status``, and keeps the methods and paths of its requests."""
 
     def __init__(self) -> None:
-        self.status = 200
+        self.status, self.body, self.authorization = 200, b'{"state":"RUNNING"}', None
         self.requests: list[str] = []
         jobmanager = self
 
         class Handler(BaseHTTPRequestHandler):
             def answer(self) -> None:
                 jobmanager.requests.append(f"{self.command} {self.path}")
-                body = b'{"state":"RUNNING"}' if jobmanager.status < 500 else NO_LEADER
+                jobmanager.authorization = self.headers["Authorization"]
+                body = jobmanager.body if jobmanager.status < 500 else NO_LEADER
                 self.send_response(jobmanager.status)
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
@@ -196,3 +198,25 @@ shop.OddError: what happened
 )
 def test_the_innermost_cause_is_found(trace: str, cause: str) -> None:
     assert innermost(trace) == cause
+
+
+@pytest.mark.parametrize("written", ["hush,@/#", "hush%2C%40%2F%23"])
+def test_a_proxy_gets_its_password_and_no_error_shows_it(written: str) -> None:
+    def error() -> str:
+        with pytest.raises(SurecountError) as caught:
+            flink.jobs()
+        assert "hush" not in f"{caught.value} {caught.value.__cause__}"
+        return caught.value.message
+
+    proxy = JobManager()
+    flink = Flink(f"{proxy.url}/team".replace("//", f"//me:{written}@"))
+    try:
+        assert (flink.state("a"), proxy.requests) == ("RUNNING", ["GET /team/jobs/a"])
+        assert proxy.authorization == flink.authorization == f"Basic {b64encode(b'me:hush,@/#').decode()}"
+        proxy.body = b"<html>Sign in</html>"
+        assert "login page" in error()
+        proxy.status = 502
+        assert f"{proxy.url}/team: 502" in error()
+    finally:
+        proxy.kill()
+    assert "no Flink answers" in error()

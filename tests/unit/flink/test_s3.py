@@ -112,6 +112,7 @@ def test_options_of_a_uri_hold_for_its_subfolders_and_override_variables(store, 
 
 
 @pytest.mark.parametrize(("bucket", "region"), [("near", "eu-west-1"), ("elsewhere", "us-east-2")])
-def test_the_region_is_looked_up_only_if_aws_region_lacks_the_bucket(store, monkeypatch, bucket, region) -> None:
+@pytest.mark.usefixtures("store")
+def test_the_region_is_looked_up_only_if_aws_region_lacks_the_bucket(monkeypatch, bucket, region) -> None:
     monkeypatch.setenv("AWS_REGION", region)
     assert Folder(f"s3://{bucket}/a").read("b") == f"/{bucket}/a/b".encode()
