@@ -78,6 +78,7 @@ _SECURITY_PROPERTIES = ("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sas
 _OF_PASSWORDS = ("password_file", "password_env")
 _OF_TOKENS = (
     "token_url", "client_id", "client_secret_file", "client_secret_env", "scope", "extensions", "token_ca_file",
+    "client_encoding",
 )  # fmt: skip
 
 
@@ -107,6 +108,9 @@ class Security(Model):
     """Environment variable that holds the client's secret."""
     scope: Annotated[str, AfterValidator(_scope)] | None = None
     """Scopes to ask the token server for, separated by blanks."""
+    client_encoding: Literal["form"] | None = None
+    """`form` if the token server expects the client's id and secret form-encoded, as RFC 6749 says. Default: they are
+    sent as they are."""
     extensions: Annotated[dict[str, str], AfterValidator(_extensions)] = Field(default_factory=dict)
     """SASL extensions that brokers get with the token, such as `logicalCluster` and `identityPoolId`."""
     token_ca_file: FilePath | None = None

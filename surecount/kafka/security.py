@@ -11,8 +11,9 @@ import re
 import ssl
 import stat
 from base64 import b64decode
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from urllib.parse import quote_plus
 
 from surecount import credentials
 from surecount.config import Kafka, Pipeline, Security
@@ -79,12 +80,13 @@ def for_librdkafka(kafka: Kafka) -> dict[str, str]:
 def _token_properties(security: Security) -> dict[str, str]:
     """With these, a thread of each client gets and renews its tokens, also if nobody polls the client."""
     ca_file = security.token_ca_file
+    encoded: Callable[[str], str] = quote_plus if security.client_encoding == "form" else str
     properties = {
         "sasl.mechanism": "OAUTHBEARER",
         "sasl.oauthbearer.method": "oidc",
         "sasl.oauthbearer.token.endpoint.url": security.token_url,
-        "sasl.oauthbearer.client.id": security.client_id,
-        "sasl.oauthbearer.client.secret": password(security),
+        "sasl.oauthbearer.client.id": encoded(security.client_id or ""),
+        "sasl.oauthbearer.client.secret": encoded(password(security)),
         "sasl.oauthbearer.scope": security.scope,
         "sasl.oauthbearer.extensions": _extensions(security),
         "https.ca.location": ca_file and str(credentials.checked_ca_file(ca_file, "security.token_ca_file")),

@@ -14,11 +14,11 @@ from http.client import HTTPException
 from typing import Any
 from urllib import request
 from urllib.error import URLError
-from urllib.parse import urlencode
+from urllib.parse import quote_plus, urlencode
 
 from surecount.config import Kafka
 from surecount.foreign_text import visible
-from surecount.kafka.security import for_librdkafka
+from surecount.kafka.security import for_librdkafka, password
 
 _TIMEOUT_S = 5.0
 _MAX_ANSWER_BYTES = 1 << 20
@@ -64,14 +64,19 @@ def token_problem(kafka: Kafka) -> Problem | None:
             "kafka.security.token_url must be the token endpoint, and its access tokens must be JWTs",
         )
     said = ": ".join(text for name in ("error", "error_description") if isinstance(text := answer.get(name), str))
-    said = visible(said.replace(config[f"{_OF_CLIENT}client.secret"], "***"))[:_MAX_REASON]
+    said = visible(said.replace(config[f"{_OF_CLIENT}client.secret"], "***").replace(password(security), "***"))[
+        :_MAX_REASON
+    ]
     reason = f"HTTP {status}{f' ({said})' if said else ''}"
     if status >= 500 or status in (408, 429):
         return Problem(f"{server} fails: {reason}", _MAKE_REACHABLE, may_pass=True)
     secret = security.client_secret_file or security.client_secret_env
+    client = f"{security.client_id}{password(security)}"
+    may_need_encoding = security.client_encoding is None and quote_plus(client) != client
     return Problem(
         f"{server} refuses the client {security.client_id}: {reason}",
-        f"correct kafka.security: token_url, client_id, scope, or the secret in {secret}",
+        f"correct kafka.security: token_url, client_id, scope, or the secret in {secret}"
+        + ('; if they are right, set client_encoding = "form"' if may_need_encoding else ""),
     )
 
 

@@ -22,6 +22,7 @@ from contextlib import contextmanager, suppress
 from io import BytesIO
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote_plus
 
 import psutil
 import pytest
@@ -384,9 +385,9 @@ def test_a_job_outlives_its_tokens_and_an_outage_of_the_server_and_shows_no_secr
     printed += [run_for(run, "stop"), run_for(run, "audit")]
 
     places = {**dict(read_files(stack.directory)), **pages, "commands": "".join(printed).encode()}
-    basic = base64.b64encode(f"{oauth.USER}:{tokens.secret}".encode())
+    basic = base64.b64encode(f"{oauth.USER}:{quote_plus(tokens.secret)}".encode())
     # The end of a JWT is its signature.
-    needles = [tokens.secret.encode(), basic, *(token[-40:].encode() for token in tokens.issued)]
+    needles = [tokens.secret.rstrip("+/%").encode(), basic, *(token[-40:].encode() for token in tokens.issued)]
     assert [name for name, content in places.items() if any(needle in content for needle in needles)] == []
     assert any(b"Successfully authenticated as surecount" in content for content in places.values())
     assert any(name.startswith("savepoints/") and b"client_secret_file" in places[name] for name in places)

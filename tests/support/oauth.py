@@ -23,6 +23,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 from unittest.mock import patch
+from urllib.parse import quote_plus
 
 from surecount.config import Kafka, Pipeline, Security
 from surecount.kafka import grants, rights
@@ -57,7 +58,7 @@ class TokenServer:
     """A running token server. All clients have the same ``secret``. ``issued`` lists the tokens that it gave out."""
 
     def __init__(self, folder: Path, inner_port: int) -> None:
-        self.secret = f"mark{secrets.token_hex(8)}"
+        self.secret = f"mark{secrets.token_hex(8)}+/%"
         self.issued: list[str] = []
         self.secret_file, self.ca_file = folder / "secret", secure.ca_file(folder)
         self.inner_port = inner_port
@@ -76,7 +77,7 @@ class TokenServer:
         assert stack.kafka.security is not None, "start the stack with secure=True"
         settings = {
             "protocol": "SASL_SSL", "mechanism": "OAUTHBEARER", "ca_file": stack.kafka.security.ca_file,
-            "token_url": self.url, "token_ca_file": str(self.ca_file), "scope": SCOPE,
+            "token_url": self.url, "token_ca_file": str(self.ca_file), "scope": SCOPE, "client_encoding": "form",
             "client_id": client_id, "client_secret_file": str(self.secret_file),
             "extensions": {"logicalCluster": "lkc-1", "identityPoolId": "pool-1"},
         }  # fmt: skip
@@ -117,7 +118,9 @@ class _Request(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         tokens, form = self.server.tokens, self.rfile.read(int(self.headers["Content-Length"]))
-        known = [f"Basic {b64encode(f'{client}:{tokens.secret}'.encode()).decode()}" for client in (ADMIN, USER)]
+        known = [
+            f"Basic {b64encode(f'{client}:{quote_plus(tokens.secret)}'.encode()).decode()}" for client in (ADMIN, USER)
+        ]
         if self.headers["Authorization"] in known:
             headers = {name: self.headers[name] for name in ("Authorization", "Content-Type")}
             status, content = _ask(tokens.inner_port, "POST", self.path, form, headers)

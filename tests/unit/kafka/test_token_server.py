@@ -121,3 +121,16 @@ def test_a_login_by_password_is_stored_without_the_settings_of_tokens() -> None:
         "key_file",
     }
     assert pipeline(sasl()).kafka.model_dump()["security"].keys() == released
+
+
+def test_id_and_secret_are_form_encoded_on_request_and_a_refusal_says_so(serve: Serve, secret: str) -> None:
+    Path(secret).write_text("a+b%/ c")
+    plain = serve(401, {"error": "a+b%/ c"})
+    assert 'client_encoding = "form"' in token_problem(plain).hint
+    assert security.for_librdkafka(plain)["sasl.oauthbearer.client.secret"] == "a+b%/ c"
+    settings = {"token_url": plain.security.token_url, "client_secret_file": secret}
+    kafka = pipeline(oauth(**settings, client_id="a+b", client_encoding="form")).kafka
+    native = security.for_librdkafka(kafka)
+    assert [native[f"sasl.oauthbearer.client.{name}"] for name in ("id", "secret")] == ["a%2Bb", "a%2Bb%25%2F+c"]
+    assert security.for_java(kafka)["surecount.security.client_encoding"] == "form"
+    assert token_problem(kafka).message.endswith("HTTP 401 (***)")

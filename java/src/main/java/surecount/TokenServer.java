@@ -74,7 +74,7 @@ final class TokenServer implements Tokens.Issuer {
         if (connection instanceof HttpsURLConnection tls && Secret.setting(settings, "token_ca_file") != null) {
             tls.setSSLSocketFactory(trusting(Secret.text(settings, "token_ca_file")));
         }
-        byte[] client = (Secret.setting(settings, "client_id") + ":" + secret).getBytes(UTF_8);
+        byte[] client = (encoded(Secret.setting(settings, "client_id")) + ":" + encoded(secret)).getBytes(UTF_8);
         String scope = Secret.setting(settings, "scope");
         String form = "grant_type=client_credentials" + (scope == null ? "" : "&scope=" + URLEncoder.encode(scope, UTF_8));
         connection.setRequestProperty("Authorization", "Basic " + Base64.getEncoder().encodeToString(client));
@@ -96,6 +96,11 @@ final class TokenServer implements Tokens.Issuer {
         } finally {
             connection.disconnect();
         }
+    }
+
+    /** Not every server decodes id and secret (RFC 6749, section 2.3.1), so a setting decides. */
+    private String encoded(String text) {
+        return "form".equals(Secret.setting(settings, "client_encoding")) ? URLEncoder.encode(text, UTF_8) : text;
     }
 
     private static SSLSocketFactory trusting(String pem) throws IOException, GeneralSecurityException {
@@ -128,14 +133,14 @@ final class TokenServer implements Tokens.Issuer {
         return new BasicOAuthBearerToken(jwt, Set.of(), expiresMs, claims.get("sub").asText(), null);
     }
 
-    private static String reason(JsonNode answer, String secret) {
+    private String reason(JsonNode answer, String secret) {
         StringJoiner said = new StringJoiner(": ");
         for (String name : new String[] {"error", "error_description"}) {
             if (answer.path(name).isTextual()) {
                 said.add(answer.get(name).asText());
             }
         }
-        String text = said.toString().replace(secret, "***").replaceAll("\\p{Cntrl}", " ");
+        String text = said.toString().replace(encoded(secret), "***").replace(secret, "***").replaceAll("\\p{Cntrl}", " ");
         return text.isEmpty() ? "" : " (" + text.substring(0, Math.min(text.length(), MAX_REASON)) + ")";
     }
 
