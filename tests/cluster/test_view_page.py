@@ -6,9 +6,10 @@ import csv
 import json
 import random
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,13 +24,15 @@ from surecount.client import Client
 from surecount.config import Pipeline
 from surecount.doctor.facts import Facts
 from surecount.http_server import Server, listen
+from surecount.journal.log import Journal
 from surecount.kafka import clients, topics
 from surecount.local.stack import Stack
 from surecount.view.answers import Answers
 from surecount.view.database import Database
-from surecount.view.fill import fill_once
+from surecount.view.fill import fill_once, shapes
 from surecount.view.openapi import document
 from surecount.view.server import application
+from surecount.view.store import Store
 from surecount.waiting import wait_until
 from tests.support import healthy_pipeline as healthy
 from tests.support.chromium import PHONE, SCREEN, cut_off, is_light, running_chromium
@@ -38,6 +41,7 @@ from tests.support.installed import needs_chromium
 from tests.support.measured_view import encoded, event, output
 from tests.support.pipelines import KEPT_LOGS, keep_forever, read_committed
 from tests.support.rejects import reject
+from tests.support.running import put_running
 
 pytestmark = needs_chromium
 expect.set_options(timeout=60_000)
@@ -86,6 +90,12 @@ def adjustment(customer: str, minute: int, count: int, amount: int, entry: str, 
 def browser() -> Iterator[Browser]:
     with running_chromium() as browser:
         yield browser
+
+
+@pytest.fixture(autouse=True)
+def _no_journal_without_a_broker(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if "broker" not in request.fixturenames:
+        monkeypatch.setattr("surecount.view.periods.read_journal", lambda *_, **__: Journal())
 
 
 @pytest.fixture
@@ -172,6 +182,8 @@ def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser:
         ]
         assert cells(page, "Books") == [["per_customer", "3", "-2", "2", "0"]]
         assert section(page, "One key").get_by_role("table").get_by_role("button").count() == 0
+        expect(page.locator(".u-legend")).to_contain_text("changed since the result")
+        assert "late" not in section(page, "Over time").text_content()
 
 
 def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]) -> Pipeline:
@@ -219,7 +231,6 @@ def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]
 
 
 def test_a_window_lists_its_records_at_a_click(browser: Browser, broker: Stack, tmp_path: Path) -> None:
-    """The screenshot of the docs, docs/screens/page.png, is records.png in test-logs/view-page."""
     chance, markup = random.Random(3), "<img src=x onerror=alert(1)>"
     orders: list[dict[str, Any]] = [
         {"customer": customer, "amount": chance.randrange(5, 90), "ts": start + chance.randrange(60_000)}
@@ -250,7 +261,7 @@ def test_a_window_lists_its_records_at_a_click(browser: Browser, broker: Stack, 
 
         bars = page.locator(".u-over")
         bars.click(position={"x": bars.evaluate("one => one.clientWidth") - 5, "y": 50})
-        expect(records).to_contain_text("all keys: the window from 2026-01-31 09:59")
+        expect(records).to_contain_text("all keys: from 2026-01-31 09:59")
         expect(records.get_by_role("status")).to_contain_text("They add up.")
         assert {row[1] for row in cells(page, "Records")} == {*CUSTOMERS[:7]}
         page.set_viewport_size(PHONE)
@@ -283,7 +294,9 @@ def test_a_difference_is_shown_and_the_keyboard_works(browser: Browser, broker: 
         expect(records.get_by_role("status")).to_contain_text(f"Results and corrections: count 2, amount {2 * large:,}")
 
 
-def test_a_closed_period_and_its_adjustments_are_served(broker: Stack, tmp_path: Path) -> None:
+def test_a_closed_period_and_its_adjustments_are_served_and_shown(
+    browser: Browser, broker: Stack, tmp_path: Path
+) -> None:
     orders = [{"customer": "ada", "amount": 10, "ts": NINE_MS + minute * 60_000} for minute in (0, 1, 5)]
     pipeline = counted(broker, tmp_path, "billed", orders)
     Client(tmp_path / "shop.toml", directory=tmp_path).close(
@@ -318,6 +331,75 @@ def test_a_closed_period_and_its_adjustments_are_served(broker: Stack, tmp_path:
         assert get(f"{url}{path}?period=first", headers=known).status_code == 304
         assert get(f"{url}{path}?period=second").status_code == 400
         assert [one["name"] for one in get(f"{url}/v1/periods.json").json()["periods"]] == ["first"]
+
+    with opened(browser, pipeline) as page:
+        [statement] = cells(page, "Closed periods")
+        assert [statement[0], *statement[4:]] == ["first", "not proven", "2", "20"]  # there is no run ledger
+        page.get_by_role("button", name="first").click()
+        since = "Since first was closed"
+        assert cells(page, since) == [["statement", "2", "20"], ["adjustments", "+1", "+5"], ["now", "3", "25"]]
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Save the statement").click()
+        assert [row["amount"] for row in csv.DictReader(download.value.path().read_text().splitlines())] == ["10", "10"]
+
+
+def test_a_correction_changes_every_number_of_its_window(browser: Browser, broker: Stack, tmp_path: Path) -> None:
+    pipeline = counted(broker, tmp_path, "changed", [{"customer": "ada", "amount": 15_806, "ts": NINE_MS}])
+    with opened(browser, pipeline) as page:
+        page.get_by_role("combobox", name="Show").select_option("sum of amount")
+        page.get_by_role("button", name="ada").click()
+        section(page, "One key").get_by_role("button", name="09:00").click()
+        expect(section(page, "Records")).to_contain_text("Results and corrections: count 1, amount 15,806")
+        [result] = read_committed(pipeline, pipeline.topics.results)
+        late = result.value().replace(b"15806", b"90000")[:-1] + b',"late_by_ms":5}'
+        producer = Producer(clients.properties(pipeline.kafka))
+        producer.produce(pipeline.topics.corrections, late, result.key())
+        assert not producer.flush(60)
+        fill_once(pipeline, Database(pipeline.name, pipeline.view))
+        for name in ("Over time", "Top keys", "One key", "Records"):
+            expect(section(page, name)).to_contain_text("105,806")
+        expect(page.locator(".u-legend")).to_contain_text("105,806")
+
+
+def test_the_month_so_far_is_live_and_leads_to_days_and_hours(browser: Browser, tmp_path: Path) -> None:
+    alike = {"key": ["customer"], "sum": ["amount"]}
+    aggregates = [
+        {"name": "other_records", "window": "1 min", "where": [{"field": "amount", "min": 5}], **alike},
+        {"name": "hourly", "window": "1 h", **alike},
+        {"name": "monthly", "window": "1 month", "zone": "Europe/Berlin", "running": "1 s", **alike},
+    ]
+    view = {"store": f"sqlite:///{tmp_path}/shop.db", "explain": False}
+    pipeline = config.parse({"name": "shop", "source": {"topics": ["in"]}, "aggregate": aggregates, "view": view}, "")
+
+    def row(aggregate: str, start: str, hours: int, amount: int, customer: str = "ada") -> bytes:
+        return result(start, hours / 24, 0, aggregate=aggregate, key={"customer": customer}, sum={"amount": amount})
+
+    october = partial(row, "monthly", "2025-09-30T22:00", 31 * 24 + 1)
+    # In Berlin: the last hour of September, the first and the 25th hour of a long day, and the hour after it.
+    hours = {"2025-09-30T21:00": 1, "2025-10-25T22:00": 20, "2025-10-26T22:00": 300, "2025-10-26T23:00": 4_000}
+    fill(pipeline, pipeline.view, [row("hourly", start, 1, amount) for start, amount in hours.items()])
+    with closing(Store(Database("shop", pipeline.view), "shop", shapes(pipeline))) as store:
+        put_running(store, [october(4_320), october(5, "bob")])
+        with opened(browser, pipeline) as page:
+            so_far, history = section(page, "October 2025 so far"), section(page, "One key")
+            expect(so_far.get_by_role("definition")).to_have_text(["2", "4,325"])
+            put_running(store, [october(54_320)])
+            expect(so_far.get_by_role("definition")).to_have_text(["2", "54,325"])
+
+            so_far.get_by_role("button", name="ada").click()
+            history.get_by_role("button", name="2025-10-01 00:00 (so far)").click()
+            expect(history).to_contain_text("From the aggregate hourly. It has no running totals")
+            assert cells(page, "One key") == [["2025-10-27 00:00", "1", "4,000"], ["2025-10-26 00:00", "2", "320"]]
+            history.get_by_role("button", name="2025-10-26").click()
+            expect(history).to_contain_text("window (Europe/Berlin)")
+            assert cells(page, "One key") == [["2025-10-26 23:00", "1", "300"], ["2025-10-26 00:00", "1", "20"]]
+            history.get_by_role("button", name="All").click()
+            expect(history).to_contain_text("54,320")
+
+            fill(pipeline, pipeline.view, [october(54_321), october(5, "bob")])
+            expect(section(page, "So far")).to_contain_text("No open window")
+            expect(history).to_contain_text("54,321")
+            assert "so far" not in history.inner_text()
 
 
 def test_new_results_appear_and_the_keyboard_focus_stays(browser: Browser, pipeline: Pipeline) -> None:
@@ -491,6 +573,8 @@ def test_measures_are_shown_with_their_marks_in_a_zone(browser: Browser, tmp_pat
         page.get_by_role("combobox", name="For each").select_option("day")
         page.get_by_label("First day").fill("2026-02-01")
         expect(series).to_contain_text("Covers the time from 2026-02-01 00:00 Europe/Berlin")
+        expect(history).to_contain_text("day (Europe/Berlin)")
+        history.get_by_role("button", name="2026-02-02 00:00").click()
         expect(history).to_contain_text("2026-02-02 23:00")
         page.get_by_text("As a table").click()
         expect(series.get_by_role("table").last.get_by_role("row")).to_have_count(3)

@@ -1,7 +1,7 @@
 // The bars of the page.
 import { local, shownZone } from "./clock.js";
 import { textOf, valueOf } from "./measures.js";
-import { find, marked, number } from "./show.js";
+import { find, marked, signed } from "./show.js";
 
 const HEIGHT = 240;
 const state = { chart: null, rows: [], onClick: null };
@@ -19,9 +19,10 @@ export function draw(rows, { measure, spanMs, withLate, onClick }) {
   state.chart?.plot.destroy();
   const axis = { stroke: color("--text"), grid: { stroke: color("--line"), width: 1 }, ticks: { stroke: color("--line"), width: 1 } };
   const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 2 });
-  const bars = uPlot.paths.bars({ size: [0.8, 60] });
+  const fills = (fill) => ({ unit: 3, values: () => state.rows.map((row) => (row.open ? `${fill}66` : fill)) }); // unit 3: colours
+  const bars = (fill) => uPlot.paths.bars({ size: [0.8, 60], disp: { fill: fills(fill), stroke: fills(fill) } });
   const series = (name, stroke, text) => ({
-    label: name, stroke, fill: stroke, width: 0, paths: bars, points: { show: false },
+    label: name, stroke, fill: stroke, width: 0, paths: bars(stroke), points: { show: false },
     value: (_plot, _value, _series, index) => text(pointed(index)),
   });
   // The row under the pointer, or else the newest.
@@ -50,7 +51,7 @@ export function draw(rows, { measure, spanMs, withLate, onClick }) {
     series: [
       { label: shownZone(), value: (_plot, _value, _series, index) => marked(pointed(index)) },
       series(measure.text, color("--mark"), (row) => textOf(row, measure)),
-      ...(withLate ? [series("of these late", color("--late"), (row) => number(row.late))] : []),
+      ...(withLate ? [series("changed since the result", color("--late"), (row) => signed(row.late))] : []),
     ],
     axes: [{ ...axis, space: 90, values: ticks, ...dates }, { ...axis, size: 60, values: (_plot, values) => values.map((value) => short.format(value)) }],
   }, data, container);

@@ -1,5 +1,8 @@
 // Local times of the page. The view computes all bounds; the browser's zone data only write them.
 
+const HOUR_MS = 3600000;
+export const DAY_MS = 24 * HOUR_MS;
+export const SPANS_MS = { hour: HOUR_MS, day: DAY_MS, week: 7 * DAY_MS, month: 31 * DAY_MS, year: 366 * DAY_MS };
 const state = { zone: "UTC", format: null };
 
 // Times are shown in UTC if the browser does not know the zone.
@@ -43,3 +46,6 @@ export function spanStart(span, ms) {
   if (span === "year") day.setUTCMonth(0, 1);
   return day.toISOString().slice(0, 10);
 }
+
+// The end of the span that starts at a time. That of an hour is in UTC, since a clock may show it twice.
+export const spanEnd = (span, ms) => (span === "hour" ? new Date(ms + HOUR_MS).toISOString() : spanStart(span, ms + SPANS_MS[span] + DAY_MS / 2));

@@ -1,12 +1,15 @@
 // The records behind a window, each with its account.
+import { askRows, keyParameter } from "./api.js";
 import { localTime, shownZone } from "./clock.js";
-import { element, find, keyText, number, shortened, show, visible } from "./show.js";
+import { state } from "./question.js";
+import { element, find, iso, keyText, link, marked, number, sentence, shortened, show, visible } from "./show.js";
 
 const VERDICTS = { adds_up: ["ok", "They add up."], open: ["warn", "Still open."], deleted: ["warn", "Incomplete."], differs: ["fail", "They do not add up."] };
 const COUNTED = ["result", "correction", "counted"];
-const state = { asked: null };
+const RECORDS = 500;
+const READING = "Reading the records from Kafka …";
+let shown = null;
 
-const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 const totals = ({ count, sum }) => Object.entries(sum ?? {}).reduce((text, [name, value]) => `${text}, ${name} ${number(value)}`, `count ${number(count)}`);
 
 function say(className, verdict, text, notes = []) {
@@ -14,32 +17,59 @@ function say(className, verdict, text, notes = []) {
   find("records-notes").textContent = visible(notes.filter(Boolean).join(" "));
 }
 
-// `ask` gets the answer of the API. Only the last click counts.
-export async function showRecords(title, ask) {
-  state.asked = ask;
+export const canExplain = (one) => state.explains && !one.isFormer;
+
+// A row over all keys has no end. A millisecond after its start asks for this window alone.
+export const explain = (one, key, row) => showRecords(one, key, [["from", row.start], ["to", row.end ?? iso(Date.parse(row.start) + 1)]]);
+
+// The start of a window is a button that lists its records.
+export const windowCell = (one, key, row) => (canExplain(one)
+  ? link(marked(row), () => explain(one, key, row), [one.name, key, row.start, row.end], "List the records") : marked(row));
+
+// Only the last click counts.
+export function showRecords({ name }, key, bounds) {
+  const whose = key.map(([field, value]) => `${visible(field)} ${shortened(keyText(value))}`).join(", ") || "all keys";
+  shown = { path: `v1/${name}`, parameters: [...key.map(keyParameter), ...bounds] };
   find("records").parentElement.hidden = false;
+  find("records-of").textContent = `${name}, ${whose}: from ${localTime(new Map(bounds).get("from"))} ${shownZone()}`;
   find("records").hidden = true;
-  find("records-of").textContent = title;
-  say("", "", "Reading the records from Kafka …");
+  say("", "", READING);
   find("records-title").focus();
-  const answer = await ask().catch((failure) => ({ error: failure.message }));
-  if (state.asked !== ask) return;
+  followRecords();
+}
+
+// Reads the records again when the view's numbers for them change, or else the page would show two totals of a window.
+export async function followRecords() {
+  const asked = shown;
+  if (!asked) return;
+  const { rows } = await askRows(asked.path, [...asked.parameters, ["group_by", "window"]]);
+  const numbers = JSON.stringify([rows, state.adjusted]);
+  if (asked !== shown || asked.isReading || asked.numbers === numbers) return;
+  Object.assign(asked, { numbers, isReading: true });
+  say("", "", READING);
+  askRows(`${asked.path}/explain`, [...asked.parameters, ["limit", RECORDS]]).then((answer) => {
+    asked.isReading = false;
+    if (asked === shown) fill(answer);
+  });
+}
+
+function fill(answer) {
+  find("records").hidden = Boolean(answer.error);
   if (answer.error) return say("fail", "No answer.", answer.error);
   const accounts = Object.entries(answer.accounts).map(([name, records]) => `${number(records)} ${name}`).join(", ");
   const why = answer.verdict === "adds_up" ? "" : `${sentence(answer.summary)} `;
-  const compared = answer.verdict === "open" ? `So far: ${totals(answer.open)}.`
+  const compared = answer.verdict === "open" ? `So far, at ${localTime(iso(Date.now()))}: ${totals(answer.open)}.`
     : `The records that count: ${totals(answer.listed)}. Results and corrections: ${totals(answer.written)}.`;
   say(...(VERDICTS[answer.verdict] ?? ["warn", answer.verdict]), why + compared, [
     accounts && `Accounts: ${accounts}.`,
     answer.more && `${number(answer.more)} more records are not shown; \`surecount explain\` lists all.`,
     ...answer.notes.map(sentence),
   ]);
-  find("records").hidden = false;
   list(answer);
 }
 
 export function hideRecords() {
-  state.asked = null;
+  shown = null;
   find("records").parentElement.hidden = true;
 }
 

@@ -2,6 +2,7 @@
 import { localTime } from "./clock.js";
 
 const KEY_LENGTH = 40;
+export const PARTIAL = "Partial: the aggregate was added, changed or removed during a window, which may lack records.";
 
 export const find = (id) => document.getElementById(id);
 
@@ -22,15 +23,25 @@ export const number = (value) => {
   const [whole, ...rest] = String(value ?? "").split(".");
   return [/^-?\d+$/.test(whole) ? whole.replace(/\B(?=(\d{3})+$)/g, ",") : whole, ...rest].join(".");
 };
+export const signed = (value) => (Number(value) > 0 ? "+" : "") + number(value);
+export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 export const time = (text) => (text ?? "").replace("T", " ").replace(/(:00)?(\.\d+)?Z$/, "");
 export const isPartial = (row) => Boolean(row.partial && !row.partial_measures);
-export const marked = (row) => localTime(row.start) + (isPartial(row) ? " (partial)" : "");
+export const marked = (row) => localTime(row.start) + (isPartial(row) ? " (partial)" : "") + (row.open ? " (so far)" : "");
 export const iso = (ms) => new Date(ms).toISOString();
 
 export function element(name, properties = {}, ...children) {
   const made = Object.assign(document.createElement(name), properties);
   made.append(...children);
   return made;
+}
+
+// A cell with a button. `id` changes with what the button does.
+export function link(textContent, onClick, id = textContent, title = "") {
+  const button = element("button", { type: "button", className: "link", textContent, title });
+  button.dataset.id = JSON.stringify(id);
+  button.addEventListener("click", onClick);
+  return { node: button, text: button.dataset.id + textContent };
 }
 
 // Replaces a table, unless it is the same. Focus and open details stay in rows that are still there.
