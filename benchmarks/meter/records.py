@@ -80,10 +80,10 @@ class Drawn:
 
 
 @lru_cache(maxsize=2)
-def draw(records: Records) -> Drawn:
-    """Return the events and records, which depend on ``records`` alone."""
+def draw(records: Records, span_ms: int = SPAN_MS) -> Drawn:
+    """Return the events and records, which depend on the arguments alone."""
     chance, events = np.random.default_rng(records.seed), records.events
-    ms = np.sort(chance.integers(SPAN_MS, size=events))
+    ms = np.sort(chance.integers(span_ms, size=events))
     shares = np.arange(1, records.customers + 1, dtype=np.float64) ** -records.skew
     customer = chance.choice(chance.permutation(records.customers), events, p=shares / shares.sum())
     copied = chance.choice(events, records.count - events, replace=False)
@@ -97,19 +97,21 @@ def draw(records: Records) -> Drawn:
     )  # fmt: skip
 
 
-def batches(records: Records, size: int = SLICE) -> Iterator[tuple[list[int], list[bytes]]]:
+def batches(
+    records: Records, size: int = SLICE, start_ms: int = START_MS, span_ms: int = SPAN_MS
+) -> Iterator[tuple[list[int], list[bytes]]]:
     """Return Kafka timestamps and values of the records, in the order of arrival, ``size`` at a time."""
-    drawn = draw(records)
+    drawn = draw(records, span_ms)
     for first in range(0, records.count, size):
         rows = drawn.event[first : first + size]
         texts = {
             "id": _uuids(drawn.ids[rows]),
-            "time": rfc3339(drawn.ms[rows] + START_MS),
+            "time": rfc3339(drawn.ms[rows] + start_ms),
             "type": pa.array(drawn.type[rows]).cast(pa.string()),
             "customer": pc.ascii_lpad(pa.array(drawn.customer[rows]).cast(pa.string()), 6, "0"),
             "tokens": pa.array(drawn.tokens[rows]).cast(pa.string()),
         }
-        times = (drawn.arrival_ms[first : first + size] + START_MS).tolist()
+        times = (drawn.arrival_ms[first : first + size] + start_ms).tolist()
         yield times, layouts.render([_LAYOUT], np.zeros_like(rows), texts)
 
 
