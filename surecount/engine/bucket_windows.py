@@ -136,6 +136,13 @@ class BucketWindows:
         rows = self._trees_of(self._read(), family).rows
         return rows.first, rows.last
 
+    def merge_small(self, family: Family) -> None:
+        """Prepare a family's trees for being read again and again."""
+        trees = self._trees_of(state := self._read(), family)
+        for tree in (trees.rows, *trees.sets):
+            tree.merge_small()
+        self._write(state)
+
     def open_rows(
         self, family: Family, first: Position, last: Position, near: Words | None
     ) -> tuple[WindowPage | None, Position | None]:

@@ -158,6 +158,11 @@ class PageTree(Generic[P]):
         """Add an encoded page, whose earliest time is ``low`` and whose latest is ``high``."""
         self._set_root(self._append(self._root.node, data, low, high))
 
+    def merge_small(self) -> None:
+        """Merge the newest segments if they are many and small. A scan pays more for each than for its rows."""
+        if sum(segment.size < SMALL_BYTES // FANOUT for segment in self._root.node.segments) >= FANOUT // 2:
+            self._merge_newest(self._root.node)
+
     def pop(self, until: int) -> P | None:
         """Remove and return the first leaf's rows with times up to ``until``, not merged. None if there are no more."""
         if self.first > until:

@@ -98,6 +98,7 @@ class RunningTotals:
         """Take one step of each round that is due, and return blocks of running totals."""
         for feed in self._feeds[bucket]:
             if feed.round is None and feed.changed and feed.due_ms <= now_ms:
+                self._windows.merge_small(feed.family)
                 changed, feed.changed = feed.changed, ChangedKeys(self._most)
                 feed.round = _Round((changed.first, 0), (changed.last, _LAST_HASH), changed.names())
                 # All buckets are due together, so that their timers share a bundle.

@@ -10,6 +10,7 @@ import pytest
 from surecount.engine import result_blocks, running_totals
 from surecount.engine.running_totals import Pace, RunningTotals
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field, Measure
+from tests.support.examples import examples
 from tests.support.measures_model import expected, merged
 from tests.support.window_logs import WindowsOperator, shrink_pages
 from tests.unit.engine.test_page_tree import MeteredStore
@@ -65,7 +66,7 @@ class RunningOperator(WindowsOperator):
                 self.topic |= {key: json.loads(value)} if value else {}
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(examples(4)))
 def test_the_topic_has_the_open_windows_of_the_model_and_nothing_in_the_end(seed, monkeypatch):
     shrink_pages(monkeypatch, 3_000)
     monkeypatch.setattr(running_totals, "_MOST_CHANGED", [8, 1_000][seed % 2])
