@@ -12,8 +12,9 @@ import signal
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from decimal import Decimal
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from surecount.errors import SurecountError
 
@@ -160,19 +161,80 @@ class Client:
         timeout_s: float = 120.0,
         since: str | datetime | None = None,
         until: str | datetime | None = None,
+        view: bool = False,
     ) -> Report:
         """Count independently, and compare with the outputs. A difference raises no error: ask ``report.balanced``.
 
         With ``bounded``, no window may be open, as after a bounded ``submit``. ``timeout_s`` limits the wait for a
         checkpoint or for records. ``since`` and ``until`` limit it to the windows that start between them.
+
+        With ``view``, the databases of the view are compared, too. If nothing of one could be compared, its entry in
+        ``report.views`` has ``is_unknown``.
         """
         from surecount.audit import audit
         from surecount.ops.clusters import cluster_and_history
         from surecount.periods.bounds import optional_range
+        from surecount.view.contents import databases_of
 
         _, past = cluster_and_history(self._pipeline, self._directory, self._flink, self._on_note)
         between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
-        return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s, between=between)
+        views = databases_of(self._pipeline, self._file, between) if view else []
+        return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
+
+    def doctor(self) -> list[dict[str, Any]]:
+        """Check for risks of loss, duplicates and delay. A finding raises no error.
+
+        Each check has ``id``, ``state``, ``findings``, ``why`` and ``mend``. Its state is ``ok``, ``unknown``,
+        ``warn``, ``broken`` or ``fail``; the command exits with 1 for the last two.
+        """
+        from surecount.doctor import diagnose
+        from surecount.ops.clusters import find_cluster
+
+        return [row.to_dict() for row in diagnose(self._pipeline, *find_cluster(self._directory, self._flink))]
+
+    def journal(self) -> list[dict[str, Any]]:
+        """List recounts, voids and closed periods, the oldest first, as ``surecount journal --json`` does."""
+        from surecount.journal.entries import to_dict
+        from surecount.journal.reading import read_journal
+
+        return [{"id": entry.id, **to_dict(entry)} for entry in read_journal(self._pipeline).entries]
+
+    def rejects(self, *, reason: str | Collection[str] = (), limit: int = 20) -> list[dict[str, Any]]:
+        """List the newest rejects, the newest last, each with its reason, origin, key and value."""
+        from surecount.rejects import reading
+
+        if limit < 1:
+            raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
+        return [reject.to_dict() for reject in reading.newest(self._pipeline, limit, _names(reason))]
+
+    def count_rejects(self) -> dict[str, int]:
+        """Count the rejects that Kafka has, by reason."""
+        from surecount.rejects import reading
+
+        by_reason: dict[str, int] = {}
+        for (reason, _, _), number in sorted(reading.count(self._pipeline).items()):
+            by_reason[reason] = by_reason.get(reason, 0) + number
+        return by_reason
+
+    def replay_rejects(
+        self,
+        *,
+        reason: str | Collection[str] = (),
+        dry_run: bool = False,
+        forgotten: Literal["skip", "send"] | None = None,
+    ) -> dict[str, Any]:
+        """Send rejects again after a fix, each exactly once. Returns what ``surecount rejects replay --json`` prints.
+
+        ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed.
+        """
+        from surecount.rejects.replay import replay
+
+        if forgotten not in ("skip", "send", None):
+            raise SurecountError(f"forgotten = {forgotten!r}: no such choice", 'choose "skip" or "send"')
+        summary = replay(self._pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten)
+        for warning in summary.warnings:
+            self._on_note(warning)
+        return summary.to_dict()
 
     def update_view(self) -> None:
         """Copy the present results and corrections to the database for queries, like ``surecount view --once``.
@@ -207,6 +269,8 @@ class Client:
         zone: str | None = None,
         period: str | None = None,
         adjustments: bool = False,
+        open: bool = False,
+        at_least: Mapping[str, int | float | Decimal | str] | None = None,
     ) -> Answer:
         """Ask the database of a view for results, with corrections added. :meth:`update_view` fills it.
 
@@ -218,10 +282,12 @@ class Client:
         - ``zone``: the time zone of ``group_by``, and of times without an offset. Default: the aggregate's.
         - ``period``: answer as of the closing of this period. It needs no view.
         - ``adjustments``: list what came for ``period`` since. ``to_dict()`` then has ``totals`` and ``complete``.
+        - ``open``: include the running totals of open windows. Their rows have ``open`` and ``as_of``.
+        - ``at_least``: take only rows that have reached these numbers, such as ``{"tokens": 1_000_000}``.
 
         A row is a ``dict`` with ``key``, ``start``, ``end``, ``count``, ``sum`` and the other measures, as far as the
-        grouping keeps them. Only closed windows count: ``as_of.watermark`` says up to when. ``on_note`` learns of other
-        gaps, for example that a job does not run.
+        grouping keeps them. Without ``open``, only closed windows count: ``as_of.watermark`` says up to when.
+        ``on_note`` learns of other gaps, for example that a job does not run.
         """
         from surecount.ops.query_notes import job_states, warnings
         from surecount.view import places, queries
@@ -233,6 +299,7 @@ class Client:
             "key": [f"{name}={_text(value)}" for name, value in (key or {}).items()],
             "since": _text(since) if since else None, "until": _text(until) if until else None, "group_by": group_by,
             "order": order, "limit": 1 if limit is None else limit, "after": after, "zone": zone,
+            "with_open": open, "at_least": [f"{name}={number}" for name, number in (at_least or {}).items()],
         }  # fmt: skip
         if period is not None:
             from surecount.view.periods import Periods
@@ -443,6 +510,10 @@ class Client:
 def _check_parallelism(parallelism: int | None) -> None:
     if parallelism is not None and parallelism < 1:
         raise SurecountError(f"parallelism = {parallelism}: out of range", "choose 1 or more")
+
+
+def _names(given: str | Collection[str]) -> list[str]:
+    return [given] if isinstance(given, str) else [*given]
 
 
 def _by_name(values: Mapping[Job, str]) -> dict[str, str]:

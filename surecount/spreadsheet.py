@@ -14,19 +14,20 @@ _NUMBER = re.compile(r"[+-]?[0-9]+(\.[0-9]+)?")
 _NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$')
 
 
-def csv_line(cells: Iterable[Cell]) -> str:
+def csv_line(cells: Iterable[Cell], *, verbatim: bool = False) -> str:
     """Write a row with its line end. Null is an empty cell, and the empty text is ``""``.
 
     A text that would be a formula gets a ``'`` in front. So does such a text with apostrophes before it, so that
-    different texts stay different. A plain number, such as ``-1.50``, is no formula.
+    different texts stay different. A plain number, such as ``-1.50``, is no formula. With ``verbatim``, no text
+    changes, which is for programs.
     """
-    return ",".join(map(_cell, cells)) + "\n"
+    return ",".join([_cell(cell, verbatim) for cell in cells]) + "\n"
 
 
-def _cell(value: Cell) -> str:
+def _cell(value: Cell, verbatim: bool) -> str:
     if not isinstance(value, str):
         return "" if value is None else plain(value)
-    if _FORMULA.match(value) and not _NUMBER.fullmatch(value):
+    if not verbatim and _FORMULA.match(value) and not _NUMBER.fullmatch(value):
         value = f"'{value}"
     return '"' + value.replace('"', '""') + '"' if _NEEDS_QUOTES.search(value) else value
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.console import Group, RenderableType
@@ -51,7 +51,7 @@ def doctor(
     with err.status("asking Kafka and Flink"):
         rows = diagnose(loaded, cluster, environment)
     if as_json:
-        print_json([_to_dict(row) for row in rows])
+        print_json([row.to_dict() for row in rows])
     else:
         out.print(view(rows, show_all=show_all))
     if any(row.state in ALARMS for row in rows):
@@ -78,13 +78,3 @@ def view(rows: Sequence[Row], *, show_all: bool) -> RenderableType:
     counts = {state: sum(row.state == state for row in rows) for state in _STYLES}
     summary = ", ".join(f"{number} {state}" for state, number in counts.items() if number)
     return Group(*lines, summary if len(shown) == len(rows) else f"{summary}; --all shows all")
-
-
-def _to_dict(row: Row) -> dict[str, Any]:
-    return {
-        "id": row.check.id,
-        "state": row.state,
-        "findings": [{"state": finding.state, "seen": finding.seen} for finding in row.findings],
-        "why": row.check.why,
-        "mend": row.mends,
-    }

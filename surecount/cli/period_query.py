@@ -18,7 +18,13 @@ from surecount.view.queries import Query
 
 
 def print_answer(
-    asked: Query, answer: PeriodAnswer, print_rows: Callable[[], None], *, as_json: bool, as_csv: bool
+    asked: Query,
+    answer: PeriodAnswer,
+    print_rows: Callable[[], None],
+    *,
+    as_json: bool,
+    as_csv: bool,
+    verbatim: bool = False,
 ) -> None:
     """Print rows or adjustments, then notes. Exits with 1 if the list of adjustments may be incomplete."""
     if as_json:
@@ -26,7 +32,7 @@ def print_answer(
     elif not isinstance(answer, Adjustments):
         print_rows()
     elif as_csv:
-        print_csv(*period_adjustments.sheet(asked, answer))
+        print_csv(*period_adjustments.sheet(asked, answer), verbatim=verbatim)
     else:
         print_table(*period_adjustments.table(asked, answer))
         out.print()

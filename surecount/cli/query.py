@@ -66,6 +66,15 @@ def query(
     adjustments: Annotated[
         bool, typer.Option("--adjustments", help="With --period: list what came since it was closed.")
     ] = False,
+    with_open: Annotated[
+        bool, typer.Option("--open", help="Include open windows; the aggregate needs the setting running.")
+    ] = False,
+    at_least: Annotated[
+        list[str] | None, typer.Option(metavar="MEASURE=N", help="Show only rows that have reached N. Repeatable.")
+    ] = None,
+    verbatim: Annotated[
+        bool, typer.Option("--verbatim", help="With --csv: write keys unchanged, for programs.")
+    ] = False,
 ) -> None:
     """Show counts and measures from the database of a view.
 
@@ -77,6 +86,8 @@ def query(
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
+    if verbatim and not as_csv:
+        raise SurecountError("--verbatim needs --csv", "add it, or use --json, which never changes a key")
     if all_rows and limit is not None:
         raise SurecountError("--all and --limit: two numbers of rows", "choose one")
     if adjustments and period is None:
@@ -86,6 +97,7 @@ def query(
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,
+        "with_open": with_open, "at_least": at_least or (),
     }  # fmt: skip
     is_whole = all_rows or (as_csv and limit is None)
     if period is not None:
@@ -95,7 +107,8 @@ def query(
         periods = Periods(Answers(loaded), keeps=False)
         asked = periods.parse(period, aggregate, **texts)
         frozen = periods.ask(period, replace(asked, limit=_NO_LIMIT) if is_whole else asked, adjustments)
-        print_answer(asked, frozen, partial(_print_rows, asked, frozen, as_csv=as_csv), as_json=as_json, as_csv=as_csv)
+        print_rows = partial(_print_rows, asked, frozen, as_csv=as_csv, verbatim=verbatim)
+        print_answer(asked, frozen, print_rows, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
         return
     for path in places.sqlite_files(loaded):
         if path not in places.sqlite_files(written) and path.parent != pipeline.resolve().parent:
@@ -110,7 +123,7 @@ def query(
     if as_json:
         print_json(answer.to_dict() | {"jobs": jobs})
     else:
-        _print_rows(asked, answer, as_csv=as_csv)
+        _print_rows(asked, answer, as_csv=as_csv, verbatim=verbatim)
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
     notes = [*warnings(asked, answer, jobs)]
     if asked.aggregate.name not in loaded.spec().by_name:
@@ -123,9 +136,9 @@ def query(
         err.print(current(answer, are_jobs_known=jobs is not None), style="dim", soft_wrap=True)
 
 
-def _print_rows(asked: Query, answer: Answer, *, as_csv: bool) -> None:
+def _print_rows(asked: Query, answer: Answer, *, as_csv: bool, verbatim: bool) -> None:
     if as_csv:
         columns = columns_of(asked, answer.rows)
-        print_csv([*columns], cells_of(answer.rows, columns, asked.zone_name))
+        print_csv([*columns], cells_of(answer.rows, columns, asked.zone_name), verbatim=verbatim)
     else:
         print_table(*table_of(asked, answer.rows))

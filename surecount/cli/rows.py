@@ -20,11 +20,12 @@ _NARROWEST = 24
 """Texts are folded down to this width, which a time with milliseconds has."""
 
 
-def print_csv(heads: Sequence[str], rows: Rows) -> None:
+def print_csv(heads: Sequence[str], rows: Rows, *, verbatim: bool = False) -> None:
     """Print CSV on standard output, row by row. On a terminal, control characters are escaped."""
     is_terminal = sys.stdout.isatty()
     for row in chain([heads], rows):
-        sys.stdout.write(csv_line(visible(cell) if is_terminal and isinstance(cell, str) else cell for cell in row))
+        cells = (visible(cell) if is_terminal and isinstance(cell, str) else cell for cell in row)
+        sys.stdout.write(csv_line(cells, verbatim=verbatim))
 
 
 def print_table(texts: Sequence[str], numbers: Sequence[str], rows: Rows) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Any, Literal
 
 from surecount.doctor.facts import Broken, Facts, Unknown, UnknownFactError
 
@@ -80,6 +80,17 @@ class Row:
     def mends(self) -> list[str]:
         """How to fix the findings that warn or are alarms."""
         return list(dict.fromkeys(f.mend or self.check.mend for f in self.findings if f.state in ("warn", *ALARMS)))
+
+    def to_dict(self) -> dict[str, Any]:
+        """Convert to JSON."""
+        findings = [{"state": finding.state, "seen": finding.seen} for finding in self.findings]
+        return {
+            "id": self.check.id,
+            "state": self.state,
+            "findings": findings,
+            "why": self.check.why,
+            "mend": self.mends,
+        }
 
 
 def examine(checks: Iterable[Check], facts: Facts) -> list[Row]:

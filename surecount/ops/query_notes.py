@@ -71,6 +71,8 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
 
 def about_key(answers: Answers, query: Query, written: str) -> Iterator[str]:
     """Say why a question about the key ``written`` has no rows."""
+    if query.at_least:
+        return  # it may just not have reached the number
     ever = replace(query, since=None, until=None, fields=(), span=None, order=None, descending=False, limit=1)
     with suppress(SurecountError):  # all windows may take too long to search
         if first := answers.ask(ever).rows:

@@ -6,28 +6,22 @@ or in ``_adjusted``, is then computed again and overwritten. No other view write
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
-from decimal import Decimal
-from hashlib import blake2b
 from itertools import chain
 from typing import Any
 
-import orjson
 from sqlalchemy import ColumnElement, Connection, case, delete, func, insert, literal_column, select
 
 from surecount.outputs.measures import GUARDS, ROLES, TIMES, Part, is_mergeable
 from surecount.outputs.merging import Correction
-from surecount.outputs.values import Amount, minus
+from surecount.outputs.values import minus
 from surecount.view.adjusted import Adjusted, Output
 from surecount.view.expressions import is_any, merged_rows
-from surecount.view.records import Batch, Key, Shape, Total
+from surecount.view.records import Batch, Shape, Total
 from surecount.view.row_sets import RowSet
-from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Tables, moment_of
-
-At = tuple[Key, str, str]
-"""A key, and start and end of a window."""
+from surecount.view.stored_totals import At, StoredTotals, digest_of
+from surecount.view.tables import COUNT, END, LATE, START, Entry, Tables
 
 _AT_ONCE = 2_000
 """PostgreSQL ends a transaction that is idle for 10 s, so Python works on few windows between two statements."""
@@ -75,7 +69,7 @@ def adjusted_in(
         return []
     new = {(one.key, one.start, one.end) for *_, one in batch.corrections if one.adjustment and one.shape in shapes}
     ordinary = {at for shape in shapes for at in batch.totals[shape] if at[1] <= last}
-    changes = [Change(at, _digest(at)) for at in new | ordinary if at[2] > kept_since]
+    changes = [Change(at, digest_of(at)) for at in new | ordinary if at[2] > kept_since]
     wanted = [(entry.name, one.at[1], one.digest) for one in changes]
     for index, content in RowSet(connection, table).find(_STATE, wanted, ["content"]):
         changes[index].content = content
@@ -87,11 +81,6 @@ def adjusted_in(
     return sorted(adjusted.values(), key=lambda one: one.at[1])
 
 
-def _digest(at: At) -> str:
-    """A key may be too long for a further index."""
-    return blake2b(orjson.dumps(at), digest_size=16).hexdigest()
-
-
 class Adjusting:
     """Changes the tables of one aggregate, once."""
 
@@ -100,8 +89,7 @@ class Adjusting:
         self._horizon_ms, self._reread = horizon_ms, reread
         self._windows = RowSet(connection, tables.windows(entry))
         self._by = [*entry.key, START, END]
-        self._numbers = [COUNT, LATE, str(entry.partial), *entry.sums.values(), *entry.parts.values()]
-        self._parts = [(part, ROLES[part[0]].holds, (GUARDS[part[0]], part[1])) for part in entry.parts]
+        self._stored = StoredTotals(connection, tables, entry)
         self._mergeable = [part for part in entry.parts if is_mergeable(part)]
         self._added: dict[tuple[str, str], Total] = {}
         """What is to be merged into the rows over all keys."""
@@ -118,9 +106,16 @@ class Adjusting:
             counts = {(self._entry.name, at): one.in_results for at, one in self._lacking.items()}
             raise RereadError([min(offsets) for offsets in zip(*since, strict=False)], counts)
         entry = self._entry
-        names = [START, END, *self._numbers[: 3 + len(entry.sums)], *(entry.parts[part] for part in self._mergeable)]
+        names = [
+            START,
+            END,
+            *self._stored.numbers[: 3 + len(entry.sums)],
+            *(entry.parts[part] for part in self._mergeable),
+        ]
         rows = [
-            (*at, *self._cells(one, self._mergeable)) for at, one in self._added.items() if at[0] not in self._stale
+            (*at, *self._stored.cells(one, self._mergeable))
+            for at, one in self._added.items()
+            if at[0] not in self._stale
         ]
         RowSet(self._connection, self._tables.all_keys(entry)).merge(names, rows)
         stale = sorted(self._stale)
@@ -129,8 +124,11 @@ class Adjusting:
 
     def _apply(self, changes: Sequence[Change]) -> None:
         wanted = [(*one.at[0], *one.at[1:]) for one in changes]
-        stored = {index: self._total(*row) for index, *row in self._windows.find(self._by, wanted, self._numbers)}
-        corrections = self._corrections(wanted)
+        stored = {
+            index: self._stored.total(*row)
+            for index, *row in self._windows.find(self._by, wanted, self._stored.numbers)
+        }
+        corrections = self._stored.corrections(wanted)
         rows, gone, states = [], [], []
         for index, change in enumerate(changes):
             old, of_window = stored.get(index), corrections.get(index, [])
@@ -139,13 +137,13 @@ class Adjusting:
             if new is not None:
                 if marks := [part for part in new.parts if ROLES[part[0]].is_mark and part not in self._entry.parts]:
                     raise ColumnsError(self._entry, marks)
-                rows.append((*wanted[index], *self._cells(new, self._entry.parts)))
+                rows.append((*wanted[index], *self._stored.cells(new, self._entry.parts)))
             elif old is not None:
                 gone.append(wanted[index])
             self._note(change.at, old, new)
             unshown = adjusted.in_results + sum(one.total.count for one in of_window) - (new.count if new else 0)
             states.append((self._entry.name, change.at[1], change.digest, change.at[2], unshown, adjusted.to_json()))
-        self._windows.put([*self._by, *self._numbers], rows)
+        self._windows.put([*self._by, *self._stored.numbers], rows)
         self._windows.delete(self._by, gone)
         RowSet(self._connection, self._tables.adjusted).put([*_STATE, END, "unshown", "content"], states)
 
@@ -165,36 +163,6 @@ class Adjusting:
                 adjusted.add(output, is_merged=True)
             adjusted.has_unlisted = False
         return adjusted
-
-    def _corrections(self, wanted: Sequence[Sequence[Any]]) -> dict[int, list[Correction]]:
-        """All corrections of some windows, by their index. The batch's are in the table already."""
-        columns = ["partition", "kafka_offset", LATE_BY, self._entry.adjustment[0], COUNT, *self._numbers[2:]]
-        found: dict[int, list[Correction]] = {}
-        rows = RowSet(self._connection, self._tables.corrections(self._entry)).find(self._by, wanted, columns)
-        for index, partition, offset, late_by_ms, adjustment, count, *cells in rows:
-            total = self._total(count, count, *cells)
-            found.setdefault(index, []).append(Correction(partition, offset, late_by_ms, adjustment, total))
-        return found
-
-    def _total(self, count: int, late: int, is_partial: object, *cells: Any) -> Total:
-        """Read the numbers of a row. A measure that it lacks is left out."""
-        names = self._entry.sums
-        sums = {name: _amount(cell) for name, cell in zip(names, cells, strict=False) if cell is not None}
-        values: dict[Any, Any] = dict(zip(self._entry.parts, cells[len(names) :], strict=True))
-        parts: dict[Part, Any] = {}
-        for part, holds, guard in self._parts:
-            if (cell := values[part]) is None:
-                if values.get(guard) is not None:
-                    parts[part] = None
-            elif holds == "number":
-                parts[part] = _amount(cell)
-            else:
-                parts[part] = bool(cell) if holds == "flag" else moment_of(cell) if type(cell) is datetime else cell
-        return Total(count, late, sums, bool(is_partial), parts)
-
-    def _cells(self, total: Total, parts: Collection[Part]) -> Iterator[Any]:
-        sums = map(total.sums.get, self._entry.sums)
-        return chain((total.count, total.late, total.is_partial), sums, map(total.parts.get, parts))
 
     def _note(self, at: At, old: Total | None, new: Total | None) -> None:
         """Note how the row over all keys changes."""
@@ -238,7 +206,3 @@ class Adjusting:
         rows = select(*columns.values()).where(windows.c[START].in_(starts)).group_by(*windows.c[START, END])
         self._connection.execute(delete(all_keys).where(all_keys.c[START].in_(starts)))
         self._connection.execute(insert(all_keys).from_select([*columns], rows))
-
-
-def _amount(cell: Any) -> Amount:
-    return Decimal(cell) if type(cell) is str else cell

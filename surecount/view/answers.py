@@ -24,6 +24,7 @@ from surecount.view.snapshots import (
     AsOf,
     NotYetError,
     Snapshot,
+    as_of_for,
     no_rows,
     notes_of,
     read_as_of,
@@ -93,6 +94,10 @@ class Answers:
     def as_of(self) -> AsOf:
         """How current answers are."""
         return self.run(no_rows).as_of
+
+    def as_of_for(self, query: Query) -> AsOf:
+        """How current the answer to a question is."""
+        return self.run(lambda snapshot: Answer([], as_of_for(snapshot, query))).as_of
 
     def run(self, work: Work) -> Answer:
         """Run read-only work on the primary database, or on the alternate one if only that is up, or more current."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
 
 from sqlalchemy import Connection, Table, func, inspect, select
 
@@ -12,16 +14,26 @@ from surecount import config
 from surecount.audit.view import row_keys
 from surecount.audit.view.books import Adjusted
 from surecount.audit.view.digests import Numbers, RowKey
-from surecount.audit.view.tables import Contents, Missing
+from surecount.audit.view.tables import Contents, Missing, Open
 from surecount.history.scope import Scope
 from surecount.outputs.values import format_ms
 from surecount.view.database import Database
 from surecount.view.layout import read_entries
+from surecount.view.places import located
 from surecount.view.store import read_missing, read_positions
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _LONGEST_S = 6 * 3_600
 _ROWS_AT_ONCE = 10_000
+
+
+def databases_of(pipeline: config.Pipeline, file: Path, between: tuple[int, int] | None) -> list[Open]:
+    """The databases of a pipeline's view, as the audit opens them for the windows that start between two times."""
+    view, scope = located(pipeline, file).view, between and Scope(*between)
+    settings = {"primary": view, "alternate": view.alternate}
+    return [
+        partial(read_contents, pipeline.name, store, setting, scope) for store, setting in settings.items() if setting
+    ]
 
 
 @contextmanager

@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from types import NoneType
-from typing import Any
+from typing import Any, NamedTuple
 
 from surecount.engine.spec import Aggregate
 from surecount.outputs.measures import OTHER_ROLES, READINGS, ROLES, Part
@@ -18,12 +18,21 @@ from surecount.view.records import Shape, Wanted
 START, END, COUNT, LATE, LATE_BY, PARTIAL = "window_start", "window_end", "count", "late", "late_by_ms", "partial"
 
 ADJUSTMENT, REASON = "adjustment", "reason"
+OPEN, AS_OF = "open", "as_of"
 
 _MAX_NAME = 63
 _SYSTEM_COLUMNS = ("rowid", "ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")
 _OWN_COLUMNS = (START, END, COUNT, LATE, "partition", "kafka_offset", LATE_BY, *_SYSTEM_COLUMNS)
 _PLACEHOLDERS = re.compile(r"%(?=\()|(?<=__)\[")
 """SQLAlchemy finds its parameters by these characters, even in quoted names."""
+
+
+class RunningNames(NamedTuple):
+    """The table of running totals, and the columns that only it has."""
+
+    table: str
+    digest: str
+    as_of: str
 
 
 @dataclass(frozen=True)
@@ -36,6 +45,7 @@ class Entry:
     - ``parts``: the columns of the measures besides sums, and of marks.
     - ``calendar``: the aggregate's windows in that file, if they follow a calendar; the zone by its name.
     - ``adjustment``: the columns of corrections with id and reason of an adjustment; none before version 4.
+    - ``running``: None until the aggregate has running totals.
     """
 
     name: str
@@ -48,6 +58,12 @@ class Entry:
     parts: Mapping[Part, str] = field(default_factory=dict)
     calendar: Mapping[str, Any] | None = None
     adjustment: tuple[str, ...] = ()
+    running: RunningNames | None = None
+
+    @property
+    def table_names(self) -> tuple[str, ...]:
+        """The names of all its tables."""
+        return (*names_of(self.name), *([self.running.table] if self.running else []))
 
     def column(self, role: str, name: str) -> str | None:
         """The column of a part, or with the role ``sum`` that of a sum. None if the tables lack it."""
@@ -59,6 +75,7 @@ class Entry:
         content: dict[str, Any] = {"aggregate": self.shape.aggregate, "key": fields, "sum": dict(self.sums)}
         content["parts"] = [(*part, column) for part, column in self.parts.items()]
         content["calendar"], content["adjustment"] = self.calendar, self.adjustment
+        content |= {"running": self.running} if self.running else {}
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
     @classmethod
@@ -71,7 +88,8 @@ class Entry:
         parts = {(role, field): column for role, field, column in content.get("parts", ())}
         partial, identity, calendar = map(content.get, ("partial", "identity", "calendar"))
         adjustment = tuple(content.get("adjustment", ()))
-        return cls(name, shape, key, content["sum"], partial, identity, types, parts, calendar, adjustment)
+        running = RunningNames(*content["running"]) if "running" in content else None
+        return cls(name, shape, key, content["sum"], partial, identity, types, parts, calendar, adjustment, running)
 
     def described(self, aggregate: Aggregate) -> Entry:
         """Return the entry with what only the pipeline file tells of an aggregate."""
@@ -85,7 +103,7 @@ class Entry:
         wanted, sums, parts = [*names], dict(self.sums), dict(self.parts)
 
         def free(name: str) -> str:
-            own = [*_OWN_COLUMNS, self.partial or COUNT, *self.adjustment]
+            own = [*_OWN_COLUMNS, self.partial or COUNT, *self.adjustment, *(self.running or ())[1:]]
             return _free(name, [*self.key, *sums.values(), *parts.values(), *own])
 
         for one in wanted:
@@ -112,6 +130,12 @@ class Entry:
         """Return the entry with columns for id and reason of adjustments. Fields of these names keep their columns."""
         taken = [*self.key, *self.sums.values(), *self.parts.values()]
         return replace(self, adjustment=self.adjustment or (_free(ADJUSTMENT, taken), _free(REASON, taken)))
+
+    def with_running(self, tables: Collection[str]) -> Entry:
+        """Return the entry with a table of running totals, whose name is none of ``tables``."""
+        taken = [*self.key, *self.sums.values(), *self.parts.values()]
+        names = RunningNames(_free(f"{self.name}_running", tables), _free("_digest", taken), _free(AS_OF, taken))
+        return replace(self, running=self.running or names)
 
     def takes(self, shape: Shape, sums: Iterable[Wanted]) -> bool:
         """Whether the tables have the columns and types for records that belong to them."""

@@ -41,11 +41,13 @@ from surecount.rejects.reading import Reject
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
+from surecount.view.running_reader import RunningReader
 from surecount.view.store import FencedError, Position, Positions, Store, check_replaceable, drop_spare, read_progress
 from surecount.view.tables import moment_of
 from surecount.waiting import WaitTimeoutError
 
 _BATCH_RECORDS = 50_000
+_AT_ONCE = 1_000
 _BATCH_BYTES = 32 << 20
 _BATCH_S = 0.5
 _BATCH_ADJUSTMENTS = 10_000
@@ -91,20 +93,26 @@ class Session:
         self._committed: tuple[int, dict[TopicPartition, int]] = (0, {})
         self._held_since: dict[tuple[TopicPartition, int], int] = {}
         """Since when an open transaction has held readers at an offset, in ms by the database's clock."""
+        self._has_begun = False
+        """Running totals wait for this: the store has to know which results Kafka has deleted."""
         self._looked_s = self._expired_s = float("-inf")
         self.store = Store(
             database, pipeline.name, shapes(pipeline), is_spare=is_spare, horizon_ms=pipeline.source.horizon,
             read_results=partial(_read_results, pipeline),
         )  # fmt: skip
         self._group = f"{pipeline.name}.view.{self.store.id}"
+        self._running: RunningReader | None = None
         try:
             self.store.note_types(pipeline.spec().aggregates)
             self._began_ms = self.store.clock_ms()
+            if names := [aggregate.name for aggregate in pipeline.aggregate if aggregate.running]:
+                self.store.keep_running(shape for shape in shapes(pipeline) if shape.aggregate in names)
+                self._running = RunningReader(pipeline, self.store, self._admin, self._group)
             settings = {"group.id": self._group, **_CONSUMER}
             self._consumer = open_consumer(pipeline.kafka, error_cb=lambda _: None, **settings)
             self._consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
         except BaseException:
-            self.store.close()
+            self._close_store()
             raise
 
     def __enter__(self) -> Self:
@@ -112,13 +120,19 @@ class Session:
 
     def __exit__(self, *_: object) -> None:
         self._consumer.close()
+        self._close_store()
+
+    def _close_store(self) -> None:
+        if self._running:
+            self._running.close()
         self.store.close()
 
     @property
     def is_complete(self) -> bool:
         """Whether this view and others have written all that was readable when the session began."""
         times = [one.complete_ms or 0 for (topic, _), one in self.store.positions().items() if topic in self._topics]
-        return min(times, default=0) >= self._began_ms
+        has_running = self._running is None or self._running.complete_ms >= self._began_ms
+        return has_running and min(times, default=0) >= self._began_ms
 
     def step(self) -> bool:
         """Read for up to half a second, and write what was read. Returns whether anything was written."""
@@ -127,6 +141,7 @@ class Session:
             # These messages may be of the time before. They are read again, from the positions in the database.
             assigned, self._assigned = self._assigned, None
             self._begin(assigned)
+            self._has_begun = True
             return False
         # Only when the last ends are reached. A view that stays a little behind would never reach the newest ones.
         has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
@@ -134,6 +149,8 @@ class Session:
             self._look()
         with rare_garbage_collection():
             is_written = self._write(messages)
+            if self._running and self._has_begun:
+                self._running.step()
         self._expire()
         return is_written
 
@@ -185,7 +202,8 @@ class Session:
         while self._assigned is None and len(found) < _BATCH_RECORDS and size < _BATCH_BYTES:
             if (left := until - clock.monotonic()) <= 0:
                 break
-            for message in self._consumer.consume(1_000, min(left, 0.1)):
+            messages = self._consumer.consume(_AT_ONCE, min(left, 0.1))
+            for message in messages:
                 if (error := message.error()) is None:
                     size += len(message.value() or b"")
                 elif error.code() != KafkaError._PARTITION_EOF:
@@ -195,6 +213,8 @@ class Session:
                 position = self.positions.get((str(message.topic()), partition_of(message)))
                 if position is not None and offset_of(message) >= position.next_offset:
                     found.append(message)
+            if self._running and len(messages) < _AT_ONCE:
+                break  # running totals must not wait for a full batch
         return found
 
     def _on_error(self, message: Message, error: KafkaError) -> None:

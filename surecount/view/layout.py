@@ -127,7 +127,9 @@ def grow(
         sums = list(wanted[shape])
         index = f"_identity_{_token()}" if shape.has_nulls else None
         if (old := home_of(shape, entries, present)) is None:
-            entry = replace(new_entry(shape, sums, [one.name for one in entries.values()]), identity=index)
+            taken = [one.name for one in entries.values()]
+            taken += [one.running.table for one in entries.values() if one.running]
+            entry = replace(new_entry(shape, sums, taken), identity=index)
             _create(connection, tables, entry)
             connection.execute(insert(tables.entries), {"name": entry.name, "content": entry.to_json()})
         else:
@@ -136,6 +138,19 @@ def grow(
             _change(connection, tables, old, entry)
             del entries[old.shape]
         entries[entry.shape] = entry
+    return entries
+
+
+def add_running(connection: Connection, tables: Tables, shapes: Iterable[Shape]) -> dict[Shape, Entry]:
+    """Give the entries of these shapes a table of running totals. Returns all entries."""
+    entries = _locked_entries(connection, tables)
+    tables.running_positions.create(connection, checkfirst=True)
+    for shape in shapes:
+        if (old := entries.get(shape)) is not None and old.running is None:
+            entries[shape] = entry = old.with_running([name for one in entries.values() for name in one.table_names])
+            tables.running(entry).create(connection)
+            _index_keys(connection, tables.running(entry), entry)
+            _change(connection, tables, old, entry)
     return entries
 
 
@@ -186,6 +201,8 @@ def _change(connection: Connection, tables: Tables, old: Entry, entry: Entry) ->
     if entry == old:
         return
     _add_columns(connection, tables.of(old), tables.of(entry))
+    if old.running:
+        _add_columns(connection, [tables.running(old)], [tables.running(entry)])
     if connection.dialect.name == POSTGRES:
         _alter_keys(connection, tables, old, entry)
     elif entry.identity != old.identity:
@@ -223,7 +240,7 @@ def _alter_keys(connection: Connection, tables: Tables, old: Entry, entry: Entry
         _index_keys(connection, windows, entry)
     else:
         execute(connection, f"DROP INDEX {quoted(windows.schema, old.identity)}")
-    for table in (windows, corrections):
+    for table in (windows, corrections, *([tables.running(entry)] if old.running else [])):
         for column, (_, was), (_, kind) in zip(entry.key, old.shape.key, entry.shape.key, strict=True):
             alter = f"ALTER TABLE {_where(table)} ALTER COLUMN {quoted(column)}"
             execute(connection, f"{alter} DROP NOT NULL")

@@ -165,8 +165,10 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
         parameter("after", "`next` of the page before", _TEXT),
         parameter("period", "answer as of the closing of this period", _TEXT),
         parameter("adjustments", "with `period`: list what came since", {"type": "boolean", "default": False}),
+        parameter("open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}),
+        parameter("at_least", "MEASURE=N: only rows that have reached this number", {"type": "array", "items": _TEXT}),
     ]
-    return [one for one in found if not single or one["name"] not in ("group_by", "order", "period", "adjustments")]
+    return [one for one in found if not single or one["name"] in ("key", "from", "to", "zone", "limit", "after")]
 
 
 def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
@@ -182,6 +184,8 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
         **{name: {**_COUNT, "description": text} for name, text in late.items()},
         "partial": {"const": True, "description": "the aggregate, or only `partial_measures`, may lack records"},
         "incomplete": {"const": True, "description": "it has windows from before `incomplete_before`"},
+        "open": {"const": True, "description": "it has the running total of an open window"},
+        "as_of": {**_TIME, "description": "with `open`: when the job has last computed it"},
         "key": {"type": "object", "properties": keys},
         **{member: {"type": "object", "properties": fields} for member, fields in _measures(aggregate).items()},
         **{mark: {**by_kind, "description": text} for mark, text in _MARKS.items()},

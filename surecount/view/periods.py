@@ -68,6 +68,8 @@ class Periods:
 
     def parse(self, name: str, aggregate: str | None, **texts: Any) -> Query:
         """Read a question, like :func:`surecount.view.queries.parse`, about an aggregate as the period has it."""
+        if texts.get("with_open"):
+            raise BadQueryError("open: a closed period has no open windows", "ask without one of them")
         close = self.period(name)
         if aggregate is None and len(close.aggregates) == 1:
             [aggregate] = close.aggregates
@@ -86,6 +88,8 @@ class Periods:
 
     def ask(self, name: str, query: Query, adjustments: bool = False) -> PeriodAnswer:
         """Answer as of the closing of a period, or list what came since. Raises SurecountError."""
+        if adjustments and query.at_least:
+            raise BadQueryError("at least: adjustments are differences, not totals", "ask without one of them")
         close = self.period(name)
         with _from_kafka():
             if adjustments:

@@ -6,9 +6,12 @@ The command and HTTP take the same texts, and give the same errors.
 from __future__ import annotations
 
 import json
+import math
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 
 from surecount.config import Pipeline
 from surecount.config.zones import check_zone
@@ -17,7 +20,7 @@ from surecount.errors import SurecountError
 from surecount.outputs.measures import KINDS
 from surecount.view.fitting import BadQueryError, check_bound, check_span
 from surecount.view.key_types import BY_NAME, KeyValue
-from surecount.view.records import UnreadableError, is_cut, key_text, stored_key
+from surecount.view.records import EXACT, UnreadableError, is_cut, key_text, stored_key
 from surecount.view.spans import UNITS, instant
 from surecount.view.tables import COUNT, LATE, moment_of
 
@@ -26,6 +29,8 @@ __all__ = ["MAX_CSV_ROWS", "MAX_ROWS", "UNITS", "BadQueryError", "Query", "colum
 MAX_ROWS = 10_000
 MAX_CSV_ROWS = 100_000
 """The limit of a download over HTTP, which has no pages."""
+_NUMBERS = ("int", "decimal", "float")
+_NUMBER = re.compile(r"[+-]?[0-9]{1,100}(\.[0-9]{1,100})?([eE][+-]?[0-9]{1,2})?")
 
 
 @dataclass(frozen=True)
@@ -40,6 +45,8 @@ class Query:
       key.
     - ``after``: the text that marks the end of the page before.
     - ``zone``: the zone of ``span``; None is the aggregate's. ``since`` and ``until`` are in UTC.
+    - ``with_open``: whether running totals count, too.
+    - ``at_least``: columns, each with the least value that a row must have there.
     """
 
     aggregate: Aggregate
@@ -53,6 +60,8 @@ class Query:
     limit: int = 1_000
     after: str | None = None
     zone: str | None = None
+    with_open: bool = False
+    at_least: tuple[tuple[str, Decimal], ...] = ()
 
     @property
     def zone_name(self) -> str:
@@ -72,8 +81,18 @@ class Query:
     @property
     def is_order_mergeable(self) -> bool:
         """Whether rows can be sorted even if they cover several keys or windows."""
-        kind = KINDS.get((self.order or "").partition(".")[0])
-        return kind is None or kind.is_mergeable
+        return self.order not in self.compared_unmergeable
+
+    @property
+    def compared(self) -> list[str]:
+        """The columns by which rows are sorted or chosen."""
+        return [*([self.order] if self.order else []), *(column for column, _ in self.at_least)]
+
+    @property
+    def compared_unmergeable(self) -> list[str]:
+        """Those of them that have no value in a row that covers several keys or windows."""
+        kinds = ((column, KINDS.get(column.partition(".")[0])) for column in self.compared)
+        return [column for column, kind in kinds if kind and not kind.is_mergeable]
 
 
 HOW_TO_ASK = (
@@ -84,9 +103,10 @@ HOW_TO_ASK = (
 
 
 def not_mergeable(query: Query, what: str) -> BadQueryError:
-    """The refusal of an order by a distinct count over several ``what``."""
+    """The refusal of a comparison of distinct counts over several ``what``."""
+    asked = f"at least {', '.join(query.compared_unmergeable)}" if query.is_order_mergeable else f"order {query.order}"
     return BadQueryError(
-        f"order {query.order}: rows would cover several {what}, and distinct counts cannot be added up", HOW_TO_ASK
+        f"{asked}: rows would cover several {what}, and distinct counts cannot be added up", HOW_TO_ASK
     )
 
 
@@ -122,13 +142,20 @@ def parse(
     after: str | None = None,
     former: Callable[[], Mapping[str, Aggregate]] = dict,
     zone: str | None = None,
+    with_open: bool = False,
+    at_least: Sequence[str] = (),
 ) -> Query:
-    """Read a question: ``key`` has texts like ``customer=ada``. Raises BadQueryError.
+    """Read a question: ``key`` has texts like ``customer=ada``, ``at_least`` like ``count=5``. Raises BadQueryError.
 
     ``aggregate`` may be None if the pipeline has only one. For a name that it does not have, ``former`` is asked.
     Spans, and times without an offset, are in ``zone``, or else in the aggregate's zone.
     """
     found = aggregate if isinstance(aggregate, Aggregate) else _aggregate(pipeline, aggregate, former)
+    if with_open and not any(one.running for one in pipeline.aggregate if one.name == found.name):
+        raise BadQueryError(
+            f"open: {found.name} has no running totals",
+            'set running = "10 s" in its [[aggregate]], run `surecount upgrade`, and restart the view',
+        )
     fields, span = _groups(found, group_by)
     if not 1 <= limit <= MAX_ROWS:
         raise BadQueryError(f"limit {limit}: out of range", f"ask for 1 to {MAX_ROWS:,} rows, and use pages")
@@ -147,9 +174,10 @@ def parse(
     query = Query(
         found, values, since, until, fields, span,
         None if order is None else _order(found, order.removeprefix("-"), has_times=span is not None or not fields),
-        (order or "").startswith("-"), limit, after, zone,
+        (order or "").startswith("-"), limit, after, zone, with_open,
+        tuple(_least(found, text) for text in at_least),
     )  # fmt: skip
-    if query.is_grouped and not query.is_order_mergeable and len({*values, *fields}) < len(found.key):
+    if query.is_grouped and query.compared_unmergeable and len({*values, *fields}) < len(found.key):
         raise not_mergeable(query, "keys")
     return query
 
@@ -210,6 +238,25 @@ def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:
             f"order {name!r}: no such column", f"choose from {', '.join(usable)}; with - the largest come first"
         )
     return usable[name]
+
+
+def _least(aggregate: Aggregate, text: str) -> tuple[str, Decimal]:
+    types: dict[str, str] = {COUNT: "int", LATE: "int"}
+    for measure in aggregate.measures:
+        types[f"{measure.kind}.{measure.field.name}"] = "int" if measure.traits.keeps_set else measure.field.type
+    usable = {name: column for name, column in columns(aggregate).items() if types.get(column) in _NUMBERS}
+    name, _, written = text.rpartition("=")
+    if (column := name if name in usable.values() else usable.get(name)) is None:
+        raise BadQueryError(
+            f"at least {text!r}: not MEASURE=N with a number of {aggregate.name}", f"choose from {', '.join(usable)}"
+        )
+    if not _NUMBER.fullmatch(written):
+        raise BadQueryError(f"at least {text!r}: {written!r} is not a number", f"write {name}=1000 or {name}=0.5")
+    if types[column] != "float":
+        return column, Decimal(written)
+    # Answers show the nearest double. A row that shows the number has reached it.
+    below = math.nextafter(float(written), -math.inf)
+    return column, EXACT.multiply(EXACT.add(Decimal(below), Decimal(float(written))), Decimal("0.5"))
 
 
 def _key_value(aggregate: Aggregate, text: str) -> tuple[str, KeyValue]:

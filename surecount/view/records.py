@@ -25,8 +25,8 @@ from surecount.view.key_types import BY_CLASS, KeyValue
 
 __all__ = [
     "BEFORE_START", "DELETED", "EXACT", "MAX_KEY_FIELDS", "Adjustment", "Amount", "Batch", "Booked", "Key", "Missing",
-    "Shape", "Total", "UnreadableError", "Wanted", "Window", "add", "amount", "format_ms", "int64", "is_cut",
-    "key_text", "moment", "read", "shown_key", "stored_key",
+    "RunningTotal", "Shape", "Total", "UnreadableError", "Wanted", "Window", "add", "amount", "format_ms", "int64",
+    "is_cut", "key_text", "moment", "read", "read_running", "shown_key", "stored_key",
 ]  # fmt: skip
 
 MAX_KEY_FIELDS = 30
@@ -83,6 +83,14 @@ class Window:
     is_partial: bool = False
     parts: Parts = field(default_factory=dict)
     adjustment: Adjustment | None = None
+
+
+class RunningTotal(NamedTuple):
+    """What the result of an open window would have been at the time ``as_of``."""
+
+    window: Window
+    total: Total
+    as_of: str
 
 
 @dataclass(frozen=True)
@@ -237,9 +245,20 @@ def read(value: bytes | None) -> Window:
     return _read(value)[0]
 
 
-def _read(value: bytes | None) -> tuple[Window, Total]:
+def read_running(value: bytes) -> RunningTotal:
+    """Read the value of a running total. Raises UnreadableError."""
     try:
-        record = parse(value or b"")
+        record = parse(value)
+        del record["open"]
+        as_of = moment(record.pop("as_of"))
+    except MALFORMED as error:
+        raise UnreadableError(f"it is not a running total: {type(error).__name__}") from error
+    return RunningTotal(*_read(record), as_of)
+
+
+def _read(value: bytes | dict[str, Any] | None) -> tuple[Window, Total]:
+    try:
+        record = value if isinstance(value, dict) else parse(value or b"")
         total, late_by_ms, adjustment = read_output(record)
         key, sums, parts = record["key"], total.sums, total.parts
         shape = _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())), tuple(sums))

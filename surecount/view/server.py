@@ -22,7 +22,7 @@ from starlette.requests import Request
 from starlette.responses import FileResponse, Response
 from starlette.routing import Route
 
-from surecount.config.describe import window_text
+from surecount.config.describe import condition_text, window_text
 from surecount.engine.spec import Aggregate
 from surecount.errors import DeniedError, SurecountError
 from surecount.http_server import LOCAL
@@ -39,7 +39,7 @@ from surecount.view.windows import Windows
 
 _EXPLAINS_AT_ONCE = 2
 _PERIODS_AT_ONCE = 8
-_OF_PERIODS = ("period", "adjustments")
+_OF_TOTALS = ("group_by", "order", "period", "adjustments", "open", "at_least")
 
 PAGE = Path(__file__).parent / "page"
 _HEADERS = {
@@ -49,20 +49,7 @@ _HEADERS = {
     "Referrer-Policy": "no-referrer",
     "Cache-Control": "no-cache",
 }
-_FILES = {"/": "index.html"} | {
-    f"/{name}": name
-    for name in (
-        "page.js",
-        "show.js",
-        "chart.js",
-        "clock.js",
-        "measures.js",
-        "records.js",
-        "page.css",
-        "uPlot.iife.min.js",
-        "uPlot.min.css",
-    )
-}
+_FILES = {"/": "index.html"} | {f"/{file.name}": file.name for file in PAGE.iterdir() if file.suffix in (".js", ".css")}
 
 
 class About(Protocol):
@@ -138,14 +125,14 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
         period, adjustments = _period(request)
         if period is None:
             query = _parse(answers, request)
-            return _unless_known(request, shape, answers.as_of, lambda: answers.ask(query))
+            return _unless_known(request, shape, lambda: answers.as_of_for(query), lambda: answers.ask(query))
         with of_periods.taken():
             query = periods.parse(period, request.path_params["aggregate"], **_texts(request))
             answer = periods.ask(period, query, adjustments)
         return _unless_known(request, shape, lambda: answer.as_of, lambda: answer)
 
     def history(request: Request) -> Response:
-        query = _parse(answers, request, without=("group_by", "order", *_OF_PERIODS))
+        query = _parse(answers, request, without=_OF_TOTALS)
         return _unless_known(request, shape, answers.as_of, lambda: answers.corrections(query))
 
     def download(request: Request) -> Response:
@@ -160,7 +147,7 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
         check_enabled(pipeline)
         if not request.state.reads_records:
             raise ForbiddenError("this token reads totals, and no records", "use the token of view.token_file")
-        query = _parse(answers, request, without=("group_by", "order", "after", *_OF_PERIODS), limit=100)
+        query = _parse(answers, request, without=("after", *_OF_TOTALS), limit=100)
         with explaining.taken():
             answer = explained(pipeline, query, request.query_params.getlist("key"), read_history)
         from surecount.explain import to_json
@@ -172,7 +159,8 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
             return _json({"periods": periods.listed()})
 
     def status(request: Request) -> Response:
-        aggregates = [_described(one) for one in pipeline.spec().aggregates]
+        running = {one.name: one.running for one in pipeline.aggregate}
+        aggregates = [_described(one, running[one.name]) for one in pipeline.spec().aggregates]
         names = dict(zip(pipeline.topics.all, ("results", "corrections", "rejects"), strict=True))
         may_explain = pipeline.view.explain and request.state.reads_records
         found: dict[str, Any] = {"pipeline": pipeline.name, "aggregates": aggregates, "explain": may_explain}
@@ -206,7 +194,7 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
     return Starlette(routes=routes, middleware=hosts)
 
 
-def _described(aggregate: Aggregate) -> dict[str, Any]:
+def _described(aggregate: Aggregate, running_ms: int | None = None) -> dict[str, Any]:
     return {
         "name": aggregate.name,
         "key": [field.path for field in aggregate.key],
@@ -215,6 +203,8 @@ def _described(aggregate: Aggregate) -> dict[str, Any]:
             kind: [one.field.name for one in measures]
             for kind, measures in groupby(aggregate.others, attrgetter("kind"))
         },
+        "where": sorted(map(condition_text, aggregate.where)),
+        "running_ms": running_ms,
         "window_ms": aggregate.window_ms,
         "window": window_text(aggregate.window),
         "zone": aggregate.window.zone_name,
@@ -275,7 +265,7 @@ def _parse(answers: Answers, request: Request, *, without: Collection[str] = (),
 def _texts(request: Request, without: Collection[str] = (), default_limit: int = 1_000) -> dict[str, Any]:
     """The parameters of a question, as :func:`surecount.view.queries.parse` takes them."""
     given = request.query_params
-    known = {"key", "from", "to", "limit", "after", "group_by", "order", "zone", *_OF_PERIODS} - {*without}
+    known = {"key", "from", "to", "limit", "after", "zone", *_OF_TOTALS} - {*without}
     if unknown := [name for name in given if name not in known]:
         raise queries.BadQueryError(f"{unknown[0]!r}: no such parameter", f"choose from {', '.join(sorted(known))}")
     limit = given.get("limit", str(default_limit))
@@ -283,15 +273,19 @@ def _texts(request: Request, without: Collection[str] = (), default_limit: int =
         "key": given.getlist("key"), "since": given.get("from"), "until": given.get("to"),
         "group_by": given.getlist("group_by"), "order": given.get("order"), "after": given.get("after"),
         "limit": int(limit) if limit.isdecimal() and len(limit) < 9 else 0, "zone": given.get("zone"),
+        "with_open": _flag(request, "open"), "at_least": given.getlist("at_least"),
     }  # fmt: skip
+
+
+def _flag(request: Request, name: str) -> bool:
+    if (text := request.query_params.get(name, "false")) not in ("", "true", "1", "false", "0"):
+        raise queries.BadQueryError(f"{name} {text!r}: not a boolean", f"write {name}=true")
+    return text not in ("false", "0")
 
 
 def _period(request: Request) -> tuple[str | None, bool]:
     """The period that a question is about, and whether it asks for its adjustments."""
-    period, adjustments = request.query_params.get("period"), request.query_params.get("adjustments", "false")
-    if adjustments not in ("", "true", "1", "false", "0"):
-        raise queries.BadQueryError(f"adjustments {adjustments!r}: not a boolean", "write adjustments=true")
-    is_asked = adjustments not in ("false", "0")
+    period, is_asked = request.query_params.get("period"), _flag(request, "adjustments")
     if is_asked and period is None:
         raise queries.BadQueryError(
             "adjustments: of which period?", "add period=NAME, or ask /v1/AGGREGATE/corrections"

@@ -9,7 +9,7 @@ from surecount.engine.spec import Aggregate
 from surecount.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
 from surecount.spreadsheet import Cell
 from surecount.view import queries
-from surecount.view.entries import PARTIAL
+from surecount.view.entries import AS_OF, OPEN, PARTIAL
 from surecount.view.queries import Query
 from surecount.view.spans import local_time
 
@@ -45,6 +45,9 @@ def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> d
             add(f"{role}.{field}")
     if with_details and query.zone_name != "UTC" and "start" in known.values():
         add(_LOCAL_START)
+    if query.with_open:
+        add(OPEN)
+        add(AS_OF)
     for mark in _MARKS:
         if any(mark in row for row in rows):
             add(mark)
@@ -56,7 +59,7 @@ def is_text(column: str, aggregate: Aggregate | None = None) -> bool:
     kind, _, name = column.partition(".")
     if kind in KINDS and KINDS[kind].time_role and aggregate is not None:
         return any(field.name == name and field.type in ("string", "bool", "any") for field in aggregate.measured)
-    return kind in ("start", "end", "key", _LOCAL_START, *_MARKS)
+    return kind in ("start", "end", "key", _LOCAL_START, OPEN, AS_OF, *_MARKS)
 
 
 def table_of(query: Query, rows: Rows) -> tuple[list[str], list[str], list[list[Cell]]]:
@@ -86,6 +89,8 @@ def _reader(column: str, zone: str, no_marks: Cell) -> Callable[[Row], Cell]:
         return lambda row: " ".join(marked(row, member)) or no_marks
     if member.startswith("local_"):
         return lambda row: local_time(row[member.removeprefix("local_")], zone)
+    if member == AS_OF:
+        return lambda row: row.get(AS_OF, no_marks)
     if field:
         return lambda row: row.get(member, {}).get(field)
     return lambda row: row.get(member, False)

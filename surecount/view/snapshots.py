@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from typing import Any
 
@@ -18,11 +18,12 @@ from surecount.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts
 from surecount.outputs.values import ms_of
 from surecount.view.entries import shape_of
 from surecount.view.fitting import check_range
+from surecount.view.open_windows import with_open
 from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
 from surecount.view.records import Shape, format_ms, moment
 from surecount.view.spans import Run, runs
 from surecount.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
-from surecount.view.store import read_clock, read_missing, read_positions
+from surecount.view.store import read_clock, read_missing, read_positions, read_running_positions
 from surecount.view.tables import Entry, Tables
 from surecount.view.windows import Windows
 
@@ -129,11 +130,15 @@ class Snapshot:
     as_of: AsOf
 
 
-def read_as_of(name: str, connection: Connection, tables: Tables) -> AsOf:
-    """How current the database called ``name`` is."""
+def read_as_of(name: str, connection: Connection, tables: Tables, *, with_running: bool = False) -> AsOf:
+    """How current the database called ``name`` is, maybe also in its running totals."""
     positions, missing = read_positions(connection, tables), read_missing(connection, tables)
     about = connection.execute(select(*tables.about.c["id", "kept_since"])).one()
     times = [position.complete_ms for position in positions.values()]
+    if with_running:
+        running = read_running_positions(connection, tables)
+        times += [position.complete_ms for position in running.values()] or [None]
+        positions |= running
     complete_ms = min((at for at in times if at is not None), default=None) if times and None not in times else None
     offsets = {f"{topic}-{partition}": p.next_offset for (topic, partition), p in sorted(positions.items())}
     lost_ms = max((one.ended_by or 0 for one in missing), default=0)
@@ -159,7 +164,7 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
     """The tables of the aggregate in the pipeline file. An earlier one with another key has its own."""
     entry = snapshot.entries.get(shape_of(query.aggregate))
     wanted = [*(("sum", field.name) for field in query.aggregate.sums), *parts_of(query.aggregate)]
-    if entry is None or not all(entry.column(*part) for part in wanted):
+    if entry is None or not all(entry.column(*part) for part in wanted) or (query.with_open and not entry.running):
         raise NotYetError(
             f"the database has no table with all columns of the present {query.aggregate.name}",
             "restart `surecount view` with this pipeline file",
@@ -172,16 +177,28 @@ def read_rows(snapshot: Snapshot, query: Query) -> Answer:
     entry = _entry(snapshot, query)
     # Without a key, both tables have the same rows, but only one has distinct counts.
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
+    if query.with_open:
+        table = with_open(table, snapshot.tables.running(entry))
+        snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
     return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since, spans))
+
+
+def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
+    """How current the answer to a question is."""
+    if not (query.with_open and _entry(snapshot, query).running):
+        return snapshot.as_of
+    return read_as_of(snapshot.as_of.store, snapshot.connection, snapshot.tables, with_running=True)
 
 
 def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
     """The spans of the stored windows that a question is about."""
     assert query.span is not None
-    first, last = snapshot.connection.execute(starts_of(query, snapshot.tables.all_keys(entry))).one()
-    if first is None:
+    tables = [snapshot.tables.all_keys(entry), *([snapshot.tables.running(entry)] if query.with_open else [])]
+    starts = [at for table in tables for at in snapshot.connection.execute(starts_of(query, table)).one() if at]
+    if not starts:
         return [Run(0, 1_000)]  # there are no rows
+    first, last = min(starts), max(starts)
     check_range(query.aggregate, query.span, query.zone_name, ms_of(first), ms_of(last))
     spans = list(islice(runs(query.span, query.zone_name, ms_of(first), ms_of(last)), _MAX_RUNS + 1))
     if len(spans) > _MAX_RUNS:

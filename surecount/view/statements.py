@@ -23,6 +23,7 @@ from sqlalchemy import (
     Table,
     case,
     cast,
+    false,
     func,
     literal,
     select,
@@ -32,7 +33,7 @@ from sqlalchemy import (
 from surecount.engine.reasons import RejectedError
 from surecount.outputs.measures import KINDS, PARTIAL_MEASURES
 from surecount.outputs.values import number, shown_text
-from surecount.view.entries import ADJUSTMENT, REASON
+from surecount.view.entries import ADJUSTMENT, AS_OF, OPEN, REASON
 from surecount.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, span_start
 from surecount.view.measure_columns import Columns, marks_in, members, selected
 from surecount.view.queries import BadQueryError, Query, not_mergeable
@@ -88,6 +89,7 @@ class Selection:
             **{name: int(values[name]) for name in (COUNT, LATE, LATE_BY) if name in values},
             **({"partial": True} if values.get("partial") or PARTIAL_MEASURES in measures else {}),
             **measures,
+            **({OPEN: True, AS_OF: values[AS_OF]} if values.get(AS_OF) else {}),
         }
 
     def position(self, row: Sequence[Any]) -> str:
@@ -113,10 +115,14 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
     """Select the rows of a question from the windows of an aggregate. ``runs`` has its spans, if :func:`needs_runs`."""
     groups, numbers = _parts(query, table, entry, runs)
     columns = groups | numbers
-    kind, _, field = (query.order or "").partition(".")
-    if kind in KINDS and (ratio := KINDS[kind].ratio):
-        columns[f"{kind}.{field}"] = average(*(numbers[f"{role}.{field}"] for role in ratio))
-    if query.is_grouped and not query.is_order_mergeable:
+    if query.with_open and entry.running:
+        as_of = table.c[entry.running.as_of]
+        columns[AS_OF] = func.max(as_of) if query.is_grouped else as_of
+    for name in query.compared:
+        kind, _, field = name.partition(".")
+        if kind in KINDS and (ratio := KINDS[kind].ratio):
+            columns[name] = average(*(numbers[f"{role}.{field}"] for role in ratio))
+    if query.is_grouped and query.compared_unmergeable:
         columns[_MOST_MERGED] = func.max(func.count()).over()
     order = tuple(dict.fromkeys([query.order, *groups] if query.order else groups))
     rows = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
@@ -134,6 +140,10 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
     by_name = dict(zip(columns, found.c, strict=True))
     sorting = [part for at, name in enumerate(order) for part in _ranks(by_name[name], nullable.get(at))]
     statement = select(found).order_by(*(one.desc() if query.descending else one for one in sorting))
+    for name, least in query.at_least:
+        has_reached = by_name[name].is_not(None) & (Sortable(by_name[name]) >= Sortable(literal(least, Exact())))
+        # A row has to come for the question to be refused.
+        statement = statement.where(has_reached | (by_name[_MOST_MERGED] > 1 if _MOST_MERGED in by_name else false()))
     if cursor:
         here, there = (
             tuple_(*sorting),

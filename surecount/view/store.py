@@ -34,9 +34,13 @@ from surecount.kafka.partition import TopicPartition, named
 from surecount.view import layout
 from surecount.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
 from surecount.view.bulk import Staged, stage
-from surecount.view.database import Database
+from surecount.view.database import Database, RefusedDataError
 from surecount.view.entries import home_of, shape_of
-from surecount.view.records import Batch, Missing, Shape, Total, UnreadableError, Wanted, read
+from surecount.view.open_rows import OpenRows
+from surecount.view.orphans import delete_orphans
+from surecount.view.records import Batch, Missing, RunningTotal, Shape, Total, UnreadableError, Wanted, format_ms, read
+from surecount.view.row_sets import RowSet
+from surecount.view.stored_totals import At
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, POSTGRES, START, Entry, Namespace, Tables
 
 _REPLACE_S = 600
@@ -194,9 +198,77 @@ class Store:
                 rows.add(kept_since)
             for entry, changes in adjusted:
                 Adjusting(self._connection, self.tables, entry, self._horizon_ms, reread).apply(changes)
+            for entry, own in homes:
+                if entry.running:
+                    OpenRows(self._connection, self.tables, entry).follow(own)
             self._book(batch)
             if batch.missing:
                 self._connection.execute(insert(self.tables.missing), [vars(one) for one in batch.missing])
+
+    def keep_running(self, shapes: Iterable[Shape]) -> None:
+        """Create the missing tables of running totals for records of these shapes, which have their other tables."""
+        homes = (home_of(shape, self.entries, self._present) for shape in shapes)
+        if lacking := [entry.shape for entry in homes if entry and not entry.running]:
+            with self._database.begin(self._connection):
+                self.entries = layout.add_running(self._connection, self.tables, lacking)
+
+    def running_positions(self) -> dict[TopicPartition, Position]:
+        """How far running totals are read. Call :meth:`keep_running` first."""
+        with self._database.begin(self._connection, _ASK_S):
+            return read_running_positions(self._connection, self.tables)
+
+    def forget_running_positions(self) -> None:
+        """Let running totals be read from the beginning of another topic."""
+        with self._database.begin(self._connection):
+            self._check_id(is_alone=True)
+            self._connection.execute(delete(self.tables.running_positions))
+
+    def write_running(self, totals: Sequence[tuple[TopicPartition, int, RunningTotal]], now: Positions) -> None:
+        """Store running totals, each after its partition and offset, and move their positions forward to ``now``.
+
+        Those before the stored positions are skipped, and so is one that the database refuses: its result will be noted
+        as missing. Raises FencedError or UnavailableError.
+        """
+        wanted: dict[Shape, dict[Wanted, Any]] = {}
+        for *_, (window, _, _) in totals:
+            wanted.setdefault(window.shape, {}).update([*window.sums.items(), *window.parts.items()])
+        while True:
+            try:
+                self._grow(wanted)
+                self.keep_running(wanted)
+                return self._write_running(totals, now)
+            except _GrownError:
+                continue
+            except RefusedDataError:
+                if not totals:
+                    raise
+            if half := len(totals) // 2:
+                self.write_running(totals[:half], {})
+            return self.write_running(totals[half:] if half else [], now)
+
+    def _write_running(self, totals: Sequence[tuple[TopicPartition, int, RunningTotal]], now: Positions) -> None:
+        connection, table = self._connection, self.tables.running_positions
+        with self._database.begin(connection):
+            kept_since = self._check_id(is_alone=True)
+            self._notice_growth()
+            # The results of earlier windows may be gone, and would never take the place of their running totals.
+            lost_until = format_ms(connection.scalar(select(func.max(self.tables.missing.c.ended_by))) or 0)
+            stored, since = read_running_positions(connection, self.tables), max(kept_since, lost_until)
+            rows: dict[Shape, dict[At, tuple[Total, str]]] = {}
+            for at, offset, (window, total, as_of) in totals:
+                if window.end > since and (at not in stored or offset >= stored[at].next_offset):
+                    rows.setdefault(window.shape, {})[window.key, window.start, window.end] = total, as_of
+            for shape, running in rows.items():
+                entry = home_of(shape, self.entries, self._present)
+                assert entry is not None
+                OpenRows(connection, self.tables, entry).replace(running)
+            moved = []
+            for at, position in now.items():
+                was = stored.get(at, position)
+                complete_ms = max(was.complete_ms or 0, position.complete_ms or 0) or None
+                moved.append((*at, max(was.next_offset, position.next_offset), was.topic_id, complete_ms))
+            RowSet(connection, table).put(["topic", "partition", "next_offset", "topic_id", "complete_ms"], moved)
+            delete_orphans(connection, self.tables, self.entries.values())
 
     def expire(self, before: str) -> bool:
         """Delete windows that ended before a time, some thousand at once. Returns whether there may be more.
@@ -270,7 +342,11 @@ class Store:
 
     def _check_entries(self, batch: Batch) -> None:
         """Notice new columns. A batch that lacks their measures makes them NULL in its rows, so it must know them."""
-        if batch.totals and (entries := layout.read_entries(self._connection, self.tables)) != self.entries:
+        if batch.totals:
+            self._notice_growth()
+
+    def _notice_growth(self) -> None:
+        if (entries := layout.read_entries(self._connection, self.tables)) != self.entries:
             self.entries = entries
             raise _GrownError
 
@@ -347,7 +423,15 @@ class Store:
 
 def read_positions(connection: Connection, tables: Tables) -> dict[TopicPartition, Position]:
     """How far each partition is read."""
-    table = tables.positions
+    return _positions_in(connection, tables.positions)
+
+
+def read_running_positions(connection: Connection, tables: Tables) -> dict[TopicPartition, Position]:
+    """How far running totals are read, if an entry has a table for them."""
+    return _positions_in(connection, tables.running_positions)
+
+
+def _positions_in(connection: Connection, table: Table) -> dict[TopicPartition, Position]:
     columns = ("next_offset", "topic_id", "complete_ms", "closed_until")
     rows = connection.execute(select(*table.c["topic", "partition"], *table.c[columns]))
     return {(row[0], row[1]): Position(*row[2:]) for row in rows}

@@ -1,8 +1,8 @@
 """The tables of a view.
 
 Each aggregate has three tables: its windows by key, with corrections added; its windows over all keys; and the single
-corrections. The columns follow from the records, so a view also keeps results of aggregates that the pipeline file no
-longer has. Tables that begin with ``_`` are the view's own.
+corrections. Running totals are in a fourth. The columns follow from the records, so a view also keeps results of
+aggregates that the pipeline file no longer has. Tables that begin with ``_`` are the view's own.
 """
 
 from __future__ import annotations
@@ -127,6 +127,18 @@ class Tables:
             Column("rounded_until", BigInteger, comment="float sums before this offset were read as rounded decimals"),
             comment="How far the topics are read. They change in the same transaction as the other tables",
         )
+        self.running_positions = Table(
+            f"{namespace.prefix}_running_positions",
+            MetaData(schema=namespace.schema),  # it is created with the first table of running totals
+            Column("topic", Text, primary_key=True, comment="the topic of running totals"),
+            Column("partition", Integer, primary_key=True, autoincrement=False, comment="partition"),
+            Column("next_offset", BigInteger, nullable=False, comment="the next offset to read"),
+            Column("topic_id", Text, comment="as in _positions"),
+            Column("complete_ms", BigInteger, comment="as in _positions"),
+            Column("closed_until", Moment, comment="the latest end of a closed window at the time of noted_ms"),
+            Column("noted_ms", BigInteger, comment="ms since 1970"),
+            comment="How far running totals are read",
+        )
         self.entries = self._table(
             "_tables",
             Column("name", Text, primary_key=True, comment="the table"),
@@ -186,8 +198,14 @@ class Tables:
         text = f"Corrections of {entry.shape.aggregate}, which are part of {entry.name}"
         return self._of_aggregate(names_of(entry.name)[2], entry, text, lambda: _correction_columns(entry))
 
+    def running(self, entry: Entry) -> Table:
+        """The table with the running totals of an aggregate that has one."""
+        assert entry.running is not None
+        text = f"Open windows of {entry.shape.aggregate}, less voids; ignore a row unless its count is above 0"
+        return self._of_aggregate(entry.running.table, entry, text, lambda: _running_columns(entry))
+
     def of(self, entry: Entry) -> tuple[Table, Table, Table]:
-        """All tables of an aggregate."""
+        """The tables that each aggregate has."""
         return self.windows(entry), self.all_keys(entry), self.corrections(entry)
 
     def add_indexes(self, entry: Entry, token: str) -> None:
@@ -199,7 +217,9 @@ class Tables:
     def names(self, entries: Iterable[Entry]) -> list[str]:
         """The names of all tables, without schema."""
         own = [one.name for one in (self.about, self.positions, self.entries, self.books, self.missing, self.adjusted)]
-        of_aggregates = [name for entry in entries for name in names_of(entry.name)]
+        entries = [*entries]
+        own += [self.running_positions.name] if any(entry.running for entry in entries) else []
+        of_aggregates = [name for entry in entries for name in entry.table_names]
         return [*own, *(self.namespace.prefix + name for name in of_aggregates)]
 
     def _key(self, name: str) -> str:
@@ -242,6 +262,17 @@ def _window_columns(entry: Entry, *, primary_key: bool, of_all_keys: bool = Fals
         text = "whether the aggregate was added or removed during the window, so that records may be left out"
         columns.append(Column(entry.partial, Boolean, nullable=False, server_default=false(), comment=text))
     return columns
+
+
+def _running_columns(entry: Entry) -> list[Column[Any]]:
+    assert entry.running is not None
+    key, (start, *others) = _key_columns(entry, primary_key=False), _window_columns(entry, primary_key=False)
+    for column in key:
+        column.nullable = True
+    start.primary_key = True
+    as_of = Column(entry.running.as_of, Moment, nullable=False, comment="when the job has computed the total")
+    digest = Column(entry.running.digest, Text, primary_key=True, comment="identifies the key and the window")
+    return [*key, start, *others, as_of, digest]
 
 
 def _correction_columns(entry: Entry) -> list[Column[Any]]:

@@ -12,7 +12,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from surecount import testing
+from surecount import Client, testing
 from surecount.audit import audit
 from surecount.history.ledger import history
 from surecount.kafka import clients, consumer_groups
@@ -36,6 +36,7 @@ interval = "1 s"
 name = "a"
 key = ["who"]
 window = "10 s"
+running = "1 s"
 sum = ["amount"]
 max = ["amount"]
 distinct = ["user"]
@@ -102,7 +103,20 @@ def wait_for(run: Running, topic: str, records: int) -> None:
     wait_until(lambda: counted() == records, 180, f"{records} records in {topic}", 1, seen=counted)
 
 
-def test_measures_stay_exact_through_late_records_a_kill_and_an_upgrade(make: Callable[..., Running]) -> None:
+def wait_for_running(run: Running, records: list[dict[str, Any]]) -> None:
+    """Wait until the running totals without a tombstone are those of these records."""
+    aggregates = run.pipeline.spec().aggregates
+
+    def totals() -> Any:
+        newest = {message.key(): message.value() for message in run.read(run.pipeline.running_topic)}
+        return merged((json.loads(value) for value in newest.values() if value is not None), aggregates)
+
+    wait_until(lambda: totals() == expected(records, aggregates), 60, "the running totals", 0.5, seen=totals)
+
+
+def test_measures_stay_exact_through_late_records_a_kill_and_an_upgrade(
+    make: Callable[..., Running], monkeypatch: Any
+) -> None:
     run = make(BEFORE, partitions=1)
     sender, results, corrections = Sender(run), run.pipeline.topics.results, run.pipeline.topics.corrections
     job_id = life_of(run).start([run.job])[run.job]
@@ -120,6 +134,7 @@ def test_measures_stay_exact_through_late_records_a_kill_and_an_upgrade(make: Ca
     sender.send(13, range(20, 40))
 
     assert run.failures(job_id)
+    wait_for_running(run, [record for record in sender.records if record["ts"] >= sender.start + 10_000])
 
     run = changed(run, with_more(run.file.read_text()))
     plan = run_for(run, "upgrade", "--yes", "--parallelism", "2")
@@ -149,6 +164,14 @@ def test_measures_stay_exact_through_late_records_a_kill_and_an_upgrade(make: Ca
         assert (output.get("partial"), output.get("partial_measures")) == (
             (True, ADDED) if is_partial else (None, None)
         )
+
+    wait_for_running(run, [record for record in within if record["ts"] >= sender.start + 70_000])
+    monkeypatch.chdir(run.file.parent)
+    client = Client(run.file, flink=run.flink.url)
+    client.update_view()
+    rows = client.query(open=True).rows
+    assert [row["count"] for row in rows if row.get("open")] == [1]
+    assert sum(row["count"] for row in rows) == len(sender.records)
 
     report = audit(run.pipeline, history=history(run.pipeline, run.flink))
     assert report.balanced, report.summary()

@@ -55,7 +55,7 @@ def test_an_unchanged_answer_is_not_sent_again(pipeline: Pipeline) -> None:
     ("path", "status", "said"),
     [
         ("/v1/per_shop", 400, "choose one of per_customer"),
-        ("/v1/per_customer?customer=ada", 400, "choose from adjustments, after, from"),
+        ("/v1/per_customer?customer=ada", 400, "choose from adjustments, after, at_least, from"),
         ("/v1/per_customer?limit=99999999999999", 400, "1 to 10,000"),
         ("/v1/per_customer?limit=-1", 400, "1 to 10,000"),
         ("/v1/per_customer?key=customer=%00", 200, '"rows":[]'),
