@@ -21,12 +21,14 @@ from benchmarks import (
     latency,
     life,
     monitoring,
+    months,
     outage,
     own_job,
     pages,
     planted,
     questions,
     recount,
+    running,
     shapes,
     short_windows,
     sizing,
@@ -212,6 +214,32 @@ def latency_command(
 ) -> None:
     """Measure the time from the watermark to written and to readable results."""
     latency.run(rate, seconds, checkpoint, batch_time)
+
+
+@app.command("months")
+def months_command(
+    events: Annotated[int, typer.Option(min=10_000, help="Send this many events a month.")] = 1_000_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Close each month this often, at first as dry runs.")] = 3,
+) -> None:
+    """Compare closing the twelfth month with closing the first, on a stack whose clock moves through a year."""
+    months.run(events, rounds)
+
+
+@app.command("running")
+def running_command(
+    context: typer.Context,
+    seconds: Annotated[int, typer.Option(min=0, help="Measure the latency for this long; 0 skips it.")] = 45,
+    rounds: Annotated[int, typer.Option(min=0, help="Measure each throughput this often; 0 skips it.")] = 2,
+    keys: Annotated[int, typer.Option(min=0, help="Keep this many open keys beside 10,000 that change.")] = 990_000,
+    events: Annotated[int, typer.Option(min=1, help="Set the backlog, which has to outlast a run.")] = 30_000_000,
+    intervals: Annotated[int, typer.Option(min=1, help="Measure throughput over this many intervals of 10 s.")] = 2,
+) -> None:
+    """Measure running totals: the time from an event to the HTTP answer, and their cost in throughput."""
+    on = context.obj.stage(2)
+    if seconds:
+        running.latency(on, seconds)
+    if rounds:
+        running.throughput(on, keys, events, rounds, intervals)
 
 
 @app.command("start")
