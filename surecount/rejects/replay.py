@@ -30,6 +30,7 @@ from surecount.kafka.reader import Ranges
 from surecount.kafka.transactional_producer import FENCED, Offsets, Record, TransactionalProducer
 from surecount.rejects.amended import is_recounted, open_amended
 from surecount.rejects.duplicates import EXPLANATIONS, REPEATED, open_duplicates
+from surecount.rejects.raw_topics import RawTopics
 from surecount.rejects.reading import OnProgress, Reject, check_reasons, committed_ranges, no_progress, read
 from surecount.rejects.replay_evidence import Evidence
 from surecount.rejects.targets import ONLY_WHEN_NAMED as ONLY_WHEN_NAMED  # a released name
@@ -114,7 +115,7 @@ def replay(
     SurecountError if the replay ends early. It can be continued.
     """
     check_reasons(named)
-    targets = Targets(resolved(pipeline))
+    targets = Targets(with_topics := resolved(pipeline), RawTopics(with_topics))
     partitions = Counter(topic for topic, _ in topics.offsets(pipeline.kafka, targets.topics))
     described = topics.describe(Admin(pipeline.kafka), targets.topics).topics
     codec = str(pipeline.kafka.properties.get("compression.type", "lz4"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 import pyarrow as pa
 
@@ -13,6 +13,7 @@ from surecount.engine.record_batches import MAX_KEY_AND_HEADERS
 from surecount.engine.sizes import HEADER_BYTES, room
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Headers, Record
+from surecount.registry.schemas import RAW_TOPIC_HEADER
 from surecount.rejects.reading import Reject
 
 ONLY_WHEN_NAMED = {
@@ -40,7 +41,8 @@ class Targets:
     reject's position is for information only.
     """
 
-    def __init__(self, pipeline: Pipeline) -> None:
+    def __init__(self, pipeline: Pipeline, raw_topic: Callable[[Reject], bytes] | None = None) -> None:
+        self._raw_topic = None if pipeline.source.registry is None else raw_topic
         self._clean, self._replay = pipeline.topics.clean, pipeline.topics.replay
         self._ingest = pipeline.ingest_job.name if pipeline.has_ingest else None
         self._aggregate, self._aggregated = pipeline.aggregate_job.name, pipeline.aggregated_topics
@@ -72,6 +74,8 @@ class Targets:
         if self._has_ingest:
             kept, position_header = (*ORIGIN_HEADERS, *_CLEAN_HEADERS), RETURNED_HEADER
             headers: Headers = [(n, value) for n, value in reject.headers if n in kept or not n.startswith(PREFIX)]
+            if self._raw_topic is not None:
+                headers.append((RAW_TOPIC_HEADER, self._raw_topic(reject)))
         else:
             headers, position_header = [*reject.own_headers], REPLAYED_HEADER
         return Record(
