@@ -80,7 +80,7 @@ def build_ahead(
     unfinished = replace(run, snapshot=_NO_SAVEPOINT)
     command = _command(pipeline, flink, environment, job, unfinished, folder, (), settings, moved=False)
     with subprocess.Popen(
-        [*command, "--await-savepoint"], env=environment | _variables(run, earlier, folder),
+        [*command, "--await-savepoint"], env=_with_login(environment, flink) | _variables(run, earlier, folder),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
     ) as process:  # fmt: skip
         output = ""
@@ -123,7 +123,8 @@ def launch(
     else:
         done = subprocess.run(
             _command(pipeline, flink, environment, job, run, folder, resets, settings, moved=moved),
-            env=environment | _variables(run, earlier, folder), capture_output=True, text=True, check=False,
+            env=_with_login(environment, flink) | _variables(run, earlier, folder),
+            capture_output=True, text=True, check=False,
         )  # fmt: skip
         exit_code, output = done.returncode, done.stdout + done.stderr
     if exit_code == 0 and f"JobID {run.job_id}" in output:
@@ -145,14 +146,14 @@ def launch(
 
 
 def rest_address(url: str) -> str:
-    """The address for Flink's ``--jobmanager``: HOST:PORT, with ``https://`` for TLS.
+    """The address for Flink's ``--jobmanager``: HOST:PORT and a proxy's path, with ``https://`` for TLS.
 
     Without that prefix, Flink's command line does not use TLS, whatever its configuration says.
     """
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
-    return f"{'https://' if secure else ''}{host}:{parts.port or (443 if secure else 80)}"
+    return f"{'https://' if secure else ''}{host}:{parts.port or (443 if secure else 80)}{parts.path.rstrip('/')}"
 
 
 def settings_for(pipeline: Pipeline) -> str:
@@ -178,6 +179,14 @@ def _submitted(flink: Flink, run: Run, name: str) -> SurecountError:
             exit_code=1,
         )
     return TakenError(f"another command has submitted run {run.number} of {name}: job {run.job_id} is {state}")
+
+
+def _with_login(environment: dict[str, str], flink: Flink) -> dict[str, str]:
+    """Add the header with which Flink's command line passes a proxy that asks for a password."""
+    if flink.authorization is None:
+        return environment
+    name = "FLINK_REST_CLIENT_HEADERS"
+    return environment | {name: f"Authorization:{flink.authorization}\n{environment.get(name, '')}"}
 
 
 def _variables(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]:
