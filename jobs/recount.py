@@ -3,7 +3,8 @@
     raw topics ── batches ─ decode ─┬─ records by id ─ keep one copy ─ partials by key ─ add up ─ NAME.recounts
     clean topic ─ batches ─ decode ─┘
 
-Without ingest there are no copies and no clean topic: decoding makes the partials.
+With inline deduplication, the replay topic takes the place of the clean topic. Without any, there are no copies:
+decoding makes the partials.
 
 ``surecount recount`` submits the job (surecount/amend/counting.py), and compares its totals with the outputs. The job
 takes no checkpoints, commits no offsets and opens no transactions. So the running jobs do not notice it.
@@ -32,7 +33,7 @@ from surecount.jobs.sinks import largest_record, producer_properties
 from surecount.jobs.submission import Bundle, run
 from surecount.private_parts import java_of
 from surecount.udfs.pyflink_patches import bundled, configured
-from surecount.udfs.recount import AddUp, DecodeAndSelect, KeepOneCopy
+from surecount.udfs.recount import AddUp, DecodeAndSelect, DecodeReplayedAndSelect, KeepOneCopy
 from surecount.udfs.rows import BYTES, DECODED, MERGED
 
 _SETTINGS = {
@@ -66,6 +67,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     of_raw, id_buckets = spec, 0
     if pipeline.has_ingest:
         of_raw = replace(spec, max_copy_bytes=largest_record(pipeline, topics.clean, topics.duplicates))
+    if pipeline.deduplicates:
         id_buckets = spec.buckets if arguments.parallelism > 1 else 1
     clean = (SourceTopic("", topics.clean),)
     streams = []
@@ -73,15 +75,17 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
         ("raw", task.raw, RAW, pipeline.source_topics, of_raw),
         ("clean", task.clean, CLEAN, clean, spec),
         ("witnesses", task.witnesses, WITNESS, clean, spec),
+        ("replays", task.replays, RAW, (SourceTopic("", topics.replay),), spec),
     ):
         if ranges:
             batches = read_ranges(environment, pipeline, arguments, sources(read), ranges, name, task.mark)
-            function = DecodeAndSelect(judged_by, task, read, role, id_buckets)
+            kind = DecodeReplayedAndSelect if name == "replays" else DecodeAndSelect
+            function = kind(judged_by, task, read, role, id_buckets, is_inline=pipeline.is_inline)
             streams.append(decode(batches, function, pipeline, name))
 
     # Keep the records in temporary files, by hash of their id. At the end, combine one copy of each into partials.
     if id_buckets:
-        keep = KeepOneCopy(spec, task, pipeline.performance.batch_records)
+        keep = KeepOneCopy(spec, replace(task, uncounted=None), pipeline.performance.batch_records)
         kept = configured(key_by_bucket(*streams), keep, DECODED, bundle(pipeline, id_buckets + 1))
         streams = [kept.name("keep_one_copy").uid("keep_one_copy")]
 

@@ -8,11 +8,12 @@ from typing import Any, Protocol
 from pyflink.common import Row
 from pyflink.datastream import KeyedProcessFunction, RuntimeContext
 
-from surecount.engine import event_times
-from surecount.engine.clean_rows import Arrived, Int64s
+from surecount.engine import event_times, void_markers
+from surecount.engine.clean_rows import Arrived, Int64s, arrive_again
 from surecount.engine.decode import Columns
+from surecount.engine.event_times import RecordBatchTimes
 from surecount.engine.patience import WaitedTooLongError, patiently
-from surecount.engine.record_batches import SourceRecords, read_batch
+from surecount.engine.record_batches import Batch, SourceRecords
 from surecount.engine.recount import origins
 from surecount.engine.recount.candidates import RAW, WITNESS
 from surecount.engine.recount.selection import Selection
@@ -39,17 +40,24 @@ class DecodeAndSelect(Decode):
 
     touches_all_buckets = True
 
-    def __init__(self, spec: Spec, task: Task, topics: tuple[SourceTopic, ...], role: int, id_buckets: int) -> None:
+    def __init__(
+        self,
+        spec: Spec,
+        task: Task,
+        topics: tuple[SourceTopic, ...],
+        role: int,
+        id_buckets: int,
+        *,
+        is_inline: bool = False,
+    ) -> None:
         super().__init__("", spec, topics, event_times.no_times)
-        self._task, self._role, self._id_buckets = task, role, id_buckets
+        self._task, self._role, self._id_buckets, self._is_inline = task, role, id_buckets, is_inline
 
     def open(self, context: RuntimeContext) -> None:
-        self._selection = Selection(self._spec, self._task)
+        self._selection = Selection(self._spec, self._task, is_inline=self._is_inline)
         super().open(context)
 
-    @names_limit
-    def process_element(self, value: bytes, _context: Any) -> Iterator[Row]:
-        batch = read_batch(value)
+    def _process(self, batch: Batch) -> Iterator[Row]:
         try:
             decoded = patiently(lambda: self._decoder.decode(batch), None, limit_s=_PATIENCE_S)
         except WaitedTooLongError as error:
@@ -72,6 +80,20 @@ class DecodeAndSelect(Decode):
         if self._id_buckets:
             return self._selection.candidates(columns, arrived, self._role, self._id_buckets)
         return self._selection.partials(columns, arrived)
+
+
+class DecodeReplayedAndSelect(DecodeAndSelect):
+    """The same for the replay topic, whose markers are no records."""
+
+    def _process(self, batch: Batch) -> Iterator[Row]:
+        if (records := void_markers.take_timed(batch)[0]) is not None:
+            yield from super()._process(records)
+            return
+        yield from (Row(bucket, b"") for bucket in self._untouched_buckets)
+        yield Row(END, RecordBatchTimes.none(len(batch.source)).encode(batch))
+
+    def _add_origins(self, found: SourceRecords, _source: Int64s, partition: Int64s) -> Arrived:
+        return arrive_again(found, partition, self._source_topics[0].topic or "")
 
 
 class _Step(Protocol):

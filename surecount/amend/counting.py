@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -14,6 +14,8 @@ import orjson
 from surecount import clock
 from surecount.amend.bounded_job import BoundedJob, JobFailedError
 from surecount.config import Pipeline
+from surecount.engine.clean_rows import Int64s
+from surecount.engine.recount import offset_sets
 from surecount.engine.recount import task as names
 from surecount.engine.recount.task import Range, Receipt, Task, tally_bucket
 from surecount.engine.spec import MAIN_PATHWAY
@@ -44,6 +46,8 @@ class Request:
     replayed: Collection[Origin] = ()
     since_ms: int = 0
     """Clean records with an earlier Kafka timestamp are no copies of its events."""
+    uncounted: Callable[[], Iterable[tuple[TopicPartition, Int64s]]] = tuple
+    """With inline deduplication: finds the records that the job has not counted. It is called only if copies differ."""
 
 
 @dataclass(frozen=True)
@@ -120,13 +124,13 @@ def count(
     """
     check_decode(pipeline_file, pipeline)
     task = task_of(pipeline, request)
-    if not (task.spans and (task.raw or task.clean)):
+    if not (task.spans and (task.raw or task.clean or task.replays)):
         return Counted()
     journal_topics.ensure(pipeline, [task.scratch])
     job = BoundedJob(pipeline, pipeline_file, flink, environment, dict(request.zones), parallelism, on_note)
 
     def attempt(task: Task) -> Counted:
-        task, ranges = replace(task, mark=uuid4().hex), (*task.raw, *task.clean, *task.witnesses)
+        task, ranges = replace(task, mark=uuid4().hex), (*task.raw, *task.clean, *task.witnesses, *task.replays)
         _check_ids(pipeline, request.cut, ranges)
         _check_offsets(pipeline, ranges)
         before, total = topics.offsets(pipeline.kafka, [task.scratch]), sum(end - begin for *_, begin, end in ranges)
@@ -143,7 +147,7 @@ def count(
     on_note(
         f"the copies of {counted.tally.differing:,} event(s) differ: reading again, to find those that have counted"
     )
-    ranked = _retried(lambda: attempt(_with_witnesses(pipeline, task, request.cut, request.since_ms)), on_note)
+    ranked = _retried(lambda: attempt(_ranking(pipeline, task, request)), on_note)
     return replace(ranked, job_seconds=counted.job_seconds + ranked.job_seconds)
 
 
@@ -155,8 +159,8 @@ def task_of(pipeline: Pipeline, request: Request) -> Task:
     clean = [pipeline.topics.clean] if pipeline.has_ingest else []
 
     def plain(origins: Collection[Origin]) -> tuple[names.Origin, ...]:
-        # The aggregate job knows no pathways.
-        return tuple((one.pathway if pipeline.has_ingest else MAIN_PATHWAY, *one[1:]) for one in origins)
+        # Only a job that deduplicates knows pathways.
+        return tuple((one.pathway if pipeline.deduplicates else MAIN_PATHWAY, *one[1:]) for one in origins)
 
     return Task(
         mark="",
@@ -167,6 +171,7 @@ def task_of(pipeline: Pipeline, request: Request) -> Task:
         void_ids=tuple(request.void_ids),
         void_origins=plain(request.void_origins),
         replayed=plain(request.replayed),
+        replays=_ranges([pipeline.topics.replay] if pipeline.is_inline else [], offsets(request.begins), offsets(ends)),
     )
 
 
@@ -203,6 +208,13 @@ def _retried(attempt: Callable[[], Counted], on_note: Callable[[str], object]) -
         return attempt()
     except JobFailedError as error:
         raise error.saying(f"the recount's job has failed {ATTEMPTS} times: {error.message}") from error
+
+
+def _ranking(pipeline: Pipeline, task: Task, request: Request) -> Task:
+    """The second pass, which knows the copies that have counted."""
+    if pipeline.is_inline:
+        return replace(task, uncounted=offset_sets.encode(request.uncounted()), ranks_copies=True)
+    return _with_witnesses(pipeline, task, request.cut, request.since_ms)
 
 
 def _with_witnesses(pipeline: Pipeline, task: Task, cut: Cut, since_ms: int) -> Task:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount import clock
-from surecount.amend import counting, recount_plan, recount_rejects
+from surecount.amend import counting, recount_copies, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
 from surecount.amend.recount_differences import Comparison, Row, compare
 from surecount.amend.recount_input import Input
@@ -27,9 +27,11 @@ from surecount.errors import SurecountError
 from surecount.explain.taken_in import taken_in
 from surecount.flink.rest import Flink
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.deletions.inputs import raw_ends
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.other_rules import other_rules
+from surecount.history.partitions import between
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
 from surecount.journal.entries import Cut, Origin, Recount, encode, positions
@@ -248,17 +250,22 @@ class _Attempt:
             needed = {at: first for at, first in raw.indexed.items() if first < raw.ends[at]}
             self._commit(entry, adjustments, partial(self._check_again, plan, needed))
         if has_markers:
-            self._wait_for_ingest()
+            self._wait_for_markers()
         return replace(found, id=entry.id, notes=tuple(self._notes))
 
     def _count(
         self, plan: Plan, begins: Offsets, replayed: tuple[Origin, ...], scope: Scope | None
     ) -> counting.Counted:
         self._to.step("counting")
+        uncounted = partial(
+            recount_copies.uncounted, self._pipeline, self._history,
+            between(begins, raw_ends(self._pipeline, plan.cut)), scope.outputs_ms if scope else 0, self._to.progress,
+            self._note,
+        )  # fmt: skip
         request = counting.Request(
             spans=plan.spans, begins=positions(begins.items()), cut=plan.cut, zones=self._zones,
             void_ids=self._journal.void_ids.keys(), void_origins=self._journal.void_origins.keys(), replayed=replayed,
-            since_ms=scope.records_ms if scope else 0,
+            since_ms=scope.records_ms if scope else 0, uncounted=uncounted,
         )  # fmt: skip
         return counting.count(
             self._pipeline, self._file, self._flink, self._environment, request,
@@ -294,16 +301,17 @@ class _Attempt:
         spans = [span._replace(begin=max(span.begin, oldest)) for span in plan.spans if span.end > oldest]
         is_marked = False
         if spans and source.id_fields and self._runs.had_other_rules(pipeline, spans):
-            self._to.step("looking for the events that ingest does not know")
+            self._to.step("looking for the events that deduplication does not know")
             read = since(KafkaLog(pipeline.kafka), read, oldest - source.max_ahead)
             for event_id, time_ms in taken_in(pipeline, self._history, read, spans, self._to.progress):
                 adjustments.mark(event_id, time_ms)
                 is_marked = True
         return is_marked
 
-    def _wait_for_ingest(self) -> None:
+    def _wait_for_markers(self) -> None:
         """Whoever sends the events again after this command must not overtake their markers."""
-        self._to.step("waiting for ingest")
+        job = self._pipeline.reading_job.short_name
+        self._to.step(f"waiting for {job}")
         try:
             read_journal(self._pipeline, since=end_of_journal(self._pipeline))  # the markers are readable then
             take_cut(
@@ -311,7 +319,7 @@ class _Attempt:
                 on_note=self._note,
             )  # fmt: skip
         except SurecountError as error:
-            self._note(f"ingest may pass a copy until it has learned of this recount: {error.message}")
+            self._note(f"{job} may pass a copy until it has learned of this recount: {error.message}")
 
     def _is_asked_for(self, plan: Plan) -> bool:
         """Whether ``close`` or a replay will ask if these windows were recounted."""

@@ -49,7 +49,7 @@ def check_failures(
         return None
     relayed = {pathway.name for pathway in pipeline.pathways if pipeline.is_relayed(pathway)}
     known = {
-        reject.origin  # a record may be rejected again after a replay
+        reject.read_at or reject.origin  # a replay may be rejected again; inline, the recount has read both
         for reject in read(pipeline.kafka, _within(pipeline, committed_ranges(pipeline), scope), on_progress)
         if reject.reason in PASSING and (reject.header("pathway") in relayed or _position(reject, raw))
     }
@@ -67,11 +67,11 @@ def check_failures(
 def replayed_originals(
     pipeline: Pipeline, raw: Ranges, on_progress: OnProgress, scope: Scope | None = None
 ) -> tuple[Origin, ...]:
-    """Without ingest, the rejected records that ``rejects replay`` has sent to their raw topic again.
+    """Without deduplication, the rejected records that ``rejects replay`` has sent to their raw topic again.
 
     Any producer can set the header of such a copy. So it also has to have the key and the value of its original.
     """
-    if pipeline.has_ingest:
+    if pipeline.deduplicates:
         return ()
     ranges = committed_ranges(pipeline)
     may_be_replayed, rejects = _replays(pipeline, ranges), {}

@@ -159,8 +159,10 @@ class Voiding:
                 raise
             what = f"{plan.entry.id} is written, but not settled: {error.message}"
             raise SurecountError(what, f"{error.hint or 'fix that'}; then run {SETTLE}", exit_code=1) from error
-        if plan.entry.ids and not self._runs(self.pipeline.ingest_job.name):
-            self.on_note(f"ingest does not run, and may pass a copy before it learns of the void: later, run {SETTLE}")
+        if plan.entry.ids and not self._runs((job := self.pipeline.reading_job).name):
+            self.on_note(
+                f"{job.short_name} does not run, and may pass a copy before it learns of the void: later, run {SETTLE}"
+            )
         return replace(settled, plans=(*own, *settled.plans), already=plan.targets.already)
 
     def settle(self, wait_s: float = 0.0, *, written: Void | None = None) -> Voided:

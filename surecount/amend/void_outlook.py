@@ -79,7 +79,8 @@ def outlook(pipeline: Pipeline, flink: Flink | None, cut: Cut, journal: Journal)
     """Ask Kafka. What cannot be asked is taken to be kept."""
     deleted_until, kept = -1, {}
     with suppress(SurecountError):
-        settings = KafkaLog(pipeline.kafka).settings([*cut.inputs, *cut.outputs])
+        listed = [pipeline.dropped_topic] if pipeline.is_inline else []
+        settings = KafkaLog(pipeline.kafka).settings([*cut.inputs, *cut.outputs, *listed])
         kept = {name: ms for name, config in settings.items() if (ms := int(config.get("retention.ms", -1))) >= 0}
         if flink is not None and any((lows := first_offsets(pipeline, raw_ends(pipeline, cut))).values()):
             gaps, _ = deleted_input(pipeline, cut, lows, runs_of(pipeline, flink), journal)

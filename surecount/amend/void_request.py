@@ -150,13 +150,13 @@ def _origin(pipeline: Pipeline, text: str) -> Origin:
     if pathways:
         what = f"--origin {text}: the pathways {' and '.join(pathways)} have a topic {topic}"
         raise SurecountError(what, f"put the pathway in front: {pathways[0]}/{text}")
-    if pipeline.has_ingest and topic in (pipeline.topics.clean, pipeline.topics.duplicates, *pipeline.copies):
+    if topic in (pipeline.topics.duplicates, *pipeline.copies, *(pipeline.replayed_topics * pipeline.is_inline)):
         return _of_copy(pipeline, topic, partition, offset)
     raise SurecountError(f"--origin {text}: {pipeline.name} does not read {topic}", "`surecount explain` shows origins")
 
 
 def _of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Origin:
-    """The origin of a clean record, a duplicate or a relay's copy."""
+    """The origin of a clean record, a duplicate, a relay's copy or a replayed record."""
     begin, end = topics.offsets(pipeline.kafka, [topic]).get((topic, partition), (0, 0))
     ranges = {(topic, partition): (offset, offset + 1)} if begin <= offset < end else {}
     for message in KafkaLog(pipeline.kafka).messages(ranges):

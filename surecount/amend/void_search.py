@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 import pyarrow as pa
 
@@ -12,11 +13,12 @@ from surecount.config import Pipeline
 from surecount.engine.ids import of_fields
 from surecount.errors import SurecountError
 from surecount.explain.trail import Found, Traced, Trail
-from surecount.history.log import KafkaLog
+from surecount.history.kept import scan_kept
 from surecount.history.partitions import Partitions, between
 from surecount.journal.entries import Cut, EventId, Origin, offsets
 from surecount.journal.log import Journal
-from surecount.rejects.event_ids import EventIds
+from surecount.rejects.event_ids import EventIds, words
+from surecount.rejects.origins import as_rejected
 
 _NAMED = 5
 
@@ -105,8 +107,8 @@ def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], betwe
 
 
 def _untaken(pipeline: Pipeline, journal: Journal) -> set[Origin]:
-    """The void origins that have never counted. A replay through ingest keeps the origin of a reject."""
-    if not pipeline.has_ingest:
+    """The void origins that have never counted. The replay topic keeps the origin of a reject."""
+    if not pipeline.deduplicates:
         return set()
     return journal.void_origins.keys() - {one.origin for void in journal.voids for one in void.taken}
 
@@ -114,23 +116,28 @@ def _untaken(pipeline: Pipeline, journal: Journal) -> set[Origin]:
 def _slipped_origins(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[Origin]:
     """The void origins that a replay may have sent again since the last void."""
     untaken, replay = _untaken(pipeline, journal), pipeline.topics.replay
-    return sorted(untaken) if untaken and cut.raw.get(replay) != journal.voids[-1].cut.raw.get(replay) else []
+    return sorted(untaken) if untaken and cut.read.get(replay) != journal.voids[-1].cut.read.get(replay) else []
 
 
 def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId]:
-    """The void ids that have a clean record since the last void, which took out all before its cut."""
+    """The void ids that deduplication may have passed since the last void, which took out all before its cut."""
     if not (events := [one for one in journal.void_ids if len(one) == len(pipeline.source.id_fields)]):
         return []
-    clean, last = pipeline.topics.clean, journal.voids[-1].cut
-    since = offsets(last.inputs) if last.topic_ids.get(clean) == cut.topic_ids.get(clean) else {}
-    begins = {at: max(low, since.get(at, 0)) for at, low in Partitions(pipeline.kafka, [clean]).begins().items()}
+    last = journal.voids[-1].cut
+    same = {topic for topic in cut.inputs if last.topic_ids.get(topic) == cut.topic_ids.get(topic)}
+    since = {at: offset for at, offset in offsets(last.inputs).items() if at[0] in same}
+    begins = {at: max(low, since.get(at, 0)) for at, low in Partitions(pipeline.kafka, cut.inputs).begins().items()}
     # The first word of the hash is enough: the trail decides.
-    words = of_fields([pa.array(column, pa.string()) for column in zip(*events, strict=True)])[:, 0].tolist()
-    wanted, seen, reader = {*words}, set[int](), EventIds(pipeline.spec())
-    for runs in KafkaLog(pipeline.kafka).scan(between(begins, offsets(cut.inputs))):
-        ids, _ = reader.of_clean([message for run in runs for message in run.messages])
+    firsts = of_fields([pa.array(column, pa.string()) for column in zip(*events, strict=True)])[:, 0].tolist()
+    wanted, seen, reader = {*firsts}, set[int](), EventIds(pipeline.spec())
+    for runs in scan_kept(pipeline, between(begins, offsets(cut.inputs))):
+        messages = [message for run in runs for message in run.messages]
+        if pipeline.has_ingest:
+            ids, _ = reader.of_clean(messages)
+        else:
+            ids = words([*filter(None, reader.of_raw(messages, partial(as_rejected, pipeline)))])
         seen |= wanted.intersection(ids[:, 0].tolist())
-    return [one for one, word in zip(events, words, strict=True) if word in seen]
+    return [one for one, word in zip(events, firsts, strict=True) if word in seen]
 
 
 def _listed(texts: Sequence[str]) -> str:

@@ -15,6 +15,7 @@ from surecount.config import Kafka
 from surecount.history.cuts.alignment import Weight
 from surecount.history.cuts.closed_until import Output, output_of
 from surecount.history.cuts.progress import Sample
+from surecount.history.kept import scan_kept
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
 from surecount.history.versions import ConfigVersion
@@ -32,6 +33,7 @@ class Weights:
         self, kafka: Kafka, versions: Sequence[ConfigVersion], spans: Sequence[Span], until: int, first: Sample
     ) -> None:
         self._kafka, self._spans, self._until = kafka, spans, until
+        self._pipeline = versions[-1].pipeline.model_copy(update={"kafka": kafka})
         self._plans = Plans(versions)
         self._inputs = Inputs(versions, self._plans)
         self.of_records: Weight = _Running(first.read, lambda ranges: self._weight(self._expected(ranges)))
@@ -49,7 +51,7 @@ class Weights:
         return filter(None, map(output_of, KafkaLog(self._kafka).messages(ranges)))
 
     def _expected(self, ranges: Ranges) -> Iterator[Output]:
-        for runs in KafkaLog(self._kafka).scan(ranges):
+        for runs in scan_kept(self._pipeline, ranges):
             for version, _, _, _, judged in self._inputs.judged(runs):
                 counted = judged.counted
                 for own, plan in self._plans.by_version[version]:

@@ -16,10 +16,23 @@ from rich.text import Text
 from surecount import config
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.schema_formats import shown_documents
-from surecount.cli.console import AsJson, PipelineFile, err, indented, out, print_json, progress, table
+from surecount.cli.console import (
+    AsJson,
+    Directory,
+    FlinkUrl,
+    PipelineFile,
+    err,
+    indented,
+    out,
+    print_json,
+    progress,
+    table,
+)
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.foreign_text import visible
+from surecount.local.stack import DEFAULT_DIRECTORY
+from surecount.ops.clusters import replay_history
 from surecount.rejects import reading
 from surecount.rejects import replay as replaying
 
@@ -149,16 +162,18 @@ def replay(
         typer.Option(help="Skip or send rejects if Kafka has forgotten whether they were replayed."),
     ] = None,
     as_json: AsJson = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
 ) -> None:
     """Send rejects again, each exactly once, after a fix.
 
     If interrupted, run the same command again. A record that is rejected again becomes a new reject.
 
-    With ingest, it reads the whole clean topic, and leaves out the events that already count. It warns if it cannot
-    know them all, as after retention; --dry-run shows that beforehand. It also leaves out void events, and those that a
-    recount has counted.
+    It leaves out the events that already count, by the clean topic or, with inline deduplication, by the raw topics and
+    the run ledger. It warns if it cannot know them all, as after retention; --dry-run shows that beforehand. It also
+    leaves out void events, and those that a recount has counted.
 
-    Three reasons are replayed only if --reason names them. beyond_horizon may be copies of events that the clean topic
+    Three reasons are replayed only if --reason names them. beyond_horizon may be copies of events that Kafka
     no longer has, tombstone has no value to correct, and kafka_timestamp would get the time of the replay as event
     time.
 
@@ -170,10 +185,17 @@ def replay(
         check_decode(pipeline, loaded)
     with progress("rejects", None) as bar:
         what = forgotten.value if forgotten else None
-        summary = replaying.replay(loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar.both)
+        past = replay_history(loaded, directory, flink, _warn)
+        summary = replaying.replay(
+            loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar.both, history=past
+        )
     if as_json:
         print_json(summary.to_dict())
     else:
         out.print(str(summary))
     for warning in summary.warnings:
-        err.print(f"warning: {warning}", style="yellow", soft_wrap=True)
+        _warn(warning)
+
+
+def _warn(warning: str) -> None:
+    err.print(f"warning: {warning}", style="yellow", soft_wrap=True)

@@ -8,11 +8,19 @@ from functools import lru_cache
 
 from surecount.explain.collecting import Topics
 from surecount.explain.records import Account, Event, Position, Seen, Story, Traced, Verdict, origin_text
+from surecount.history import dropped
 from surecount.journal.entries import EventId, Origin, Positions, Recount, Void
 from surecount.journal.log import Journal
 from surecount.kafka.partition import TopicPartition
 
 Outcome = tuple[Account, str]
+
+_UNNAMED: Outcome = "duplicate", "of a record that was not found"
+_FATES: dict[int | None, Outcome] = {
+    dropped.TOO_OLD: ("rejected", "beyond_horizon"),
+    dropped.UNREAD: ("pending", "the aggregate job has not committed it yet"),
+    dropped.UNKNOWN: ("unknown", "the list of dropped records no longer has it"),
+}
 
 
 @dataclass
@@ -31,6 +39,16 @@ class Accounts:
 def _is_before(position: Position, cut: Positions) -> bool:
     topic, partition, offset = position
     return partition < len(ends := cut.get(topic, ())) and offset < ends[partition]
+
+
+def _has_read(entry: Recount, position: Position) -> bool:
+    return _is_before(position, entry.cut.read) and not _is_before(position, entry.begins)
+
+
+def _recounted(entry: Recount, story: Story) -> Seen:
+    """The record that stands for an origin in a recount. A replay may have a valid timestamp, unlike its original."""
+    valid = (seen for seen in story.copies if seen.recounted[entry.number].is_accepted)
+    return next((seen for seen in valid if _has_read(entry, seen.position)), story.first)
 
 
 class Accountant:
@@ -69,7 +87,7 @@ class Accountant:
             if is_wanted and not (events := [*filter(is_wanted, events)]):
                 continue
             event_id = first.verdict.event_id
-            if event_id is not None and any(event.account == "unknown" for event in events):
+            if event_id is not None and any(map(_lacks_original, events)):
                 found.unexplained.add(event_id)
             position = story.inputs[-1].position if story.inputs else self._raw_position(story) or first.position
             time = max((event.time for event in events), default=None)
@@ -96,19 +114,23 @@ class Accountant:
 
     def _by_aggregate_job(self, seen: Seen, story: Story) -> list[Event]:
         verdict = seen.verdict
-        written = story.reject.refusal if story.reject and not self._topics.has_ingest else None
+        written = story.reject.refusal if story.reject and not self._topics.pipeline.deduplicates else None
         if refusal := (written or self._given_up.get(seen.position) or verdict.reason):
             return _booked([*verdict.events, *verdict.near], "rejected", refusal)
         return [*_booked(verdict.events, "counted", source=seen), *_booked(verdict.near, "filtered")]
 
     def _not_clean(self, story: Story) -> Outcome:
-        """Why a valid raw record has no clean record."""
+        """Why a valid raw record has no clean record, or was not counted inline."""
         topic, partition, offset = story.first.position
         event_id = story.first.verdict.event_id
-        if refusal := self._given_up.get(story.first.origin[1:]):
+        if refusal := self._given_up.get(story.first.position if story.copies else story.first.origin[1:]):
             return "rejected", refusal
+        if story.first.fate in _FATES:
+            return _FATES[story.first.fate]
         if event_id is not None and event_id in self._clean:
             return "duplicate", f"of {self._named(self._clean[event_id])}"
+        if story.copies:
+            return _UNNAMED
         if offset >= self._ingested.get((topic, partition), 0):
             return "pending", "ingest has not committed it yet"
         return "unknown", "no clean record of its event was found"
@@ -120,8 +142,7 @@ class Accountant:
             return False
         if self._topics.has_ingest and any(position is None or not _is_before(one, cut.clean) for one in counted):
             return True
-        ends = cut.raw if self._topics.has_ingest else cut.inputs
-        return position is not None and _is_before(position, ends) and not _is_before(position, entry.begins)
+        return any(one and _has_read(entry, one) for one in (position, *(seen.position for seen in story.copies)))
 
     def _void_of(self, origin: Origin, verdict: Verdict) -> Void | None:
         voids = (self._journal.void_origins.get(origin), self._journal.void_ids.get(verdict.event_id or ()))
@@ -131,18 +152,18 @@ class Accountant:
         """Of each event, the copy that a recount counts."""
         best: dict[EventId, tuple[bool, int, Origin]] = {}
         for origin, story in self._stories.items():
-            verdict = story.first.recounted[entry.number]
+            verdict = _recounted(entry, story).recounted[entry.number]
             if verdict.event_id is None or not verdict.is_accepted or not self._is_read(entry, story):
                 continue
             if (void := self._void_of(origin, verdict)) is None or void.number > entry.number:
                 is_clean = any(_is_before(seen.position, entry.cut.inputs) for seen in story.inputs)
-                rank = not is_clean, story.first.timestamp, origin
+                rank = not is_clean, _recounted(entry, story).timestamp, origin
                 best[verdict.event_id] = min(rank, best.get(verdict.event_id, rank))
         return {event_id: rank[2] for event_id, rank in best.items()}
 
     def _left_out(self, entry: Recount, story: Story) -> Outcome | None:
         """Why a recount has not counted a record in the aggregates that want it."""
-        origin, verdict = story.first.origin, story.first.recounted[entry.number]
+        origin, verdict = story.first.origin, _recounted(entry, story).recounted[entry.number]
         if not self._is_read(entry, story):
             return "unknown", f"{entry.id} has not read it"
         if verdict.reason:
@@ -158,7 +179,7 @@ class Accountant:
         def is_covered(event: Event) -> bool:
             return self._recount_of(event.aggregate, event.start) is entry
 
-        is_read, verdict = self._is_read(entry, story), story.first.recounted[entry.number]
+        is_read, verdict = self._is_read(entry, story), _recounted(entry, story).recounted[entry.number]
         kept, earlier, uncounted = list[Event](), list[Event](), list[Event]()
         for event in events:
             if not is_covered(event):
@@ -169,7 +190,7 @@ class Accountant:
                 (uncounted if is_read else kept).append(event)
         if (first := self._chosen[entry.number].get(verdict.event_id or ())) is not None:
             # Ingest has dropped a later copy, since the recount has told it of the event.
-            _booked([one for one in kept if one.account == "unknown"], "duplicate", f"of {self._named(first)}")
+            _booked([*filter(_lacks_original, kept)], "duplicate", f"of {self._named(first)}")
         why_not = self._left_out(entry, story)
         own = [*filter(is_covered, verdict.events)] if is_read else []
         near = [*filter(is_covered, verdict.near)] if is_read else []
@@ -208,6 +229,10 @@ class Accountant:
                 event.book(*_voided(void))
             elif event.counts:
                 event.detail = f"void by {void.id}, but not taken out yet: run `surecount void --settle`"
+
+
+def _lacks_original(event: Event) -> bool:
+    return event.account == "unknown" or (event.account, event.detail) == _UNNAMED
 
 
 def _window(event: Event) -> tuple[object, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from statistics import median_low
 from typing import Any
 
@@ -21,6 +22,8 @@ from surecount.errors import SurecountError
 from surecount.explain import prefilter
 from surecount.explain.judging import Batch, Judge
 from surecount.explain.records import Position, Question, Seen, Story
+from surecount.history.dropped import KEPT, UNKNOWN, UNREAD
+from surecount.history.kept import CommittedFates, read_at, without_markers
 from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.journal.entries import EventId, Origin, Recount
 from surecount.kafka.alignment import Run
@@ -58,6 +61,7 @@ class Topics:
         self.pipeline, self.has_ingest = pipeline, pipeline.has_ingest
         self.inputs, self.rejects = pipeline.aggregated_topics, pipeline.topics.rejects
         self.clean = pipeline.topics.clean if self.has_ingest else None
+        self.replay = pipeline.topics.replay if pipeline.is_inline else None
         ingested = pipeline.ingested_topics
         self.raw = {topic: pathway.name for topic, pathway in ingested.items()}
         self.relays = {topic for topic, pathway in ingested.items() if pipeline.is_relayed(pathway)}
@@ -113,7 +117,7 @@ class Judges:
 
 
 class Collector:
-    """Collects stories. ``given_up`` has the rejects of records that may be valid, by origin."""
+    """Collects stories. ``given_up`` has the rejects of records that may be valid, by where they were read."""
 
     def __init__(
         self, topics: Topics, judges: Judges, recounts: Sequence[Recount], aggregates: Collection[str] | None
@@ -132,6 +136,8 @@ class Collector:
         def take(run: Run) -> None:
             are_rejects = run.topic_partition[0] == self._topics.rejects
             messages = sift(run.messages, needles) if are_rejects else run.messages
+            if run.topic_partition[0] == self._topics.replay:
+                messages = without_markers(messages)
             if choice.origins is not None:
                 messages = [message for message in messages if self._topics.origin_of(message) in choice.origins]
             if are_rejects:
@@ -140,6 +146,20 @@ class Collector:
                 self._take(judge, several, choice)
 
         return take
+
+    def look_up(self, fates: CommittedFates | None) -> bool:
+        """Choose the copies that inline deduplication has counted. Whether its list lacks a valid record."""
+        if fates is None:
+            return False
+        valid = [seen for story in self.stories.values() for seen in story.copies if seen.verdict.is_accepted]
+        undecided = sorted((seen for seen in valid if seen.fate in (None, UNREAD)), key=lambda seen: seen.position)
+        for partition, (*several,) in groupby(undecided, lambda seen: seen.position[:2]):
+            codes = fates.of(partition, [seen.position[2] for seen in several])
+            for seen, code in zip(several, codes.tolist(), strict=True):
+                seen.fate = code
+        for story in self.stories.values():
+            story.inputs = tuple(one for one in story.copies if one.fate == KEPT and one.position not in self.given_up)
+        return any(seen.fate == UNKNOWN and seen.position not in self.given_up for seen in valid)
 
     def not_clean(self, ingested: Mapping[TopicPartition, int]) -> list[int]:
         """The event times of valid records that ingest has read, and of whose event no clean record was found."""
@@ -169,7 +189,7 @@ class Collector:
         for message in run.messages:
             # What the aggregate job rejects behind ingest is found in the clean topic.
             if (origin := self._topics.origin_of(message)).topic != self._topics.clean:
-                position = self._topics.position_of(origin)
+                position = read_at(_text(headers_of(message), "read_at")) or self._topics.position_of(origin)
                 number = judges.first_at.at(position[:2], position[2]) if position else -1
                 parts.setdefault(judges.first[number], []).append(message)
         return parts.items()
@@ -177,13 +197,17 @@ class Collector:
     def _note_given_up(self, rejects: Iterable[Message]) -> None:
         for message in rejects:
             if _text(headers := headers_of(message), "reason") in GIVEN_UP:
-                self.given_up[self._topics.origin_of(message)[1:]] = _refusal(headers)
+                position = read_at(_text(headers, "read_at")) or self._topics.origin_of(message)[1:]
+                self.given_up[position] = _refusal(headers)
 
     def batch(self, messages: Sequence[Message]) -> Batch:
         """Records of one topic, as the job has read them."""
         timestamps = [message.timestamp()[1] for message in messages]
         if messages and messages[0].topic() == self._topics.rejects:
             timestamps = [_number(headers_of(message), "timestamp") or 0 for message in messages]
+        elif messages and messages[0].topic() == self._topics.replay:
+            stated = (_number(headers_of(message), "timestamp") for message in messages)
+            timestamps = [own if ms is None else ms for ms, own in zip(stated, timestamps, strict=True)]
         envelopes = [*map(self._envelope, messages)] if self._reads_envelopes else ()
         return Batch([message.value() for message in messages], timestamps, envelopes)
 
@@ -225,11 +249,19 @@ class Collector:
         story, topic = self.stories.setdefault(seen.origin, Story()), seen.position[0]
         if topic == self._topics.rejects:
             seen.refusal, story.reject = _refusal(headers_of(message)), seen
+            if position := read_at(_text(headers_of(message), "read_at")):
+                self.given_up[position] = seen.refusal
         if topic == self._topics.clean:
             seen.watermark = _number(headers_of(message), "watermark")
         if topic in self._topics.raw:
             story.raw = story.raw or seen
-        if topic in self._topics.inputs and all(other.position != seen.position for other in story.inputs):
+        if topic not in self._topics.inputs or any(
+            one.position == seen.position for one in story.copies or story.inputs
+        ):
+            return
+        if self._topics.pipeline.is_inline:
+            story.copies = (*story.copies, seen)
+        else:
             story.inputs = (*story.inputs, seen)
 
 

@@ -40,11 +40,17 @@ class Lack:
         )
 
 
-def of_records(log: KafkaLog, now: Moment, topics: Collection[str], question: Question) -> Lack:
+def of_records(
+    log: KafkaLog, now: Moment, topics: Collection[str], question: Question, history: History | None = None
+) -> Lack:
     """What Kafka has deleted of some topics, unless the first remaining records are too old for the question."""
     trimmed = {partition: bounds for partition, bounds in now.of(topics).items() if bounds[0]}
     source = now.topics.pipeline.source
     earliest = question.begin - source.max_ahead - source.out_of_orderness
+    # Few records are replayed, so the first that remains tells little.
+    replays = {at: bounds for at, bounds in trimmed.items() if at[0] == now.topics.replay}
+    if deleted_from(now.topics.pipeline, log, replays, now.journal, history).until < earliest:
+        trimmed = {at: bounds for at, bounds in trimmed.items() if at not in replays}
     firsts = {at: max(one.timestamp()[1] for one in sample) for at, sample in log.sample(trimmed).items()}
     lack = Lack()
     for partition, (begin, _) in sorted(trimmed.items()):

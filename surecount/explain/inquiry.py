@@ -84,7 +84,8 @@ class Inquiry:
         self._outputs = Outputs(question, self._plans)
         self._read: Intervals = {}
         self._sought: set[EventId] = set()
-        self._unreadable = 0
+        self._likely: Intervals = {}
+        self._unreadable, self._lacks_fates = 0, False
         self._sources = Search(lambda at: self._reading.probe(self._now, self._collector.clock)(at), self._steps)
         self._results = Search(lambda at: self._reading.probe(self._now, _usual_end)(at), self._steps)
         last = min(question.end, clock.now_ms() + 100 * 365 * DAY_MS) - 1
@@ -141,10 +142,11 @@ class Inquiry:
         names = {*topics.inputs, *topics.raw}
         times = [(begin - source.out_of_orderness, self._end + source.out_of_orderness)]
         wanted = now.whole(names) if everything else self._sources.find(now.of(names), times)
-        if topics.has_ingest:  # copies come later than their events
+        if topics.pipeline.deduplicates:  # copies come later than their events
             raw = now.of(topics.raw)
             more = self._steps.whole // 4 // max(1, len(raw))
             wanted |= {one: [*wanted[one], *((b, e + more) for b, e in self._inner(wanted[one]))] for one in raw}
+        self._likely = wanted
         self._read_records(wanted)
         self._reading.read(now, self._since(earliest, [topics.rejects]), self._take_rejects, self._read)
         if topics.clean is not None:
@@ -221,7 +223,7 @@ class Inquiry:
             if self._question.begin <= taken.event_time < self._end and taken.position[:2] in now.bounds:
                 wanted.setdefault(taken.position[:2], []).append((taken.position[2], taken.position[2] + 1))
         for entry in self._recounts:
-            for partition, end in offsets(entry.cut.raw or entry.cut.inputs).items():
+            for partition, end in offsets(entry.cut.read).items():
                 if partition in now.bounds:
                     wanted.setdefault(partition, []).append((end - leaf, end))
         self._read_records(wanted)
@@ -243,7 +245,10 @@ class Inquiry:
         topics, leaf, raw = self._topics, self._steps.leaf, self._now.of(self._topics.raw)
         far: dict[tuple[TopicPartition, int], tuple[int, int]] = {}  # one offset and Kafka timestamp for each leaf
         for origin, story in self._collector.stories.items():
-            if story.inputs and story.raw is None and topics.position_of(origin) and origin[1:3] in raw:
+            is_far = story.raw is None
+            if story.copies:
+                is_far = not any(begin <= origin.offset < end for begin, end in self._likely.get(origin[1:3], ()))
+            if story.inputs and is_far and topics.position_of(origin) and origin[1:3] in raw:
                 far.setdefault((origin[1:3], origin.offset // leaf), (origin.offset, story.first.timestamp))
         wanted: Intervals = {}
         for (partition, _), (offset, sent_ms) in [*far.items()][:: len(far) // _MAX_HINTS + 1]:
@@ -304,6 +309,7 @@ class Inquiry:
 
     def _compare(self) -> tuple[Accounts, Balance]:
         now, collector, cut = self._now, self._collector, self._reading.cut
+        self._lacks_fates = collector.look_up(now.fates)
         stories, given_up = collector.stories, collector.given_up
         accountant = Accountant(self._topics, now.journal, self._recounts, stories, given_up, now.ingested)
         accounts = accountant.accounts(self._question.has)
@@ -312,7 +318,12 @@ class Inquiry:
 
     def _proof(self, accounts: Accounts, found: Balance) -> Proof:
         log, now, lost = self._reading.log, self._now, self._lost
-        inputs, outputs = of_records(log, now, self._needed(), self._question), lost.lack
+        inputs, outputs = of_records(log, now, self._needed(), self._question, self._history), lost.lack
+        if self._lacks_fates:
+            inputs += Lack([now.gap_in_list()])
+        is_unlisted = self._lacks_fates and any(
+            event.account == "unknown" for record in accounts.records for event in record.events
+        )
         lack, is_replaced = inputs + outputs, lost.are_replaced
         is_unexplained = (found.lacks and not inputs) or (found.exceeds and not outputs)
         notes = [*self._notes, *(f"{where} is no result or correction" for where in self._outputs.malformed[:5])]
@@ -330,7 +341,7 @@ class Inquiry:
         ):
             verdict, why = "differs", "the records do not add up to what was written"
             lack = Lack([Gap(*one, begin) for one, (begin, _) in now.of(self._needed()).items() if begin])
-        elif found.differences or (inputs and (found.open or (outputs and not is_replaced))):
+        elif found.differences or is_unlisted or (inputs and (found.open or (outputs and not is_replaced))):
             verdict, why = "deleted", f"records may be missing: Kafka has deleted {lack}"
         elif found.open and not found.written:
             verdict, why, lack = "open", "the windows are open: nothing is written yet to compare with", Lack()

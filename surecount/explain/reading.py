@@ -12,7 +12,9 @@ from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.explain.collecting import Topics
+from surecount.explain.records import Gap
 from surecount.explain.search import Interval, Intervals, Probe, merged, size, split, turns, within, without
+from surecount.history.kept import CommittedFates
 from surecount.history.log import KafkaLog, Offsets
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
@@ -40,6 +42,12 @@ class Moment:
     bounds: Mapping[TopicPartition, Interval]
     counted: Offsets
     ingested: Offsets
+    fates: CommittedFates | None = None
+
+    def gap_in_list(self) -> Gap:
+        """What is missing of the list of dropped records."""
+        assert self.fates is not None
+        return Gap(self.topics.pipeline.dropped_topic, 0, self.fates.list.bounds[0])
 
     def of(self, topics: Collection[str]) -> dict[TopicPartition, Interval]:
         """The bounds of some topics."""
@@ -63,7 +71,8 @@ class Reading:
     ) -> None:
         self._pipeline, self._journal, self.cut, self._on_progress = pipeline, journal, cut, on_progress
         self._done = self._planned = 0
-        needed = [*pipeline.ingested_topics, *pipeline.aggregated_topics, *pipeline.topics.all]
+        self._written = [*pipeline.topics.all, *([pipeline.dropped_topic] if pipeline.is_inline else [])]
+        needed = [*pipeline.ingested_topics, *pipeline.aggregated_topics, *self._written]
         self.log = log or KafkaLog(pipeline.kafka, needed, self._report)
         self._sifter: Sifter | None = None
 
@@ -82,7 +91,7 @@ class Reading:
         counts = self.log.partitions()
         pipeline = self._pipeline.with_found(counts)
         topics = Topics(pipeline)
-        if missing := [name for name in (*topics.inputs, *pipeline.topics.all) if name not in counts]:
+        if missing := [name for name in (*topics.inputs, *self._written) if name not in counts]:
             raise SurecountError(
                 f"no such topic at {pipeline.kafka.bootstrap_servers}: {', '.join(missing)}",
                 "`surecount submit` creates the topics of a pipeline",
@@ -106,11 +115,13 @@ class Reading:
                 one: (begin, end if one[0] == topics.rejects else max(begin, ends.get(one, 0)))
                 for one, (begin, end) in bounds.items()
             }
-        return Moment(topics, journal, bounds, counted, ingested)
+        fates = CommittedFates(self.log, pipeline, counted) if pipeline.is_inline else None
+        return Moment(topics, journal, bounds, counted, ingested, fates)
 
     def await_commits(self, now: Moment, topics: Collection[str], timeout_s: float) -> bool:
         """Wait for the end of the open transactions in some topics, which hide later records. Whether they ended."""
-        ends, deadline = self.log.ends(now.of(topics)), clock.monotonic() + timeout_s
+        listed = [(self._pipeline.dropped_topic, 0)] if now.fates else []
+        ends, deadline = self.log.ends([*now.of(topics), *listed]), clock.monotonic() + timeout_s
         while any(stable < ends[partition] for partition, (_, stable) in self.log.bounds(ends).items()):
             if clock.monotonic() > deadline:
                 return False

@@ -68,7 +68,7 @@ class Seen:
     """A record in a raw topic, in the clean topic or among the rejects.
 
     ``verdict`` is by the job's configuration, ``recounted`` by that of each recount. A clean record has ingest's
-    ``watermark``, and a reject its ``refusal``: reason and detail.
+    ``watermark``, and a reject its ``refusal``: reason and detail. ``fate`` is what the list of dropped records says.
     """
 
     origin: Origin
@@ -80,25 +80,30 @@ class Seen:
     watermark: int | None = None
     refusal: str | None = None
     schema_header: str | bytes | None = None
+    fate: int | None = None
 
 
 @dataclass(slots=True, eq=False)
 class Story:
-    """What was found of one origin. ``inputs`` are the records that the aggregate job reads."""
+    """What was found of one origin. ``inputs`` are the records that the aggregate job reads.
+
+    With inline deduplication these are the ``copies``, and ``inputs`` only those that it has counted.
+    """
 
     raw: Seen | None = None
     inputs: tuple[Seen, ...] = ()
     reject: Seen | None = None
+    copies: tuple[Seen, ...] = ()
 
     @property
     def first(self) -> Seen:
         """The raw record, or a copy of it."""
-        return self.raw or self.reject or self.inputs[0]
+        return self.raw or self.reject or (self.inputs or self.copies)[0]
 
 
 @dataclass(slots=True)
 class Traced:
-    """A record with its accounts. ``position`` is that of its clean record if it has one, or else of the raw one."""
+    """A record with its accounts. ``position`` is where the aggregate job has counted it, or else the raw one."""
 
     origin: Origin
     position: Position

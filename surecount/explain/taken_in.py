@@ -1,8 +1,9 @@
-"""Find the events that a recount takes in, and that ingest has filtered or rejected by earlier rules."""
+"""Find the events that a recount takes in, and that a job has filtered or rejected by earlier rules."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import compress
 
 import numpy as np
 
@@ -10,10 +11,12 @@ from surecount.config import Pipeline
 from surecount.explain.collecting import Collector, Judges, Topics
 from surecount.explain.engine_judge import EngineJudge
 from surecount.explain.judging import Batch, Judge
+from surecount.history.dropped import Int64s
 from surecount.history.log import KafkaLog
 from surecount.history.versions import Past
 from surecount.journal.entries import EventId, Span
-from surecount.kafka.reader import Ranges
+from surecount.kafka.partition import TopicPartition
+from surecount.kafka.reader import Ranges, offset_of
 
 
 def taken_in(
@@ -27,7 +30,7 @@ def taken_in(
 
     The audit's reader is fast, and chooses the candidates. The jobs' own code decides.
     """
-    versions, spec = history["ingest"].versions, pipeline.spec()
+    versions, spec = history[pipeline.reading_job.short_name].versions, pipeline.spec()
     judges, present, engine = Judges(pipeline, history), Judge(pipeline, spec), EngineJudge(pipeline, spec)
     collector = Collector(Topics(pipeline), judges, (), None)
     ranges = {at: (begin, min(end, versions[-1].begin.get(at, 0))) for at, (begin, end) in raw.items()}
@@ -39,6 +42,24 @@ def taken_in(
                 batch = batch.only(np.flatnonzero(was_refused).tolist())
                 if rows := [row for row, _, _ in _counted(present, batch, spans)]:
                     yield from ((event, time) for _, event, time in _counted(engine, batch.only(rows), spans))
+
+
+def refused_earlier(
+    pipeline: Pipeline, history: Mapping[str, Past], raw: Ranges, on_progress: Callable[[int, int], object]
+) -> Iterator[tuple[TopicPartition, Int64s]]:
+    """Yield the offsets of the records that other rules than the present ones have filtered or rejected."""
+    versions = history[pipeline.reading_job.short_name].versions
+    judges, engines = Judges(pipeline, history), Judges(pipeline, history, EngineJudge)
+    collector = Collector(Topics(pipeline), judges, (), None)
+    if judges.first[-1].spec == pipeline.spec():
+        raw = {at: (begin, min(end, versions[-1].begin.get(at, 0))) for at, (begin, end) in raw.items()}
+    for runs in KafkaLog(pipeline.kafka).scan(raw, on_progress):
+        for number, (at, messages) in (pair for run in runs for pair in judges.first_at.split(run)):
+            refused = messages
+            for judge in (judges.first[number], engines.first[number]):
+                if refused:
+                    refused = [*compress(refused, ~collector.batch(refused).judged(judge.truth).wanted.any(axis=0))]
+            yield at, np.array([*map(offset_of, refused)], np.int64)
 
 
 def _counted(judge: Judge, batch: Batch, spans: Sequence[Span]) -> Iterator[tuple[int, EventId, int]]:

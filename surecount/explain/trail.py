@@ -107,6 +107,7 @@ class Trail:
                 places.setdefault(origin[1:3], []).append((origin.offset, origin.offset + 1))
         rejects = now.whole([topics.rejects])
         scope = now.whole({*topics.inputs, *topics.raw})
+        replays = now.whole([topics.replay or ""])  # in no order of time
         if (first_ms := between[0] if between else since_ms) is not None:
             later = Scope.of(first_ms, FOREVER, [topics.pipeline]).ranges(
                 topics.pipeline, reading.log, {**sources, **now.of([topics.rejects])}
@@ -118,17 +119,17 @@ class Trail:
         elif between is not None:
             slack = topics.pipeline.watermark_patience
             search = Search(reading.probe(now, collector.clock), self._steps)
-            scope = search.find(sources, [(between[0] - slack, between[1] + slack)])
+            scope = search.find(sources, [(between[0] - slack, between[1] + slack)]) | replays
             spread = 2 * topics.pipeline.performance.batch_records  # ingest reorders the records of a batch
             scope |= {one: [(b - spread, e + spread) for b, e in scope[one]] for one in now.of([topics.clean or ""])}
         with rare_garbage_collection():
             reading.read(now, places, collector.taker(Choice()))
-            if origins and topics.has_ingest:
+            if origins and topics.pipeline.deduplicates:
                 has_ids = bool(topics.pipeline.source.id_fields)
                 found = {origin for origin, story in collector.stories.items() if story.first.verdict.event_id}
                 lost = {one for one in origins - found if one.topic not in topics.pipeline.copies}
                 if sought := (lost if has_ids else {*lost, *collector.stories}):
-                    copies = now.whole(topics.pipeline.copies)
+                    copies = now.whole(topics.pipeline.copies) | replays
                     reading.read(now, copies | rejects, collector.taker(Choice(origins=sought)))
             elif origins:
                 reading.read(now, rejects, collector.taker(Choice(origins=origins)))
@@ -137,13 +138,14 @@ class Trail:
                 take = collector.taker(choice := Choice(ids=wanted))
                 reading.read(now, scope, take, needles=collector.needles(choice))
                 reading.read(now, rejects, take)
+        of_list = [now.gap_in_list()] if collector.look_up(now.fates) else []
         accountant = Accountant(topics, now.journal, recounts, collector.stories, collector.given_up, now.ingested)
         records = sorted(accountant.accounts().records, key=lambda record: record.origin)
         for event in (event for record in records for event in record.events):
             if event.account == "counted" and event.end > (self._cut.closed_until if self._cut else NEVER) > NEVER:
                 event.book("open", event.detail)
         firsts = {one: min(ranges)[0] for one, ranges in places.items()}
-        if wanted or (origins and topics.has_ingest):
+        if wanted or (origins and topics.pipeline.deduplicates):
             firsts = dict.fromkeys(scope, 0) | (offsets(since) if since else {})
         gaps = [Gap(*one, begin) for one, (begin, _) in sorted(sources.items()) if firsts.get(one, begin) < begin]
-        return Found(records, gaps)
+        return Found(records, gaps + of_list)

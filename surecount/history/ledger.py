@@ -49,7 +49,9 @@ def past(pipeline: Pipeline, job: Job, runs: Sequence[Run]) -> Past:
     last = runs[-1]
     if last.moved is not None:  # recovered from a backup: the copied topics have other ids
         return Past(found, moments(runs), unread=lost_at_start(pipeline, runs))
-    return Past(found, moments(runs), last.topic_ids, last.output_ids, lost_at_start(pipeline, runs), last.has_finished)
+    running = last.pipeline().topics.running  # it is outside the books
+    output_ids = {topic: was for topic, was in last.output_ids.items() if topic != running}
+    return Past(found, moments(runs), last.topic_ids, output_ids, lost_at_start(pipeline, runs), last.has_finished)
 
 
 def lost_at_start(pipeline: Pipeline, runs: Sequence[Run]) -> list[LostAtStart]:
@@ -84,7 +86,7 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
     for run in runs:
         pipeline = run.pipeline()
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
-        remember = pipeline.source.remember if job.kind == "ingest" else None
+        remember = pipeline.source.remember if job.kind == pipeline.reading_job.kind else None
         rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}

@@ -65,10 +65,9 @@ class Runs:
     def had_other_rules(self, pipeline: Pipeline, spans: Sequence[Span]) -> bool:
         """Whether a run that counted differently from ``pipeline`` may have read records of these windows."""
         since = min(span.begin for span in spans)
-        reading = pipeline.ingest_job if pipeline.has_ingest else pipeline.aggregate_job
         return any(
             since <= _newest(run, later) and any(differences(pipeline, job, run))
-            for job, runs in ((reading, self.reading), (pipeline.aggregate_job, self.aggregate))
+            for job, runs in ((pipeline.reading_job, self.reading), (pipeline.aggregate_job, self.aggregate))
             for run, later in zip_longest(runs, runs[1:])
         )
 
@@ -80,7 +79,7 @@ class Runs:
                 # A recovery from a backup has copied the topics.
                 if run.recovery_number == last.recovery_number and last.moved is None:
                     for topic, was in sorted({**run.topic_ids, **run.output_ids}.items()):
-                        if ids.get(topic, was) != was and topic != pipeline.topics.duplicates:
+                        if ids.get(topic, was) != was and topic not in _outside_the_books(pipeline):
                             why = f"{topic} was deleted and created again, so the records that it had are gone"
                             yield Gap(_newest(run, later), why)
         for run, later in zip_longest(self.reading, self.reading[1:]):
@@ -143,7 +142,11 @@ def differences(pipeline: Pipeline, job: Job, run: Run) -> Iterator[str]:
 def _topics(pipeline: Pipeline, job: Job) -> object:
     own = pipeline.ingest_job if job.kind == "ingest" else pipeline.aggregate_job
     listed = {topic for topic in own.inputs if not matches(own.pattern, topic)}
-    return listed, own.pattern, {*own.outputs} - {pipeline.topics.duplicates}
+    return listed, own.pattern, {*own.outputs} - _outside_the_books(pipeline)
+
+
+def _outside_the_books(pipeline: Pipeline) -> set[str | None]:
+    return {pipeline.topics.duplicates, pipeline.topics.running}
 
 
 def _changed_files(job: Job, files: Mapping[str, Path], archive: bytes) -> Iterator[str]:

@@ -36,7 +36,7 @@ class Scope:
         An event is at most ``max_ahead`` after its Kafka timestamp, and a copy with another time within ``horizon``.
         """
         ahead = max(one.source.max_ahead for one in pipelines)
-        horizon = max(one.source.horizon if one.has_ingest else 0 for one in pipelines)
+        horizon = max(one.source.horizon if one.deduplicates else 0 for one in pipelines)
         return cls(begin, end, begin - ahead - horizon)
 
     @property

@@ -77,6 +77,11 @@ class Cut:
     clean: Positions = field(default_factory=dict)
     topic_ids: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def read(self) -> Positions:
+        """The input of the job that reads the raw topics. If it deduplicates, that includes the replay topic."""
+        return self.raw or self.inputs
+
 
 @dataclass(frozen=True)
 class Digest:
@@ -115,7 +120,7 @@ class Recount(_Entry):
 
     - ``spans``: the windows that it has counted. ``left_open``: those of the range that were still open.
     - ``begins``: where it began to read the raw topics. It read them up to the cut.
-    - ``replayed``: without ingest, the rejected records that it left out, since a replay had sent them again.
+    - ``replayed``: without deduplication, the rejected records that it left out, since a replay had sent them again.
     - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
     - ``adjustments``: all that it wrote. ``counts``: the sum of their counts, by aggregate.
     """

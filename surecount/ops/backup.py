@@ -170,7 +170,7 @@ class BackupRun:
             self.on_step("reading the offsets of topics and groups")
             at_ms = now_ms()
             journal, ends = self._journal_and_ends()
-            known = topics.offsets(self.pipeline.kafka, self._existing_topics())
+            known = topics.offsets(self.pipeline.kafka, self._in_the_books(self._existing_topics()))
             others = filter(self._is_foreign, groups)
             committed = {group: consumer_groups.committed(self.pipeline.kafka, group, known) for group in others}
             sendings = self._send_positions(groups)
@@ -199,7 +199,7 @@ class BackupRun:
         """The journal, and end offsets before which are the adjustments of its entries and of no others."""
         journal = read_decided(self.pipeline)
         while True:
-            ends = {job: self._end_offsets(job.outputs) for job in self.pipeline.jobs}
+            ends = {job: self._end_offsets(self._in_the_books(job.outputs)) for job in self.pipeline.jobs}
             if (again := read_decided(self.pipeline)) == journal:
                 return journal, ends
             journal = again
@@ -268,6 +268,10 @@ class BackupRun:
         ledgers = Folders.of(self.flink).savepoints.folder(LEDGER)
         for job in self.pipeline.jobs:
             ledgers.folder(job.name).copy(self.target.folder(SAVEPOINTS).folder(LEDGER).folder(job.name), private=True)
+
+    def _in_the_books(self, names: Iterable[str]) -> list[str]:
+        """Running totals are compacted, so their offsets cannot be found again. The job replaces them."""
+        return [name for name in names if name != self.pipeline.topics.running]
 
     def _end_offsets(self, names: Sequence[str]) -> dict[TopicPartition, int]:
         return {

@@ -28,6 +28,15 @@ def find_cluster(directory: Path, flink: str | None) -> tuple[Flink, dict[str, s
     return Flink(stack.flink_url), stack.flink_env()
 
 
+def replay_history(pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object]) -> History:
+    """Read the run ledger if a replay needs it: with inline deduplication. If that fails, say so."""
+    try:
+        return history(pipeline, Flink(flink_url(directory, flink))) if pipeline.is_inline else {}
+    except SurecountError as error:
+        on_note(f"the run ledger cannot be read, so copies are judged by the present rules: {error.message}")
+        return {}
+
+
 def cluster_and_history(
     pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object]
 ) -> tuple[Flink | None, History]:

@@ -53,7 +53,8 @@ def moved(pipeline: Pipeline, kept: Journal, places: Mapping[Fingerprint, Transl
     """Refuse a journal whose offsets have moved. ``places`` are the jobs' offsets, each with its translation."""
     names = {one.topic for one, now in places.items() if one.offset and (now is None or one.offset not in now.at)}
     # No number depends on offsets of these topics.
-    names -= {pipeline.topics.rejects, pipeline.topics.replay, pipeline.topics.duplicates}
+    names -= {pipeline.topics.rejects, pipeline.topics.duplicates}
+    names -= {pipeline.dropped_topic if pipeline.is_inline else pipeline.topics.replay}
     if not kept.entries or not names:
         return
     effects = ["the audit cannot prove these entries"]

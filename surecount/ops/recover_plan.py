@@ -55,6 +55,8 @@ def plan(pipeline: Pipeline, backup: Backup, there: Mapping[str, Topic], transla
             _plan_output(
                 made, fingerprint, translations.writes[name].get(fingerprint), read_by_us=fingerprint.topic in read
             )
+    if pipeline.is_inline:
+        _plan_list(made, pipeline.dropped_topic, backup.jobs["aggregate"].reads, translations.writes["aggregate"])
     for group, fingerprints in backup.groups.items():
         known = {
             fingerprint: translations.groups[group][fingerprint].at
@@ -121,6 +123,21 @@ def _moved_ids(reads: Collection[Fingerprint], moved: Mapping[TopicPartition, in
                 "restore the topic with its offsets",
             )
             return
+
+
+def _plan_list(
+    made: Plan, topic: str, reads: Collection[Fingerprint], writes: Mapping[Fingerprint, Translation]
+) -> None:
+    """Refuse a list of dropped records whose offsets would name other records."""
+    moved = sorted({one.topic for one in reads if made.moved["aggregate"].get(one.topic_partition) != one.offset})
+    own = [(one, found) for one, found in writes.items() if one.topic == topic]
+    loss = "the audit, `explain` and `void` cannot tell which records from before the backup have counted"
+    if not any(found.records or found.after or (one.before and found.at) for one, found in own):
+        made.notes += [f"{topic} is empty: {loss}"] if any(one.before for one in reads) else []
+    elif moved:
+        why = f"{topic} lists offsets of {', '.join(moved)}, which have moved"
+        hint = f"restore the topics with their offsets; or delete the topic {topic}, after which {loss}"
+        made.refusals.append(Refusal("copy_differs", why, hint))
 
 
 def _plan_output(made: Plan, fingerprint: Fingerprint, found: Translation | None, *, read_by_us: bool) -> None:

@@ -85,7 +85,7 @@ class Amended:
         windows = EventWindows(pipeline)  # first: it says so if a function cannot be imported
         ids = EventIds(pipeline.spec())
         if journal.recounts:
-            held = _held(pipeline, {topic for one in journal.recounts for topic in one.cut.raw or one.cut.inputs})
+            held = _held(pipeline, {topic for one in journal.recounts for topic in one.cut.read})
             self._recounts = [Recounted(pipeline, journal, recount, held) for recount in journal.recounts]
         voids = {of_texts(texts): void.id for texts, void in journal.void_ids.items()}
         since_ms = FOREVER

@@ -3,6 +3,7 @@
 Ingest takes a replayed record of any age, also if it has forgotten the ids of that time. So the replay itself looks for
 each event in the clean topic, among the records of earlier replays, and among the other rejects. It does so with
 ``source.remember``, too: a reject's ids may have been forgotten before that was set, or its event time may differ.
+With inline deduplication, the counted records of the job's input take the place of the clean topic.
 
 The ids of the rejects are in a temporary SQLite database on disk. The topics are read once, from the horizon
 before the oldest event on, and only compared with it.
@@ -11,29 +12,41 @@ before the oldest event on, and only compared with it.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 
 import numpy as np
+from confluent_kafka import Message
 
 from surecount.config import Pipeline
 from surecount.engine import failures, reasons, times
 from surecount.engine.id_log import Ids
 from surecount.engine.spec import FOREVER
 from surecount.errors import SurecountError
+from surecount.history.deletions.outputs import deleted_from
 from surecount.history.deletions.retention import trimmed
 from surecount.history.log import KafkaLog
 from surecount.history.partitions import Partitions
 from surecount.history.scope import moved, since
-from surecount.kafka.reader import Ranges, partition_of
+from surecount.history.versions import History
+from surecount.journal.log import Journal
+from surecount.kafka import topics
+from surecount.kafka.alignment import Run
+from surecount.kafka.partition import TopicPartition
+from surecount.kafka.patterns import reads
+from surecount.kafka.reader import Ranges, offset_of, partition_of
+from surecount.rejects.counted_copies import CountedCopies
 from surecount.rejects.event_ids import EventIds, words
+from surecount.rejects.origins import as_rejected
 from surecount.rejects.reading import OnProgress, Reject, committed_ranges, read, read_messages
 from surecount.waiting import WaitTimeoutError
 
 IN_CLEAN = "the clean topic already has its event"
+COUNTED = "the job has already counted its event"
 IN_REPLAY = "an earlier replay has sent its event"
 REPEATED = "another reject is sent for its event"
-EXPLANATIONS = (IN_CLEAN, IN_REPLAY, REPEATED)
+EXPLANATIONS = (IN_CLEAN, IN_REPLAY, REPEATED, COUNTED)
 """Why a reject is a duplicate."""
 
 _PART_RECORDS = 2_000
@@ -41,11 +54,15 @@ _PART_BYTES = 8 << 20
 _MARKS = 1 << 25
 _COMMIT_S, _LONGEST_WAIT_S = 5.0, 120.0
 
+_IS_COPY = """
+SELECT 1 FROM chosen WHERE id = ? AND NOT EXISTS (SELECT 1 FROM rejected WHERE (topic, part, position) = (?, ?, ?))
+"""
 _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE chosen (part, position, id, is_accepted, written_ms, PRIMARY KEY (part, position)) WITHOUT ROWID;
 CREATE INDEX by_id ON chosen (id, is_accepted, written_ms);
 CREATE TABLE found (id PRIMARY KEY, why) WITHOUT ROWID;
+CREATE TABLE rejected (topic, part, position, PRIMARY KEY (topic, part, position)) WITHOUT ROWID;
 CREATE TABLE rejected_again (reject PRIMARY KEY) WITHOUT ROWID;
 """
 
@@ -53,8 +70,9 @@ CREATE TABLE rejected_again (reject PRIMARY KEY) WITHOUT ROWID;
 class Duplicates:
     """The duplicates among the rejects that a replay sends to ingest. ``gaps`` says what could not be checked."""
 
-    def __init__(self, pipeline: Pipeline, database: sqlite3.Connection) -> None:
-        self._pipeline = pipeline
+    def __init__(self, pipeline: Pipeline, database: sqlite3.Connection, history: History | None = None) -> None:
+        self._pipeline, self._history = pipeline, history or {}
+        self._wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S)
         self._database = database
         # Set for a hash of each chosen id, so that most other ids need no query.
         self._marks = np.zeros(_MARKS, bool)
@@ -72,7 +90,7 @@ class Duplicates:
             self.gaps.append(f"no event id was read, since source.decode cannot be imported here ({cause})")
             return
         if self._add_chosen(ids, filter(is_chosen, self._noted(rejects))):
-            self._search_clean(ids, on_progress)
+            (self._search_input if self._pipeline.is_inline else self._search_clean)(ids, on_progress)
             self._search_replayed(ids, on_progress)
 
     def explain(self, reject: Reject) -> str | None:
@@ -91,12 +109,14 @@ class Duplicates:
 
     def _noted(self, rejects: Iterable[Reject]) -> Iterator[Reject]:
         """Pass rejects on, and note which earlier replays have ended as rejects again."""
-        ingest = self._pipeline.ingest_job.name
+        job = self._pipeline.reading_job.name
         for reject in rejects:
             if self._oldest_ms is None or reject.written_ms < self._oldest_ms:
                 self._oldest_ms = reject.written_ms
-            if (replayed := reject.header("replayed")) and reject.header("job") == ingest:
+            if (replayed := reject.header("replayed")) and reject.header("job") == job:
                 self._database.execute("INSERT OR IGNORE INTO rejected_again VALUES (?)", (replayed,))
+            if position := reject.read_at:
+                self._database.execute("INSERT OR IGNORE INTO rejected VALUES (?, ?, ?)", position)
             yield reject
 
     def _add_chosen(self, ids: EventIds, rejects: Iterable[Reject]) -> bool:
@@ -118,30 +138,65 @@ class Duplicates:
 
     def _search_clean(self, ids: EventIds, on_progress: OnProgress) -> None:
         topic, kept, unread = self._pipeline.topics.clean, self._settled_ranges(), 0
-        ranges = since(KafkaLog(self._pipeline.kafka), kept, self._since_ms)
-        cut = {partition for _, partition in trimmed(kept) - moved(kept, ranges)}
-        first_ms: dict[int, int] = {}
-        for messages in read_messages(self._pipeline.kafka, ranges, on_progress):
-            first_ms.setdefault(partition_of(messages[0]), messages[0].timestamp()[1])
+        for messages in self._read(topic, kept, on_progress):
             found, without = ids.of_clean(messages)
             self._note_found(found, IN_CLEAN)
             unread += without
+        if unread:
+            self.gaps.append(f"this pipeline file finds no event id in {unread:,} of the records of {topic}")
+
+    def _search_input(self, ids: EventIds, on_progress: OnProgress) -> None:
+        pipeline = self._pipeline
+        with closing(KafkaLog(pipeline.kafka)) as log:
+            inputs = log.bounds(topics.offsets(*reads(pipeline.aggregate_job)))
+            counted = CountedCopies(pipeline, self._history, log, inputs, self._wait_s)
+            for topic in sorted({topic for topic, _ in inputs}):
+                for messages in self._read(topic, {at: inputs[at] for at in inputs if at[0] == topic}, on_progress):
+                    at, events = (
+                        (topic, partition_of(messages[0])),
+                        ids.of_raw(messages, partial(as_rejected, pipeline)),
+                    )
+                    if copies := self._unrejected_copies(at, messages, events):
+                        run = Run(at, [message for message in messages if offset_of(message) in copies])
+                        self._note_found(words([copies[offset] for offset in counted.among(run)]), COUNTED)
+        self.gaps += sorted(counted.gaps)
+
+    def _unrejected_copies(
+        self, at: TopicPartition, messages: Sequence[Message], events: Sequence[bytes | None]
+    ) -> dict[int, bytes]:
+        """The records that have the id of a chosen reject, and no reject of their own: their ids by offset."""
+        rows = np.flatnonzero(self._marks[words([event or bytes(16) for event in events])[:, 0] % _MARKS])
+        marked = ((offset_of(messages[row]), events[row]) for row in rows)
+        ask = self._database.execute
+        return {offset: event for offset, event in marked if event and ask(_IS_COPY, (event, *at, offset)).fetchone()}
+
+    def _read(self, topic: str, kept: Ranges, on_progress: OnProgress) -> Iterator[Sequence[Message]]:
+        """Yield the records of a topic that may be copies, and note if Kafka has deleted some."""
+        pipeline = self._pipeline
+        with closing(KafkaLog(pipeline.kafka)) as log:
+            ranges = since(log, kept, self._since_ms)
+            cut = {partition for _, partition in trimmed(kept) - moved(kept, ranges)}
+            is_sparse = topic == pipeline.topics.replay  # its first record tells little
+            if is_sparse and deleted_from(pipeline, log, kept, Journal(), self._history).until < self._since_ms:
+                cut.clear()
+        first_ms: dict[int, int] = {}
+        for messages in read_messages(pipeline.kafka, ranges, on_progress):
+            first_ms.setdefault(partition_of(messages[0]), messages[0].timestamp()[1])
+            yield messages
         if cut:
             since_ms = max(first_ms.get(partition, 0) for partition in cut)
             is_known = cut <= first_ms.keys() and times.is_time(since_ms)
             which = f"its records before about {times.to_rfc3339(since_ms)}" if is_known else "its older records"
-            remembered = "; ingest still drops a copy with the same event time, if source.remember has kept its id"
+            job = pipeline.reading_job.short_name
+            remembered = f"; {job} still drops a copy with the same event time, if source.remember has kept its id"
             self.gaps.append(f"{topic} no longer has {which}{remembered if self._pipeline.source.remember else ''}")
-        if unread:
-            self.gaps.append(f"this pipeline file finds no event id in {unread:,} of the records of {topic}")
 
     def _settled_ranges(self) -> Ranges:
         """Return the committed ranges of the clean topic, once ingest has committed what it has written so far."""
         pipeline, topic = self._pipeline, self._pipeline.topics.clean
         clean = Partitions(pipeline.kafka, [topic])
         try:
-            wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S)
-            clean.await_stable(clean.ends(), wait_s, f"a commit in {topic}")
+            clean.await_stable(clean.ends(), self._wait_s, f"a commit in {topic}")
         except WaitTimeoutError:
             self.gaps.append(f"an open transaction hides the newest records of {topic}")
         return committed_ranges(pipeline, topic)
@@ -168,10 +223,10 @@ class Duplicates:
 
 
 @contextmanager
-def open_duplicates(pipeline: Pipeline) -> Iterator[Duplicates]:
+def open_duplicates(pipeline: Pipeline, history: History | None = None) -> Iterator[Duplicates]:
     """Give a search with a temporary database; raise SurecountError if that fails, as on a full disk."""
     with temporary_database() as database:
-        yield Duplicates(pipeline, database)
+        yield Duplicates(pipeline, database, history)
 
 
 @contextmanager

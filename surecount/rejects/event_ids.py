@@ -24,6 +24,7 @@ from surecount.errors import Retry, SurecountError
 from surecount.rejects.reading import Reject
 
 _JSON_TYPES = {"string": str, "int": int}
+_FEW = 16
 _INT64 = range(-(1 << 63), 1 << 63)
 
 
@@ -85,7 +86,14 @@ class EventIds:
         """Return the id of each raw record, or None. A record that ingest would reject may have one."""
         if self._fields and self._is_json and (columns := _plain_columns(messages, self._fields)) is not None:
             return [*_split(of_fields(columns))]
-        return self.of([*map(as_record, messages)])
+        if not (self._fields and self._is_json) or len(messages) <= _FEW:
+            return self.of([*map(as_record, messages)]) if messages else []
+        # A bad record sends only its neighbours to the decoder.
+        parts = [messages[at : at + _FEW] for at in range(0, len(messages), _FEW)]
+        plain = [(part, _plain_columns(part, self._fields)) for part in parts]
+        of_plain = iter(self.of_raw([one for part, found in plain if found for one in part], as_record))
+        of_others = iter(self.of([as_record(one) for part, found in plain if not found for one in part]))
+        return [next(of_plain if found else of_others) for part, found in plain for _ in part]
 
     def _decoded(self, decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
         ids: list[bytes | None] = [None] * len(records)

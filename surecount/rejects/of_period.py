@@ -96,11 +96,12 @@ def outstanding(
 
 def lost_rejects(pipeline: Pipeline, journal: Journal, history: History, begin: int) -> str | None:
     """Say if Kafka may have deleted rejects of events from ``begin`` on that were too old."""
-    if not pipeline.has_ingest:
+    if not pipeline.deduplicates:
         return None
     with closing(KafkaLog(pipeline.kafka)) as log:
         deleted = deleted_from(pipeline, log, committed_ranges(pipeline), journal, history)
-    sources = [pipeline.source, *(one.pipeline.source for one in history.get("ingest", NO_PAST).versions)]
+    versions = history.get(pipeline.reading_job.short_name, NO_PAST).versions
+    sources = [pipeline.source, *(one.pipeline.source for one in versions)]
     if deleted.until <= begin + min(source.remember or source.horizon for source in sources):
         return None
     until = to_rfc3339(deleted.until // 1000 * 1000)
@@ -149,7 +150,7 @@ class _Recounts:
             return False
         pathway, topic, partition, offset = reject.stated_origin
         if (relay := self._relays.get(pathway)) is None:
-            return offset < offsets(recount.cut.raw).get((topic, partition), 0)
+            return offset < offsets(recount.cut.read).get((topic, partition), 0)
         if (recount.id, relay) not in self._unread:
             self._unread[recount.id, relay] = self._first_unread(recount, relay)
         unread = self._unread[recount.id, relay]
@@ -158,7 +159,7 @@ class _Recounts:
     def _first_unread(self, recount: Recount, relay: str) -> dict[TopicPartition, int] | None:
         """The lowest raw offsets among the copies after a recount's cut. None if Kafka has deleted some of these."""
         cut, kept, firsts = (
-            offsets(recount.cut.raw),
+            offsets(recount.cut.read),
             committed_ranges(self._pipeline, relay),
             dict[TopicPartition, int](),
         )
@@ -176,7 +177,7 @@ class _Replays:
 
     def __init__(self, pipeline: Pipeline, partitions: Sequence[TopicPartition]) -> None:
         self._pipeline, self._evidence = pipeline, Evidence(pipeline, clock.now_ms(), "send")
-        self._may_ask = pipeline.has_ingest
+        self._may_ask = pipeline.deduplicates
 
         @cache
         def committed(reason: str) -> dict[TopicPartition, int]:

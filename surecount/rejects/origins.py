@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sqlite3
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from hashlib import sha256
 
 from confluent_kafka import Message
@@ -24,7 +25,7 @@ CREATE TABLE clean (part, position, pathway, topic, raw_part, raw_position, PRIM
 class Origins:
     """The places at which a reject's record has been.
 
-    A reject of ingest states its origin. One of the aggregate job states where that job read it: in the clean topic, or
+    A reject of the job that deduplicates states its origin. Any other states where it was read: in the clean topic, or
     in a raw topic, to which a replay may have sent it.
     """
 
@@ -36,10 +37,10 @@ class Origins:
         """Pass all rejects on. Call :meth:`read_clean` afterwards."""
         for reject in rejects:
             _, topic, partition, offset = reject.stated_origin
-            if not self._pipeline.has_ingest:
+            if not self._pipeline.deduplicates:
                 row = (reject.position, _digest(reject), topic, partition, offset)
                 self._database.execute("INSERT OR IGNORE INTO rejected VALUES (?, ?, ?, ?, ?)", row)
-            elif topic == self._pipeline.topics.clean:
+            elif self._pipeline.has_ingest and topic == self._pipeline.topics.clean:
                 self._database.execute("INSERT OR IGNORE INTO clean VALUES (?, ?, '', '', 0, 0)", (partition, offset))
             yield reject
 
@@ -66,7 +67,7 @@ class Origins:
     def of(self, reject: Reject) -> list[Origin]:
         """The origin that a reject states, then the earlier ones that are still known."""
         found = [reject.stated_origin]
-        if not self._pipeline.has_ingest:
+        if not self._pipeline.deduplicates:
             # Any producer can set this header, so the earlier reject has to be the same record.
             query = "SELECT topic, part, position FROM rejected WHERE reject = ? AND digest = ?"
             for name, position in reversed(reject.own_headers):
@@ -97,8 +98,10 @@ def with_origin(record: Reject, origin: Origin) -> Reject:
 
 
 def as_rejected(pipeline: Pipeline, message: Message) -> Reject:
-    """A record of a raw topic or of a relay's topic, with the headers that it would have as a reject."""
+    """A record of a raw topic, a relay's topic or the replay topic, with the headers that it would have as a reject."""
     record, topic = Reject.of(message), message.topic() or ""
+    if pipeline.is_inline and topic == pipeline.topics.replay:  # a stated timestamp comes first
+        return replace(record, headers=(*record.headers, (TIMESTAMP_HEADER, b"%d" % record.written_ms)))
     pathway = pipeline.ingested_topics.get(topic, pipeline.pathways[0])
     origin, headers = Origin(pathway.name, topic, record.partition, record.offset), []
     for name, value in record.headers:

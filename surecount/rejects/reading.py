@@ -16,6 +16,7 @@ from surecount.engine import reasons, times
 from surecount.engine.headers import PREFIX, as_sent
 from surecount.engine.spec import MAIN_PATHWAY, MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
+from surecount.history.kept import read_at
 from surecount.history.log import KafkaLog
 from surecount.history.log import OnProgress as OnProgress
 from surecount.journal.entries import Origin
@@ -90,6 +91,11 @@ class Reject:
         """The origin that its headers state."""
         pathway, topic = self.header("pathway") or MAIN_PATHWAY, self.header("topic")
         return Origin(pathway, topic, self.number("partition") or 0, self.number("offset") or 0)
+
+    @property
+    def read_at(self) -> tuple[str, int, int] | None:
+        """Where a job with inline deduplication has read the record."""
+        return read_at(self.header("read_at"))
 
     @property
     def is_marker(self) -> bool:

@@ -35,7 +35,7 @@ class Recounted:
         self._windows = EventWindows(pipeline_of(recount.config, recount.zones, pipeline, recount.id))
         self._left_out = {*recount.replayed, *journal.before(recount.number).void_origins}
         cut, begins = recount.cut, offsets(recount.begins)
-        self._read = {at: (begins.get(at, 0), end) for at, end in offsets(cut.raw or cut.inputs).items()}
+        self._read = {at: (begins.get(at, 0), end) for at, end in offsets(cut.read).items()}
         self._clean = offsets(cut.inputs) if cut.raw else {}
         self._others = {name for name, was in cut.topic_ids.items() if held.ids.get(name, was) != was}
         self.searched: dict[TopicPartition, tuple[int, int]] = {}
@@ -48,7 +48,7 @@ class Recounted:
                 self.gap = f"{at[0]} is another topic than the one that {recount.id} has read"
             elif begin < end and at[0] in topics:
                 self.searched[at] = (max(begin, low), min(end, high))
-                if low > begin or high < end:
+                if (low > begin or high < end) and not (pipeline.is_inline and at[0] == pipeline.topics.replay):
                     self.gap = f"Kafka has deleted records of {at[0]} that {recount.id} has read"
 
     def has_searched(self, at: TopicPartition, offset: int) -> bool:

@@ -21,6 +21,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.errors import SurecountError
+from surecount.history.versions import History
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided, read_journal
 from surecount.kafka import clients, topics
@@ -104,10 +105,12 @@ def replay(
     dry_run: bool = False,
     forgotten: str | None = None,
     on_progress: OnProgress = no_progress,
+    history: History | None = None,
 ) -> Summary:
     """Replay the rejects that are in the topic now; each is sent once, also after an interruption.
 
     With ingest, this reads the clean topic from the oldest of their events on, and leaves out the events that it has.
+    With inline deduplication it reads the raw topics, and ``history`` tells by which rules their records have counted.
     It also leaves out void events, and those that a recount has counted.
 
     ``named`` are the reasons to replay; by default all except those of ``ONLY_WHEN_NAMED``. ``forgotten`` ("skip" or
@@ -139,7 +142,7 @@ def replay(
         def rejects() -> Iterator[Reject]:
             return read(pipeline.kafka, ranges, on_progress)
 
-        for chunk in _searched_chunks(pipeline, journal, rejects, record_of, summary, on_progress):
+        for chunk in _searched_chunks(pipeline, journal, rejects, record_of, summary, on_progress, history):
             chunk.send(transactions, positions, summary)
     except SurecountError as error:
         raise SurecountError(
@@ -157,6 +160,7 @@ def _searched_chunks(
     record_of: Callable[[Reject], Record],
     summary: Summary,
     on_progress: OnProgress,
+    history: History | None = None,
 ) -> Iterator[_Chunk]:
     """Search for the rejects that must not count, and yield chunks of the others. Adds the warnings at the end."""
 
@@ -165,8 +169,8 @@ def _searched_chunks(
             return record_of(reject).topic
         return None
 
-    with open_duplicates(pipeline) as duplicates, open_amended(resolved(pipeline), journal) as amended:
-        if pipeline.has_ingest:
+    with open_duplicates(pipeline, history) as duplicates, open_amended(resolved(pipeline), journal) as amended:
+        if pipeline.deduplicates:
             duplicates.search(rejects(), lambda reject: target(reject) == pipeline.topics.replay, on_progress)
         amended.search(rejects(), lambda reject: target(reject) is not None, on_progress)
 

@@ -17,7 +17,7 @@ from surecount.registry.schemas import RAW_TOPIC_HEADER
 from surecount.rejects.reading import Reject
 
 ONLY_WHEN_NAMED = {
-    reasons.BEYOND_HORIZON: "needs --reason: counts twice if the clean topic has lost its first record",
+    reasons.BEYOND_HORIZON: "needs --reason: counts twice if Kafka has deleted its first record",
     reasons.TOMBSTONE: "needs --reason: has no value to correct",
     reasons.KAFKA_TIMESTAMP: "needs --reason: would get the time of the replay as event time",
 }
@@ -36,7 +36,7 @@ class LeftOutError(Exception):
 class Targets:
     """Choose the topic and headers with which a job reads a reject again.
 
-    The ingest job reads replayed records from the replay topic, with origin and time in headers. The aggregate job
+    The job that deduplicates reads replayed records from the replay topic, with origin and time in headers. Any other
     reads them from its source topics: the clean topic or, without ingest, the raw topics. There, the header with the
     reject's position is for information only.
     """
@@ -44,7 +44,7 @@ class Targets:
     def __init__(self, pipeline: Pipeline, raw_topic: Callable[[Reject], bytes] | None = None) -> None:
         self._raw_topic = None if pipeline.source.registry is None else raw_topic
         self._clean, self._replay = pipeline.topics.clean, pipeline.topics.replay
-        self._ingest = pipeline.ingest_job.name if pipeline.has_ingest else None
+        self._deduplicating = pipeline.reading_job.name if pipeline.deduplicates else None
         self._aggregate, self._aggregated = pipeline.aggregate_job.name, pipeline.aggregated_topics
         self._has_ingest = pipeline.has_ingest
         self._by_kafka = pipeline.source.event_time == "kafka"
@@ -53,7 +53,7 @@ class Targets:
     def topic(self, reject: Reject) -> str:
         """Return the topic for a reject, on the pipeline's own cluster; raise LeftOutError if no job reads it."""
         job, topic = reject.header("job"), reject.header("topic")
-        if job == self._ingest:
+        if job == self._deduplicating:
             return self._replay
         if job != self._aggregate or topic not in self._aggregated:
             raise LeftOutError(f"{job or 'an unknown job'} does not read {topic or 'an unknown topic'} now")
@@ -68,8 +68,9 @@ class Targets:
         if partition is None or reject.number("offset") is None:
             raise LeftOutError("its headers have no origin")
         if topic == self._replay:
+            # The JVM would withhold the headers that state its origin.
             if key_and_header_bytes(reject.key, reject.own_headers) > MAX_KEY_AND_HEADERS:
-                raise LeftOutError("its key and headers are too large for ingest")
+                raise LeftOutError(f"its key and headers are too large for {'ingest' if self._has_ingest else topic}")
             return self._for_ingest(reject, partition % partitions[topic])
         if self._has_ingest:
             kept, position_header = (*ORIGIN_HEADERS, *_CLEAN_HEADERS), RETURNED_HEADER

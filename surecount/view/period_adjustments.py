@@ -75,7 +75,7 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     if problem is not None:
         remarks.append(f"the list may be incomplete: {problem}; {_COMPARE}")
     rejected = 0
-    if pipeline.has_ingest:
+    if pipeline.deduplicates:
         rejected = outstanding(pipeline, journal(), [query.aggregate], *span[1:], only_too_old=True).reasons.total()
     if rejected:
         remarks.append(

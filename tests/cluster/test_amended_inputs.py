@@ -1,6 +1,6 @@
-"""A killed recount, then recount, void, explain and close, on Protobuf records that come through a relay.
+"""A killed recount, then recount, void, explain, close and replay, on Protobuf records that come through a relay.
 
-The simulation has the other inputs.
+The job deduplicates inline. The simulation has the other inputs, and ``test_history`` has ingest.
 """
 
 from __future__ import annotations
@@ -37,10 +37,12 @@ def test_a_day_is_recounted_after_a_kill_and_is_voided_explained_and_closed(make
     monkeypatch.setenv("TMPDIR", str(tmp_path))  # a killed command leaves its temporary folders
     # Under another host name, the stack's broker counts as a second cluster.
     west = stack.bootstrap_servers.replace("127.0.0.1", "localhost")
-    run = make(pipeline_in(tmp_path, PROTOBUF + RELAYED.replace("WEST", west)), partitions=3)
+    run = make(
+        pipeline_in(tmp_path, 'deduplicate = "inline"\n' + PROTOBUF + RELAYED.replace("WEST", west)), partitions=3
+    )
 
     def command(name, *arguments):
-        return run_command(tmp_path, name, run.file.name, *arguments)
+        return run_command(tmp_path, *name.split(), run.file.name, *arguments)
 
     day = AmendedDay(run, command, ("--pathway", "west", "--key", "id"))
     day.miss_an_event()
@@ -53,3 +55,4 @@ def test_a_day_is_recounted_after_a_kill_and_is_voided_explained_and_closed(make
 
     day.recount()
     day.void_explain_and_close()
+    day.replay_a_differing_copy()

@@ -70,7 +70,7 @@ class AmendedDay:
         return *bounds(self.begin, self.begin + DAY), "--yes"
 
     def miss_an_event(self) -> None:
-        """Start the jobs. When the day is closed, send a copy and a new event, which ingest rejects."""
+        """Start the jobs. When the day is closed, send a copy and a new event, which are too old."""
         run, at = self.run, self.begin + HOUR
         self._send(("e1", at, 10), ("wrong", at, 70), ("later", self.begin + 2 * DAY, 2))
         life_of(run).start(run.pipeline.jobs)
@@ -95,6 +95,18 @@ class AmendedDay:
         [row] = self._answer("query", "--period", "day")["rows"]
         assert (row["count"], row["sum"]) == (2 * self.events, {"amount": 15})
         assert row["max"] == {"amount": 10 // self.events}
+        assert "books balance" in self.command("audit")
+
+    def replay_a_differing_copy(self) -> None:
+        """Of two copies, the one that a replay has sent counts, also for a recount."""
+        run, at = self.run, self.begin + HOUR
+        self._send(("replayed", at + 9, 100), ("replayed", at, 200))
+        wait_until(lambda: len(run.read(run.pipeline.topics.rejects)) == 4, WAIT_S, "two more rejects")
+        summary = self._answer("rejects replay", "--reason", "beyond_horizon")
+        assert (summary["duplicates"], summary["warnings"]) == (3, [])
+        self._wait_for(115)
+        recounted = self._answer("recount", *self.recount_arguments)
+        assert (recounted["records"]["differing"], recounted["adjustments"]) == (1, 0)
         assert "books balance" in self.command("audit")
 
     def _send(self, *events: tuple[str, int, int]) -> None:

@@ -18,7 +18,7 @@ ID, DIGEST = slice(0, 2), 2
 ROLE, KAFKA_MS, TOPIC, PARTITION, OFFSET = range(3, 8)
 """Further columns, if copies are ranked. ``TOPIC`` is an index into ``read_topics``."""
 RAW, CLEAN, WITNESS = range(3)
-"""Roles, by the ranges of :class:`~surecount.engine.recount.task.Task`."""
+"""Roles, by the ranges of :class:`~surecount.engine.recount.task.Task`. Inline, what has counted is ``CLEAN``."""
 
 _FRAME = struct.Struct("<4q")  # number of rows and of their columns, lengths of read_topics and of the events
 _ALIGNMENT = 8

@@ -16,7 +16,8 @@ from surecount.engine.columns import Bools, Columns, Int64s
 from surecount.engine.headers import SIZE_HEADER, WITHHELD_HEADER
 from surecount.engine.reasons import RECORD_TOO_LARGE, RejectedError
 from surecount.engine.recount import origins
-from surecount.engine.recount.candidates import WITNESS, Candidates, encode_events
+from surecount.engine.recount.candidates import CLEAN, WITNESS, Candidates, encode_events
+from surecount.engine.recount.offset_sets import OffsetSet
 from surecount.engine.recount.origins import HashSet
 from surecount.engine.recount.task import COUNTED, REPLAYED, VOID, Task, encode_tally, tally_bucket
 from surecount.engine.spec import Aggregate, Spec
@@ -35,7 +36,9 @@ def counted_by(spec: Spec, task: Task) -> Spec:
 class Selection:
     """Makes the pieces of a batch. ``spec`` is the whole pipeline's, by which the records were judged."""
 
-    def __init__(self, spec: Spec, task: Task) -> None:
+    def __init__(self, spec: Spec, task: Task, *, is_inline: bool = False) -> None:
+        self._too_large = pa.array([SIZE_HEADER] if is_inline else [SIZE_HEADER, WITHHELD_HEADER])
+        self._uncounted = None if task.uncounted is None else OffsetSet(task.uncounted)
         self._spec, self._task = counted_by(spec, task), task
         self._combine = combine.Combiner(spec, self._spec.by_name)
         self._void_ids = HashSet.of_ids(task.void_ids, len(spec.event_id))
@@ -59,29 +62,34 @@ class Selection:
         """Encode records for deduplication, by bucket of the id. Raises RejectedError where ingest would."""
         if not len(columns.rows):
             return
-        if pc.any(pc.is_in(arrived.headers.keys, pa.array([SIZE_HEADER, WITHHELD_HEADER]))).as_py():
+        if pc.any(pc.is_in(arrived.headers.keys, self._too_large)).as_py():
             raise RejectedError(RECORD_TOO_LARGE, "ingest cannot copy it")
         records = columns.of_records()
         fields = [records.fields[field.column] for field in self._spec.event_id]
         identities = ids.of_fields(fields) if fields else _hashes(arrived, records.rows)
         is_kept, tally = self._are_kept(arrived, records.rows, identities)
+        roles = np.full(len(arrived.offset), role)
+        if self._uncounted is not None:
+            roles[~self._uncounted.has(arrived.read_at())] = CLEAN
         bucket_of = ids.buckets_of(identities, buckets) if buckets > 1 else 0
         for bucket in range(buckets):
             if len(chosen := np.flatnonzero(is_kept & (bucket_of == bucket))):
                 rows, of_rows = records.rows[chosen], identities.take(chosen, axis=0)
-                yield bucket, self._candidates(columns, arrived, role, rows, of_rows).encode()
+                yield bucket, self._candidates(columns, arrived, roles, rows, of_rows).encode()
         if role != WITNESS:
             yield tally_bucket(self._spec), encode_tally(tally)
 
-    def _candidates(self, columns: Columns, arrived: Arrived, role: int, rows: Int64s, of_rows: Hashes) -> Candidates:
-        events = self._events(columns, arrived, rows[:0] if role == WITNESS else rows)
+    def _candidates(
+        self, columns: Columns, arrived: Arrived, roles: Int64s, rows: Int64s, of_rows: Hashes
+    ) -> Candidates:
+        events = self._events(columns, arrived, rows[:0] if roles[0] == WITNESS else rows)
         # A record's events are added up, since their order may depend on the batch.
         digests = np.zeros(len(rows), np.uint64)
         np.add.at(digests, events.rows, self._digests(events))
         table = [*of_rows.view(np.int64).T, digests.view(np.int64)]
         if self._task.ranks_copies:
-            ranks = (arrived.kafka_ms, arrived.topic_number, arrived.partition, arrived.offset)
-            table += [np.full(len(rows), role), *(column[rows] for column in ranks)]
+            ranks = (roles, arrived.kafka_ms, arrived.topic_number, arrived.partition, arrived.offset)
+            table += [column[rows] for column in ranks]
         return Candidates(np.stack(table, axis=1), arrived.read_topics, encode_events(events))
 
     def _are_kept(self, arrived: Arrived, rows: Int64s, identities: Hashes | None) -> tuple[Bools, dict[str, int]]:

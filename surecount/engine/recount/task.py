@@ -34,6 +34,8 @@ class Task:
     - ``witnesses``: earlier clean records. They only tell which copy of an event has counted.
     - ``ranks_copies``: whether to choose among the copies of an event by rule. Otherwise any of them counts.
     - ``void_ids``, ``void_origins``, ``replayed``: records to leave out.
+    - ``replays``: with inline deduplication, the records to count in the replay topic.
+    - ``uncounted``: in place of its witnesses, the offsets that have not counted (``offset_sets``).
     """
 
     mark: str
@@ -46,6 +48,8 @@ class Task:
     void_ids: tuple[tuple[str, ...], ...] = ()
     void_origins: tuple[Origin, ...] = ()
     replayed: tuple[Origin, ...] = ()
+    replays: tuple[Range, ...] = ()
+    uncounted: tuple[tuple[str, int, int, str], ...] | None = None
 
     def encode(self) -> bytes:
         """Encode it as JSON."""

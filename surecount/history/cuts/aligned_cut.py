@@ -20,7 +20,8 @@ from surecount.flink.rest import Flink
 from surecount.history.cuts.alignment import Weight, aligned
 from surecount.history.cuts.closed_until import closed_until
 from surecount.history.cuts.progress import Progress, Sample
-from surecount.history.log import Offsets
+from surecount.history.kept import await_list
+from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import Partitions, open_transactions
 from surecount.history.versions import ConfigVersion, History
 from surecount.journal.entries import Cut, Span, positions
@@ -82,7 +83,10 @@ def take_cut(
         weigh = partial(weights, pipeline.kafka, versions or [ConfigVersion(pipeline)], spans, until)
         limit_s = max(timeout_s, _CHECKPOINTS * pipeline.checkpoint.interval / 1000)
         inputs, outputs = _consistent(aggregate, weigh, limit_s)
-    names = {topic for topic, _ in (*inputs, *outputs, *raw)}
+        names = {topic for topic, _ in (*inputs, *outputs, *raw)}
+        if pipeline.is_inline:
+            await_list(KafkaLog(pipeline.kafka), pipeline.dropped_topic, timeout_s)
+            names.add(pipeline.dropped_topic)
     return Cut(
         inputs=positions(inputs.items()),
         outputs=positions(outputs.items()),

@@ -93,7 +93,7 @@ class Progress:
         self._of_snapshot = {(topic, partition): offset for topic, partition, offset in run.ends}
         sample = self.sample()
         # Markers of voids come later, and are no records. Replayed records are left to ``check_no_replay``.
-        replay = run.pipeline().topics.replay if self.job.kind == "ingest" else None
+        replay = was.topics.replay if (was := run.pipeline()).deduplicates else None
         if unread := self.unread(sample, {one: end for one, end in sample.input_stable.items() if one[0] != replay}):
             raise SurecountError(
                 f"{self.job.name} was bounded, and may or may not have read what came since: {'; '.join(unread)}",

@@ -60,7 +60,7 @@ class Trimmed:
 
 
 def raw_ends(pipeline: Pipeline, cut: Cut) -> dict[TopicPartition, int]:
-    """Up to where a recount reads the raw topics."""
+    """Up to where a recount reads the raw topics, and with inline deduplication the replay topic."""
     ends = offsets(cut.raw if pipeline.has_ingest else cut.inputs)
     return {at: end for at, end in ends.items() if not (pipeline.has_ingest and at[0] == pipeline.topics.replay)}
 
@@ -69,6 +69,8 @@ def deleted_input(
     pipeline: Pipeline, cut: Cut, lows: Offsets, runs: Runs, journal: Journal
 ) -> tuple[tuple[Gap, ...], tuple[Gap, ...]]:
     """The likely limits, and the certain ones. ``lows`` are the first offsets that Kafka has of the raw partitions."""
+    if pipeline.is_inline:  # a raw topic has the original of each replayed record
+        lows = {at: low for at, low in lows.items() if at[0] != pipeline.topics.replay}
     configs = Admin(pipeline.kafka).configs({topic for topic, _ in lows})
     max_ahead = max(source.max_ahead for source in runs.sources(pipeline))
     gaps = [

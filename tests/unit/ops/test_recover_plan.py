@@ -139,3 +139,22 @@ def test_changed_settings_of_topics_are_noted() -> None:
 def test_positions_of_surecount_send_are_noted() -> None:
     made = planned(replace(BACKUP, sendings=(SendPosition("surecount.shop.send.x", "in", 1_000, "{}"),)))
     assert "surecount.shop.send.x of `surecount send` is at byte 1,000 again" in made.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("offset", "listed", "refusals", "notes"),
+    [
+        (40, Translation((9,), 0), [], 0),
+        (40, Translation((5,), 0, records=5), [], 0),
+        (50, Translation((9,), 0), ["copy_differs"], 0),
+        (50, Translation((), 0, records=2), ["written_again", "copy_differs"], 0),
+        (50, Translation((), 0), [], 1),
+    ],
+)
+def test_a_list_of_dropped_records_is_refused_if_their_offsets_have_moved(offset, listed, refusals, notes) -> None:
+    end = Fingerprint("shop.dropped", 0, 9, ("d",))
+    backup = replace(BACKUP, jobs={"aggregate": JobBackup("savepoint-1", (READ,), (end,))}, groups={})
+    found = Translations({"aggregate": {READ: Translation((offset,), 0)}}, {"aggregate": {end: listed}}, {})
+    made = plan(pipeline(**CONTENT["source"], deduplicate="inline"), backup, {"in": TOPIC}, found)
+    assert [refusal.code for refusal in made.refusals] == refusals
+    assert sum("shop.dropped is empty" in note for note in made.notes) == notes

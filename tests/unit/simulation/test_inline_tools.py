@@ -1,0 +1,200 @@
+"""The commands, for a pipeline with `deduplicate = "inline"`."""
+
+import json
+
+import pytest
+
+from surecount.amend.void import Voiding
+from surecount.amend.void_request import request
+from surecount.amend.weights import Weights
+from surecount.history.cuts.progress import Sample
+from surecount.history.ledger import history
+from surecount.history.partitions import Partitions
+from surecount.journal.reading import read_journal
+from surecount.rejects.duplicates import COUNTED, REPEATED
+from tests.simulation.histories.rules import ms_of
+from tests.simulation.meter import JANUARY, PIPELINE, Meter
+from tests.unit.simulation import test_bills, test_dead_ends, test_remember
+from tests.unit.simulation.test_bills import KEPT
+
+FIRST = "2025-01-01"
+NOON = ms_of(f"{FIRST}T12:00:00Z")
+OF_ADA = ("daily", "--key", "customer=ada", *JANUARY)
+RECOUNT = ("recount", *JANUARY, "--reason", "a test", "--yes")
+TOO_OLD = ("rejects replay", "--reason", "beyond_horizon")
+
+
+@pytest.fixture
+def simulate(simulate):
+    return lambda toml: simulate(toml.replace("[source]", '[source]\ndeduplicate = "inline"'))
+
+
+@pytest.fixture
+def meter(simulate):
+    meter = Meter(simulate, KEPT)
+    meter.live_until("2025-01-02")
+    return meter
+
+
+def send(run, name, amount, *, topic="shop.in", env="live", **options):
+    run.produce(topic, json.dumps({"id": name, "ts": NOON, "customer": "ada", "env": env, "amount": amount}), **options)
+    assert run.cluster.settle()
+
+
+def accounts(run):
+    """The account of each record of ada, by its amount. They have to add up to what was written."""
+    assert run.cluster.settle()
+    answer = run.attempt("explain", *OF_ADA, "--json").json()
+    assert answer["verdict"] == "adds_up", json.dumps(answer)
+    return {record["value"]["amount"]: record["account"] for record in answer["records"]}
+
+
+def lose_the_list(meter):
+    meter.run.delete_before("shop.dropped", Partitions(meter.kafka, ["shop.dropped"]).ends()["shop.dropped", 0])
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        test_bills.test_events_that_were_too_old_are_refused_until_a_recount_has_them,
+        test_bills.test_a_copy_of_an_event_that_a_recount_took_in_counts_once,
+        test_dead_ends.test_a_bounded_run_is_voided_and_closed_after_flink_has_forgotten_it,
+        test_remember.test_a_day_that_is_sent_again_counts_its_missed_events_once,
+    ],
+)
+def test_as_with_ingest(simulate, story):
+    story(simulate)
+
+
+def test_the_copy_that_has_counted_wins_a_recount_although_others_are_older(meter):
+    run = meter.run
+    send(run, "a", 1, timestamp=NOON + 9)
+    send(run, "a", 2, timestamp=NOON)
+    send(run, "b", 10, env="eu", timestamp=NOON)
+    send(run, "b", 20, timestamp=NOON + 9)
+    meter.live_until("2025-01-10")
+    send(run, "c", 100, timestamp=NOON + 9)
+    send(run, "c", 200, timestamp=NOON)
+    send(run, "a", 3, timestamp=NOON - 9)
+    replay = meter.ask(*TOO_OLD)
+    assert ({one["why"]: one["count"] for one in replay["left_out"]}, replay["warnings"]) == (
+        {COUNTED: 1, REPEATED: 1},
+        [],
+    )
+    send(run, "d", 1_000, timestamp=NOON + 9)
+    send(run, "d", 2_000, timestamp=NOON)
+    meter.upgrade('["live"]', '["live", "eu"]')
+
+    assert [one["sum"] for one in meter.ask(*RECOUNT)["differences"]] == [{"amount": 2_000}]
+    assert {amount for amount, account in accounts(run).items() if account == "correction"} == {1, 20, 100, 2_000}
+    assert meter.ask(*TOO_OLD)["replayed"] == []
+    assert meter.ask("audit")["balanced"]
+
+    lose_the_list(meter)
+    assert "shop.dropped no longer has" in meter.ask(*RECOUNT, "--dry-run")["notes"][-1]
+
+
+def test_a_replay_judges_copies_by_the_rules_of_their_time(meter):
+    run = meter.run
+    send(run, "counted", 1)
+    send(run, "filtered", 2, env="eu")
+    meter.live_until("2025-01-10")
+    meter.upgrade('["live"]', '["eu"]')
+    meter.send(0, customer="clock", env="eu")  # a restored job has no watermark yet
+    send(run, "counted", 10, env="eu")
+    send(run, "filtered", 20, env="eu")
+
+    assert meter.ask(*TOO_OLD)["warnings"] == []
+    assert accounts(run) == {1: "correction", 2: "filtered", 10: "rejected", 20: "correction"}
+
+
+def test_a_void_takes_out_the_counted_copy_and_one_that_slips_through(meter):
+    run, pipeline = meter.run, meter.run.pipeline
+    for name, amount in (("a", 1), ("a", 2), ("b", 3), ("b", 4)):
+        send(run, name, amount)
+
+    def slip(plan):
+        if plan.entry.ids:
+            send(run, "slips", 5)
+
+    voiding = Voiding(pipeline, run.flink, history(pipeline, run.flink), on_plan=slip)
+    done = voiding.void(request(pipeline, ["slips"], ["shop.in:0:2"], "a test", ["not_found"]), 0)
+    send(run, "slips", 6)
+
+    assert [[taken.origin.offset for taken in entry.taken] for entry in done.entries] == [[1], [5]]
+    assert accounts(run) == dict.fromkeys((1, 2, 5, 6), "voided") | {3: "correction", 4: "duplicate"}
+    assert meter.ask(*RECOUNT)["adjustments"] == 0
+    assert meter.ask("audit")["balanced"]
+
+
+@pytest.mark.parametrize("has_later_records", [False, True])
+def test_answers_say_that_the_list_is_deleted(meter, has_later_records):
+    send(meter.run, "a", 1)
+    send(meter.run, "a", 2)
+    meter.live_until("2025-02-03")
+    send(meter.run, "a", 3)
+    lose_the_list(meter)
+    if has_later_records:
+        meter.send(1)
+
+    assert "Kafka has deleted the records of shop.dropped" in meter.refusal("explain", *OF_ADA)
+    voided = meter.run.attempt("void", "--id", "a", "--reason", "a test", "--dry-run", "--json")
+    assert (voided.json()["entries"][0]["taken"], "shop.dropped" in voided.err) == ([], True)
+    assert "shop.dropped" in meter.ask(*TOO_OLD, "--dry-run")["warnings"][0]
+    assert meter.close("--accept", "beyond_horizon")["audit"]["unproven"]
+
+
+def test_copies_of_a_relay_and_their_replays_keep_origin_and_time(simulate):
+    pathways = '[[source.pathway]]\nname = "near"\ntopics = ["NAME.in"]\n[[source.pathway]]\nname = "far"\n'
+    pathways += 'topics = ["far.in"]\nbootstrap_servers = "localhost:1"\n'
+    toml = PIPELINE.replace('topics = ["NAME.in"]', 'check = [{ field = "amount", max = 9 }]') + KEPT + pathways
+    run = simulate(toml.replace('{ field = "ts", unit = "ms" }', '"kafka"'))
+    run.command("submit", "--job", "aggregate")
+    run.world.advance(2 * 86_400_000)
+
+    def relay(name, amount, offset):
+        headers = [("surecount.relayed", b"0 %d 0 far.in" % offset)]
+        send(run, name, amount, topic="shop.pathway.far", timestamp=NOON, headers=headers)
+
+    relay("a", 1, 70)
+    relay("a", 1, 70)
+    send(run, "a", 2, timestamp=NOON - 1)
+    relay("b", 10, 71)
+    run.file.write_text(run.file.read_text().replace("max = 9", "max = 99"))
+    run.command("upgrade", "--job", "aggregate", "--yes")
+    run.command("rejects replay")
+    for topic in run.pipeline.ingested_topics:
+        run.produce(topic, json.dumps({"id": topic, "customer": "clock", "env": "live", "amount": 0}))
+    run.world.sleep(120)
+    assert accounts(run) == {1: "result", 2: "duplicate", 10: "result"}
+
+    # A cut of a busy job rests on this.
+    pipeline = run.pipeline
+    inputs, outputs = (
+        Partitions(pipeline.kafka, names) for names in (pipeline.aggregated_topics, pipeline.topics.all[:2])
+    )
+    versions, first = (
+        history(pipeline, run.flink)["aggregate"].versions,
+        Sample(inputs.begins(), outputs.begins(), {}, {}),
+    )
+    weights = Weights(pipeline.kafka, versions, (), ms_of("2025-01-02T00:00:00Z"), first)
+    assert weights.of_records(inputs.stable()) == weights.of_outputs(outputs.stable()) != 0
+
+    assert run.attempt(*RECOUNT, "--json").json()["adjustments"] == 0
+    run.command("void", "--origin", "far.in:0:70", "--origin", "far.in:0:71", "--reason", "a test", "--yes")
+    taken = {one.origin.offset: one.position for one in read_journal(pipeline).voids[0].taken}
+    assert taken == {70: ("shop.pathway.far", 0, 0), 71: ("shop.replay", 0, 0)}
+    assert accounts(run) == dict.fromkeys((1, 2, 10), "voided")
+
+
+def test_running_totals_are_no_part_of_a_recount_or_a_backup(meter):
+    file = meter.run.file
+    file.write_text(file.read_text().replace('window = "1 month"', 'window = "1 month"\nrunning = "10 s"'))
+    meter.command(*RECOUNT)
+    meter.command("upgrade", "--yes")
+    meter.send(1)
+
+    written = meter.ask("backup", "backup")["jobs"]["aggregate"]["writes"]
+
+    assert {one["topic"] for one in written} == {*meter.run.pipeline.topics.all, "shop.dropped"}
+    assert "shop.running" not in history(meter.run.pipeline, meter.run.flink)["aggregate"].output_ids
