@@ -63,8 +63,8 @@ def audit(
 ) -> Report:
     """Count a pipeline's input, and compare it with results, corrections and rejects.
 
-    Relays and ingest are compared with the raw topics. Each job is judged by what it had read and written at one
-    checkpoint. Each entry of the journal is proven.
+    Relays and deduplication are compared with the raw topics. Each job is judged by what it had read and written at
+    one checkpoint. Each entry of the journal is proven.
 
     - ``history``: what the run ledger knows, by job. Without it, all records are judged by ``pipeline``.
     - ``bounded``: judge each job by its whole input; no window may be open.
@@ -142,12 +142,11 @@ def _audit(
     recount = Recount(pipeline, past.versions, evidence, timeout_s=timeout_s, on_progress=on_progress, scope=scope)
     versions = {job: one.versions for job, one in known.items() if one.versions}
     log = Log(pipeline, timeout_s, on_progress)
-    aggregate = with_journal(
-        pipeline, recount, log, versions, partial(judge, aggregate_stage(pipeline)), bounded=bounded
-    )
+    stage = aggregate_stage(pipeline, has_finished=past.has_finished)
+    aggregate = with_journal(pipeline, recount, log, versions, partial(judge, stage), bounded=bounded)
     reports = judge_spools()
+    reports += [judge_relay(pathway) for pathway in pipeline.pathways if pipeline.is_relayed(pathway)]
     if pipeline.has_ingest:
-        reports += [judge_relay(pathway) for pathway in pipeline.pathways if pipeline.is_relayed(pathway)]
         # The results of the aggregate job tell when the clean topic's deleted records had been read.
         reports.append(
             judge(ingest_stage(pipeline, has_finished=known.get("ingest", NO_PAST).has_finished), judge_ingest)

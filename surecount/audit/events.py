@@ -19,6 +19,7 @@ from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.spill import Rows
+from surecount.config import format_duration
 
 NOWHERE, CLEAN, REJECTS, DUPLICATES, MARKED = range(5)
 """Where a record was found. ``MARKED`` is no record, but the marker of a recount that has counted the event."""
@@ -52,6 +53,7 @@ class EventJudge:
     - ``since_ms``: events before this time may have a clean record that was not read
     - ``void``: the ids that need no clean record
     - ``counted_again``: clean records whose event was in clean, and which came beyond the horizon or were replayed
+    - ``is_inline``: there is no clean topic, so differences speak of kept records
     """
 
     pathway_partitions: PathwayPartitions
@@ -66,6 +68,16 @@ class EventJudge:
     counted_again: int = 0
     duplicates: Counter[str] = field(default_factory=Counter)
     outputs_deleted: Counter[str] = field(default_factory=Counter)
+    is_inline: bool = False
+
+    def notes(self) -> list[str]:
+        """Tell of the events that count again."""
+        how = "" if self.held_from is None else " with another event time"
+        note = (
+            f"{self.counted_again:,} events count again: they were sent again{how} beyond the horizon of"
+            f" {format_duration(self.horizon_ms)}, or replayed"
+        )
+        return [note] if self.counted_again else []
 
     def judge(self, events: Rows) -> None:
         """Judge all records of some events."""
@@ -82,9 +94,8 @@ class EventJudge:
         is_void = (~may_be_deleted | (found == DUPLICATES)) & np.isin(events["id"], self.void)
         is_missing = is_first & needs_clean & ~is_void & (times >= self.since_ms)
         self.outputs_deleted += self.pathway_partitions.by_pathway(events["origin"][is_missing & may_be_deleted])
-        self._report(
-            "clean_missing", events, is_missing & ~may_be_deleted, "is not in clean, nor is another record of its event"
-        )
+        detail = f"is not {'kept' if self.is_inline else 'in clean'}, nor is another record of its event"
+        self._report("clean_missing", events, is_missing & ~may_be_deleted, detail)
 
         again = np.flatnonzero(is_clean & ~is_first)
         self._judge_repeated(events, ids, again - 1, again)
@@ -108,7 +119,8 @@ class EventJudge:
         self.counted_again += int((is_new[before] | is_new[after]).sum()) - len(earlier)
 
         def doubled(row: int) -> Difference:
-            detail = f"is in clean, but clean already has a record of its event: {self._name(events, earlier[row])}"
+            what = "is kept, and so is another" if self.is_inline else "is in clean, but clean already has a"
+            detail = f"{what} record of its event: {self._name(events, earlier[row])}"
             return Difference("clean_doubled", detail, self._name(events, row))
 
         self.differences.add_all(list(earlier), doubled)

@@ -20,7 +20,7 @@ def held_from(versions: Sequence[ConfigVersion], now_ms: int) -> int | None:
     if not versions[0].is_recorded or any(versions[0].begin.values()):
         return FOREVER
     kept: list[int] = [source.remember or source.horizon for source in sources]
-    return max(watermark - ms for watermark, ms in zip(_watermarks(versions, now_ms), kept, strict=True))
+    return max(watermark - ms for watermark, ms in zip(latest_watermarks(versions, now_ms), kept, strict=True))
 
 
 def earlier_horizons(versions: Sequence[ConfigVersion], now_ms: int) -> list[tuple[int, int]]:
@@ -29,10 +29,10 @@ def earlier_horizons(versions: Sequence[ConfigVersion], now_ms: int) -> list[tup
     A longer horizon does not bring these ids back.
     """
     horizons = [version.pipeline.source.horizon for version in versions[:-1]]
-    return [(ms, watermark - ms) for ms, watermark in zip(horizons, _watermarks(versions, now_ms), strict=False)]
+    return [(ms, watermark - ms) for ms, watermark in zip(horizons, latest_watermarks(versions, now_ms), strict=False)]
 
 
-def _watermarks(versions: Sequence[ConfigVersion], now_ms: int) -> list[int]:
+def latest_watermarks(versions: Sequence[ConfigVersion], now_ms: int) -> list[int]:
     """The latest watermark that each version can have had: no watermark is further ahead of the clock."""
     ends = [*(version.started_ms or now_ms for version in versions[1:]), now_ms]
     return [end + MAX_CLOCK_SKEW_MS + one.pipeline.source.max_ahead for one, end in zip(versions, ends, strict=True)]

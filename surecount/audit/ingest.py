@@ -328,5 +328,6 @@ def with_events(books: IngestBooks, events: EventJudge) -> IngestBooks:
         {
             name: flow + Flow(duplicates=events.duplicates[name], outputs_deleted=events.outputs_deleted[name])
             for name, flow in books.pathways.items()
-        }
+        },
+        books.is_inline,
     )

@@ -29,6 +29,7 @@ from surecount.audit.records.sizes import may_exceed_copy
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.spill import Rows, Spill, rows_of
+from surecount.engine.spec import Field
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -113,7 +114,7 @@ class RawIntake:
         envelopes = [*map(self._envelope, origins.tolist(), messages)] if truth.reads_envelopes else []
         judged = truth.judge_columns([*map(Message.value, messages)], timestamps, envelopes)
         self._note_too_large(run, origins, headers, self._limits[version])
-        accepted, ids = judged.wanted.any(axis=0), _ids(truth, judged, origins)
+        accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)
         self._markers.note_ids(run, origins, ids["id"])
         # Only a relay topic's headers are trusted. Elsewhere any producer may set ``surecount.omitted``.
         contents = contents_of(messages, timestamps, headers, are_copies=topic in self._relayed)
@@ -150,18 +151,18 @@ class RawIntake:
             # Ingest has read them, and added headers.
             envelopes = [self._envelope(*pair)._replace(size=0) for pair in zip(origins.tolist(), some, strict=True)]
             judged = truth.judge_columns([*map(Message.value, some)], timestamps_of(some), envelopes)
-            accepted, ids = judged.wanted.any(axis=0), _ids(truth, judged, origins)
+            accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)
             for name, column in (("id", ids["id"]), ("check", ids["check"]), ("time", judged.times)):
                 early[name][rows[accepted]] = column[accepted]
             if not len(rows := rows[~accepted]):
                 return
 
 
-def _ids(truth: Truth, judged: Judged, origins: Origins) -> Rows:
+def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
     """The digests of the ids of accepted records, and 0 for the others. Without ``event_id``, origins are the ids."""
-    if not truth.spec.event_id:
+    if not fields:
         return rows_of(ID, len(origins), id=origins)
-    first, *others = (judged.columns[field] for field in truth.spec.event_id)
+    first, *others = (judged.columns[field] for field in fields)
     accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
     ids[accepted] = id_digests([*compress(zip(first, *others, strict=True) if others else first, accepted.tolist())])
     return ids

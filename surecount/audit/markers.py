@@ -24,11 +24,12 @@ from surecount.audit.outputs.contents import PREFIX, Headers, headers_of
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.spill import Rows, rows_of
 from surecount.engine.spec import Field
-from surecount.journal.entries import EventId, Void, offsets
+from surecount.history.log import KafkaLog
+from surecount.journal.entries import Entry, EventId, Void, offsets
 from surecount.journal.log import Journal
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import offset_of, where
+from surecount.kafka.reader import Ranges, offset_of, where
 
 Checkpoint = Mapping[TopicPartition, int]
 
@@ -110,12 +111,22 @@ class Markers:
         return [
             (void, event)
             for void in self._journal.voids
-            if all(begins.get(at, 0) <= offset for at, offset in offsets(void.cut.raw).items() if at[0] == self._replay)
+            if all(begins.get(at, 0) <= offset for at, offset in _read_by(void).items() if at[0] == self._replay)
             for event in void.ids
             if (void.id, event) not in self._found and (void.id, event) not in self._unread
         ]
 
-    def differences(self, begins: Checkpoint) -> Iterator[Difference]:
+    def checked(self, sources: Ranges, log: KafkaLog | None, job: str = "ingest") -> Iterator[Difference]:
+        """The differences, once ``sources`` are read. Later markers are sought in the ``log``."""
+        begins = {at: begin for at, (begin, _) in sources.items()}
+        if log is not None and self.missing(begins):
+            ends = log.ends((self._replay, number) for number in range(log.partitions().get(self._replay, 0)))
+            rest = {at: (sources.get(at, (begin, begin))[1], ends[at]) for at, begin in log.begins(ends).items()}
+            for run in (run for runs in log.scan(rest) for run in runs):
+                self.without(run, is_unread=True)
+        return self.differences(begins, job)
+
+    def differences(self, begins: Checkpoint, job: str = "ingest") -> Iterator[Difference]:
         """Markers without an entry, and entries without a marker."""
         wanted = {(void.id, event) for void in self._journal.voids for event in void.ids}
         why = "this user may not read the journal to check it" if self._journal.is_hidden else "the journal does not"
@@ -124,7 +135,7 @@ class Markers:
                 detail = f"voids the id {json.dumps(event)} in the name of {json.dumps(entry)}, but {why}"
                 yield Difference("marker_unexpected", detail, marker.where)
         for void, event in self.missing(begins):
-            yield Difference("marker_missing", f"{void.id} voids the id {json.dumps(event)}, but ingest was not told")
+            yield Difference("marker_missing", f"{void.id} voids the id {json.dumps(event)}, but {job} was not told")
 
     def void_ids(self) -> set[int]:
         """The digests of the ids that ingest may have known to be void."""
@@ -136,7 +147,7 @@ class Markers:
 
         ``starts`` are further checkpoints of ingest. An origin that a replay has sent again is left out.
         """
-        checkpoints = [*starts, *(offsets(entry.cut.raw) for entry in self._journal.entries)]
+        checkpoints = [*starts, *map(_read_by, self._journal.entries)]
         markers = {event: marker for (_, event), marker in self._found.items()}
         late, others = set[int](), set[int]()
         for origin, event, partition, offset in self._copies:
@@ -158,6 +169,11 @@ class Markers:
             except ValueError:  # an id of other fields
                 continue
             yield values if len(values) > 1 else values[0]
+
+
+def _read_by(entry: Entry) -> Checkpoint:
+    """What the job that deduplicates had read at the cut of an entry."""
+    return offsets(entry.cut.raw or entry.cut.inputs)
 
 
 def id_digest(values: object) -> int:

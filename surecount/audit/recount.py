@@ -7,6 +7,7 @@ windows that differ are then recounted alone and in full, to confirm and name th
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -18,11 +19,13 @@ from surecount.audit.adjustments.context import between
 from surecount.audit.adjustments.records import within
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.differences import NAMED
-from surecount.audit.books.report import Books, Report
+from surecount.audit.books.report import Books, Report, joined
 from surecount.audit.follow.reading import OpenReader, read, read_given_up
 from surecount.audit.follow.residual_table import Forget, Verdict, window_hashes
 from surecount.audit.follow.running_recount import Findings, RunningRecount, identity
 from surecount.audit.follow.state import State
+from surecount.audit.inline.listed import Listed
+from surecount.audit.inline.proof import ListProof
 from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.offsets.version_plans import Plans, spread_ms
 from surecount.audit.outputs.given_up import RecordId
@@ -107,7 +110,8 @@ class Recount:
         self._timeout_s = timeout_s
         self._open_reader = open_reader or self._open_topics
         self._on_progress = on_progress or (lambda _done, _total: None)
-        self._own_sources = [pipeline.topics.clean] if pipeline.has_ingest else []
+        self._own_sources = [*pipeline.copies, pipeline.topics.replay] if pipeline.deduplicates else []
+        self._listed = Listed(pipeline, timeout_s) if pipeline.is_inline else None
 
     @property
     def plans(self) -> Sequence[AggregatePlan]:
@@ -119,6 +123,14 @@ class Recount:
 
         A fault that a recount has ``put_right`` is a note. It stays in the books, where the adjustments make up for it.
         """
+        if self._listed is None:
+            return self._report(cut, bounded, put_right)
+        with self._listed.opened(self._versions), closing(ListProof(self._pipeline, self._versions, cut)) as proof:
+            of_windows = self._report(cut, bounded, put_right, proof)
+            since_ms = self.scope.begin if self.scope and cut.skipped else NEVER
+            return joined([proof.report(self.reach.input, since_ms, self._timeout_s), of_windows])
+
+    def _report(self, cut: Cut, bounded: bool, put_right: Sequence[PutRight], proof: ListProof | None = None) -> Report:
         began = clock.monotonic()
         topics, since = self._pipeline.topics, first_appended(cut, self._open_reader)
         outputs_since = max(since.get(topic, NEVER) for topic in (topics.results, topics.corrections))
@@ -126,7 +138,7 @@ class Recount:
         accounts = Accounts(self._plans, cut.sources, rejects_deleted, put_right, self.scope, cut.skipped)
         asked = self.scope
         in_scope = _Focus(None, only=(lambda _, starts: asked.has(starts)) if asked else None)
-        first = self._read(cut, in_scope, accounts, state=self._state(put_right))
+        first = self._read(cut, in_scope, accounts, state=self._state(put_right), proof=proof)
         self.has_adjustments = bool(first.journal.adjustments)
         details, failed = [], set[RecordId]()
         if chunks := frozenset(accounts.rejects.uneven()):
@@ -224,14 +236,16 @@ class Recount:
         accounts: Accounts | None = None,
         left_out: Collection[RecordId] = (),
         state: State | None = None,
+        proof: ListProof | None = None,
     ) -> RunningRecount:
         """Run a recount up to the cut."""
         rejects_from = {topic_partition: begin for topic_partition, (begin, _) in cut.sources.items()}
         state = replace(state or State(), rejects_from=rejects_from)
         forget: Forget = "eagerly" if accounts else "never"
         recount = RunningRecount(
-            self._pipeline, self._versions, state, focus, forget=forget, accounts=accounts, left_out=left_out
-        )
+            self._pipeline, self._versions, state, focus, forget=forget, accounts=accounts, left_out=left_out,
+            listed=self._listed, proof=proof,
+        )  # fmt: skip
         read(recount, cut.sources, cut.outputs, self._open_reader, FOREVER, self._on_progress)
         return recount
 
@@ -249,7 +263,7 @@ class Recount:
     def _unaccounted_notes(self, cut: Cut, books: Sequence[Books]) -> list[str]:
         """A note on deleted input that no output accounts for, if outputs are complete.
 
-        Behind ingest, the books of ingest cover the clean topic instead.
+        Behind ingest, the books of ingest cover the clean topic instead. Inline, duplicates are in no output.
         """
         deleted = sum(begin for begin, _ in cut.sources.values())
         missing = deleted - max(one.before_cut for one in books)

@@ -31,7 +31,6 @@ from surecount.audit.outputs.written import malformed
 from surecount.audit.records.times import NEVER
 from surecount.audit.relay import RelayJudge, is_replayed
 from surecount.audit.spill import Rows, Spill, rows_of
-from surecount.config import format_duration
 from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import (
@@ -47,7 +46,6 @@ from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.versions import ConfigVersion
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
-from surecount.kafka import topics as kafka_topics
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges, offset_of
@@ -125,7 +123,9 @@ class Upstream:
             markers = Markers(self._journal_after_cut(), pipeline.topics.replay, id_fields, add_events)
             intake = RawIntake(pipeline, self._versions, raw, by_origin, beginnings, differences, markers)
             self._read(pipeline.kafka, cut.sources, intake.take, progress)
-            self._check_markers(markers, cut, differences)
+            log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s) if self._has_kafka else None
+            for difference in markers.checked(cut.sources, log):
+                differences.add(difference)
             events = EventJudge(
                 raw.pathway_partitions, differences, self._versions[-1].pipeline.source.horizon,
                 pipeline.topics.duplicates is not None, earlier.deleted(self._deleted(cut, clean_read, beginnings)),
@@ -145,13 +145,7 @@ class Upstream:
 
         own = [*pipeline.copies, pipeline.topics.replay]
         unread, notes = judge_unread(cut.unread, cut.sources, intake.records, own)
-        notes = [*cut.notes, *notes]
-        if events.counted_again:
-            how = "" if events.held_from is None else " with another event time"
-            notes.append(
-                f"{events.counted_again:,} events count again: they were sent again{how} beyond the horizon of"
-                f" {format_duration(events.horizon_ms)}, or replayed"
-            )
+        notes = [*cut.notes, *notes, *events.notes()]
         flows = dict.fromkeys((pathway.name for pathway in pipeline.pathways), Flow()) | matching.flows
         return Report(
             pipeline=pipeline.name,
@@ -169,15 +163,6 @@ class Upstream:
         if self._journal is None and self._has_kafka and self._pipeline.source.event_id is not None:
             return read_journal(self._pipeline, if_allowed=True)
         return self._journal or Journal()
-
-    def _check_markers(self, markers: Markers, cut: Cut, differences: Differences) -> None:
-        kafka, begins = self._pipeline.kafka, {at: begin for at, (begin, _) in cut.sources.items()}
-        if self._has_kafka and markers.missing(begins):  # ingest may not have come to them yet
-            present = kafka_topics.offsets(kafka, [self._pipeline.topics.replay])
-            rest = {at: (cut.sources.get(at, (begin, begin))[1], end) for at, (begin, end) in present.items()}
-            self._read(kafka, rest, partial(markers.without, is_unread=True), lambda _: None)
-        for difference in markers.differences(begins):
-            differences.add(difference)
 
     def _beginnings(self, cut: Cut, pathway_partitions: PathwayPartitions, earlier: Earlier) -> Beginnings:
         pathways, relayed = self._pipeline.ingested_topics, dict[str, set[int]]()

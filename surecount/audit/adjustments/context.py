@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -19,6 +19,7 @@ from surecount.audit.adjustments.records import Batch, Numbers
 from surecount.audit.adjustments.sheets import Sheets
 from surecount.audit.adjustments.tally import Fields, fields_of
 from surecount.audit.follow.inputs import Inputs
+from surecount.audit.inline.listed import FORGOTTEN, Listed, rows_with
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import headers_of
@@ -51,6 +52,7 @@ class Context:
     - ``inputs``, ``outputs``: what Kafka has of the aggregate job's input, and of results and corrections
     - ``reach``: the windows that deleted records of these may concern
     - ``scope``: the windows to prove, if not all. ``skipped``: the partitions that begin later for it
+    - ``listed``: the list of inline deduplication
     """
 
     pipeline: Pipeline
@@ -70,6 +72,8 @@ class Context:
     """The recounts of whose input Kafka has deleted something."""
     scope: Scope | None = field(default=None, kw_only=True)
     skipped: frozenset[TopicPartition] = field(default=frozenset(), kw_only=True)
+    listed: Listed | None = field(default=None, kw_only=True)
+    _has_forgotten: bool = field(default=False, kw_only=True)
     _recounts: dict[tuple[str, int], Recount | None] = field(default_factory=dict)
     _truths: dict[int, Truth] = field(default_factory=dict)
 
@@ -198,18 +202,18 @@ class Context:
         """Whether Kafka may have deleted records of a window, which has this newest recount."""
         if recount is None:
             return start <= self.reach.input
-        is_lost = recount.id in self.foreign or (recount.id in self.lacks_input and self.pipeline.has_ingest)
+        is_lost = recount.id in self.foreign or (recount.id in self.lacks_input and self.pipeline.deduplicates)
         return is_lost or start <= self.reach.input
 
     @property
     def is_input_whole(self) -> bool:
-        """Whether Kafka has all that the aggregate job has read."""
-        return not trimmed(self.inputs) - self.skipped
+        """Whether Kafka has all that the aggregate job has read, and the list for the records judged so far."""
+        return not (trimmed(self.inputs) - self.skipped or self._has_forgotten)
 
     @cached_property
     def _judges(self) -> tuple[Inputs, Plans]:
         plans = Plans(versions := self.versions_of("aggregate"))
-        return Inputs(versions, plans), plans
+        return Inputs(versions, plans, self.listed), plans
 
     @cached_property
     def _failed(self) -> Origins:
@@ -226,6 +230,9 @@ class Context:
         """Judge the job's input as it did. Yields each version of its configuration with its records."""
         inputs, plans = self._judges
         for version, several, _, _, judged in inputs.judged(runs):
+            if forgotten := rows_with(judged, FORGOTTEN):
+                self.reach = replace(self.reach, input=max(self.reach.input, int(judged.times[forgotten].max())))
+                self._has_forgotten, self.found.is_exact = True, False
             if len(self._failed):
                 are_failed = np.isin(self.numbers.positions(several), self._failed)
                 judged.leave_out(are_failed)

@@ -25,8 +25,11 @@ class Copies:
         """Add records, each with a hash of what identifies its event."""
         self._columns.extend(event=events, timestamp=timestamps, origin=origins.tolist(), position=positions.tolist())
 
-    def duplicates(self, clean: Origins) -> Origins:
-        """The sorted positions of the records that do not count. ``clean`` has the sorted origins of clean records."""
+    def duplicates(self, clean: Origins, *, by_position: bool = False) -> Origins:
+        """The sorted positions of the records that do not count.
+
+        ``clean`` has the sorted origins, or else positions, of the records that deduplication has kept.
+        """
         columns = self._columns.sorted()
         is_repeat = columns["event"][1:] == columns["event"][:-1]
         if not is_repeat.any():
@@ -37,7 +40,7 @@ class Copies:
         firsts = [number << OFFSET_BITS for number in partitions.tolist()]
         names = [(self._numbers.pathway(first), *self._numbers.partition(first)) for first in firsts]
         ranks = np.argsort(sorted(range(len(names)), key=names.__getitem__))[of_records]
-        order = np.lexsort((origins, ranks, timestamps, ~among(origins, clean), events))
+        order = np.lexsort((origins, ranks, timestamps, ~among(positions if by_position else origins, clean), events))
         return np.sort(positions[order][1:][events[order][1:] == events[order][:-1]])
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
+from surecount.audit.inline.listed import Listed
 from surecount.history.cuts.consistent_cut import bounds_of
 from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.scope import Scope
@@ -30,6 +31,10 @@ class Log:
         self._pipeline, self._timeout_s = pipeline, timeout_s
         self._on_progress = on_progress or (lambda _done, _total: None)
         self.on_batch: Callable[[], object] = lambda: None
+
+    def listed(self) -> Listed:
+        """The list of a job that deduplicates inline."""
+        return Listed(self._pipeline, self._timeout_s)
 
     def journal(self, *, waits: bool = False) -> Journal:
         """The journal. It ``waits`` for an entry that is being committed. Raises DamagedError."""

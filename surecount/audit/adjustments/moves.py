@@ -45,7 +45,7 @@ def moves(of_job: list[Side], of_recount: list[Side], *, is_job_whole: bool) -> 
         more_events=int(gained.sum()) - sum(sources),
         filtered=targets[ELSEWHERE] + targets[FILTERED] - sources[FILTERED],
         rejected=targets[REJECTED] - sources[REJECTED],
-        duplicates=targets[DUPLICATE],
+        duplicates=targets[DUPLICATE] - sources[DUPLICATE],
         voided=targets[VOIDED],
     )
 

@@ -7,7 +7,7 @@ of these is judged for all entries that concern it.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -109,7 +109,12 @@ def prove(
             scope=scope,
             skipped=skipped,
         )
-        with rare_garbage_collection(), closing(context.sheets):
+        with rare_garbage_collection(), closing(context.sheets), ExitStack() as clients:
+            if pipeline.is_inline:
+                context.listed = dropped = log.listed()
+                clients.enter_context(dropped.opened(context.versions_of("aggregate")))
+                # What the job has not read yet may still turn out to be a duplicate.
+                context.inputs = {one: (begin, dropped.end(one, begin, end)) for one, (begin, end) in inputs.items()}
             return _Prover(context).run()
     except DamagedError as error:
         proof.found.differs("journal_damaged", pipeline.journal_topics.journal, error.message)

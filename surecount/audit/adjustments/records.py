@@ -14,6 +14,7 @@ from confluent_kafka import Message
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Fields, Tally, fields_of
 from surecount.audit.follow.inputs import messages_of
+from surecount.audit.inline.listed import rows_with
 from surecount.audit.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.outputs.contents import envelope_size, headers_of
 from surecount.audit.outputs.copies import timestamps_of as timestamps_of
@@ -66,7 +67,7 @@ class Numbers(PathwayPartitions):
 
     def origins(self, pipeline: Pipeline, runs: Sequence[Run]) -> Origins:
         """The origins of raw or clean records. One whose headers state none has its position."""
-        if not pipeline.has_ingest:
+        if not pipeline.deduplicates:
             return self.positions(runs)
         pathways = pipeline.with_found(run.topic_partition[0] for run in runs).ingested_topics
         found = []
@@ -142,6 +143,10 @@ class Batch:
         rejected: Mask = np.zeros(len(self.origins), bool)
         rejected[[*self.judged.rejected]] = True
         return rejected
+
+    def are_taken_out(self, reason: str) -> Mask:
+        """Whether each record counts nowhere for this reason."""
+        return np.isin(np.arange(len(self.origins)), rows_with(self.judged, reason))
 
     def numbers(self, plan: AggregatePlan, scope: Scope) -> Ints:
         """How many events of each record are in the chosen windows."""

@@ -21,6 +21,9 @@ from surecount.audit.adjustments.records import Batch, ids_of, judge, timestamps
 from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.tally import Tally, additive
 from surecount.audit.adjustments.voids import Voids
+from surecount.audit.follow.inputs import messages_of
+from surecount.audit.inline.arrivals import Arrivals
+from surecount.audit.inline.listed import COPY, FORGOTTEN
 from surecount.audit.markers import marked, marked_time
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.outputs.contents import PREFIX, digest, headers_of
@@ -49,6 +52,7 @@ class Recounting:
         limit = (begun or versions)[-1].limit_of(pipeline.topics.results, pipeline.topics.corrections)
         self._truth = Truth(pipeline, spec=replace(pipeline.spec(), max_result_bytes=limit))
         self._clean = pipeline.topics.clean if pipeline.has_ingest else None
+        self._inline = Arrivals(pipeline) if pipeline.is_inline else None
         earlier = context.journal.before(entry.number)
         self._void_ids = earlier.void_ids.keys()
         self._void_origins = self._sorted([*map(self._numbers.of, earlier.void_origins)])
@@ -64,27 +68,31 @@ class Recounting:
         """Add the tallies of its windows to the sheets, and its moves to the books."""
         context, entry = self._context, self._entry
         ends = entry.cut.raw if self._clean else entry.cut.inputs
-        topics = [topic for topic in ends if topic != self._pipeline.topics.replay]
+        topics = [topic for topic in ends if self._inline or topic != self._pipeline.topics.replay]
         kept, begins = context.log.ranges(topics), offsets(entry.begins)
         needed = context.log.narrowed(kept, context.scope)
         lows = {one: kept[one][0] for one in kept.keys() - moved(kept, needed)}
         is_whole, kept = all(low <= begins.get(one, 0) for one, low in lows.items()), needed
-        if not is_whole or (self._clean and not context.is_input_whole):
+        if not is_whole:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
         if self._clean:
             tail = between(context.inputs, entry.cut.clean, entry.cut.inputs)
-            self._with_ingest({**between(kept, entry.begins, ends), **tail})
+            self._with_ids({**between(kept, entry.begins, ends), **tail})
+        elif self._inline:
+            self._with_ids(between(kept, entry.begins, ends))
         else:
             self._without_ingest(between(kept, entry.begins, ends))
 
-    def _with_ingest(self, ranges: Ranges) -> None:
+    def _with_ids(self, ranges: Ranges) -> None:
         context, in_clean, counted = self._context, [self._sorted([])], [self._sorted([])]
         for runs in context.log.read(between(context.inputs, {}, self._entry.cut.inputs)):
             for _, batch in context.as_the_job(runs):
                 self._note_job(batch)
                 self._note_returned(batch)
-                in_clean.append(batch.origins)
+                in_clean.append(self._places(batch)[batch.are_accepted] if self._inline else batch.origins)
+        if not context.is_input_whole:
+            context.lacks_input.add(self._entry.id)
         clean, copies = np.sort(np.concatenate(in_clean)), Copies(self._numbers)
         for batch, ids in self._batches(ranges):
             accepted = batch.are_accepted
@@ -92,13 +100,16 @@ class Recounting:
             rows = zip(ids, batch.origins.tolist(), self._are_void(batch, ids).tolist(), strict=True)
             events = [hash(str(origin) if is_void or event is None else event) for event, origin, is_void in rows]
             kept, positions = accepted.tolist(), self._numbers.positions(batch.runs)
-            timestamps = compress(timestamps_of(batch.messages), kept)
+            stated = self._inline.timestamps(batch.runs) if self._inline else timestamps_of(batch.messages)
+            timestamps = compress(stated, kept)
             copies.add(compress(events, kept), timestamps, batch.origins[accepted], positions[accepted])
-        duplicates, taken_in, unfound = copies.duplicates(clean), [self._sorted([])], self._marked()
+        duplicates = copies.duplicates(clean, by_position=self._inline is not None)
+        taken_in, unfound = [self._sorted([])], self._marked()
         for batch, ids in self._batches(ranges):
             counts = self._count(batch, ids, among(self._numbers.positions(batch.runs), duplicates))
-            is_new = counts & ~among(batch.origins, clean)
-            self._note_ingest(batch, is_new)
+            is_new = counts & ~among(self._places(batch), clean)
+            if self._clean:
+                self._note_ingest(batch, is_new)
             counted.append(batch.origins[counts])
             if len(unfound):
                 unfound = unfound[~np.isin(unfound, _hashes(ids))]
@@ -107,17 +118,22 @@ class Recounting:
             taken_in.append(_hashes(event for event in new if event not in context.journal.void_ids))
         self._book()
         if len(unfound) and self._entry.id not in context.lacks_input:
-            self._differs(f"it has told ingest of {len(unfound):,} events that it has not counted")
+            job = "ingest" if self._clean else "the job"
+            self._differs(f"it has told {job} of {len(unfound):,} events that it has not counted")
         if any(map(len, taken_in)):
             context.found.taking_in.add(self._entry.id)
         self._find_later_copies(np.sort(np.concatenate(counted)), np.sort(np.concatenate(taken_in)))
 
+    def _places(self, batch: Batch) -> Origins:
+        """What names a record both in the job's input and in the recount's. Inline, these are the same topics."""
+        return self._numbers.positions(batch.runs) if self._inline else batch.origins
+
     def _marked(self) -> Origins:
         """The hashes of the ids in its windows whose copies the recount has told ingest to drop."""
         context, entry, replay = self._context, self._entry, self._pipeline.topics.replay
-        if replay not in entry.cut.raw:
+        if replay not in (read := entry.cut.inputs if self._inline else entry.cut.raw):
             return self._sorted([])
-        ranges, spans = between(context.log.ranges([replay]), entry.cut.raw), context.spans[entry.id]
+        ranges, spans = between(context.log.ranges([replay]), read), context.spans[entry.id]
         return _hashes(
             named[1]
             for runs in context.log.read(ranges)
@@ -137,7 +153,7 @@ class Recounting:
             for message in compress(batch.messages, is_replay.tolist()):
                 self._counts_twice(where(message))
             if len(taken_in) and counts.any():
-                ids = ids_of(self._truth, judge(self._truth, self._numbers, batch.runs, batch.origins, self._clean))
+                ids = ids_of(self._truth, self._judged(batch.runs))
                 is_copy = counts & ~is_replay & among(_hashes(ids), taken_in)
                 self._report_copies(batch, is_copy)
 
@@ -180,8 +196,14 @@ class Recounting:
 
     def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, list[EventId | None]]]:
         for runs in self._context.log.read(ranges):
-            batch = judge(self._truth, self._numbers, runs, self._numbers.origins(self._pipeline, runs), self._clean)
-            yield batch, ids_of(self._truth, batch)
+            if records := self._inline.records(runs) if self._inline else runs:
+                yield (batch := self._judged(records)), ids_of(self._truth, batch)
+
+    def _judged(self, runs: Sequence[Run]) -> Batch:
+        origins = self._numbers.origins(self._pipeline, runs)
+        if self._inline is None:
+            return judge(self._truth, self._numbers, runs, origins, self._clean)
+        return Batch(runs, origins, self._inline.judge(self._truth, runs, messages_of(runs))[1], self._truth.plans)
 
     def _are_void(self, batch: Batch, ids: Sequence[EventId | None]) -> Mask:
         are_void = among(batch.origins, self._void_origins)
@@ -207,9 +229,12 @@ class Recounting:
         return counts
 
     def _note_job(self, batch: Batch) -> None:
+        uncounted = [batch.are_taken_out(FORGOTTEN), batch.are_taken_out(COPY), batch.are_rejected]
         for plan in batch.plans:
-            causes = [batch.are_rejected, batch.judged.wanted[plan.number]]
-            accounts = np.select(causes, [moves.REJECTED, moves.ELSEWHERE], moves.FILTERED)
+            causes = [*uncounted, batch.judged.wanted[plan.number]]
+            accounts = np.select(
+                causes, [moves.UNKNOWN, moves.DUPLICATE, moves.REJECTED, moves.ELSEWHERE], moves.FILTERED
+            )
             self._of_job[plan.name].append(Side.of(batch.origins, batch.numbers(plan, self._scope), accounts))
 
     def _note_returned(self, batch: Batch) -> None:
@@ -241,7 +266,7 @@ class Recounting:
                     self._of_job[plan.name].append(side)
 
     def _book(self) -> None:
-        is_whole = self._context.is_input_whole or not self._clean
+        is_whole = self._context.is_input_whole or not self._pipeline.deduplicates
         while self._of_recount:
             name, sides = self._of_recount.popitem()
             self._context.found.moves[name].update(moves.moves(self._of_job[name], sides, is_job_whole=is_whole))

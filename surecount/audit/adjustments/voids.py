@@ -61,7 +61,10 @@ class Voids:
                 ids: Sequence[EventId | None] = [None] * len(batch.origins)
                 if self._ids:
                     truth, clean = with_ids(version), context.pipeline.topics.clean
-                    ids = ids_of(truth, judge(truth, context.numbers, batch.runs, batch.origins, clean))
+                    identified = batch  # inline, the job reads the ids itself
+                    if context.listed is None:
+                        identified = judge(truth, context.numbers, batch.runs, batch.origins, clean)
+                    ids = ids_of(truth, identified)
                 pairs = zip(ids, batch.origins.tolist(), strict=True)
                 are_void = np.array([event in self._ids or origin in self._origins for event, origin in pairs])
                 for scope, chosen in ((anywhere, are_void), (is_touched, ~are_void)):

@@ -66,6 +66,10 @@ class Accounts:
         self._rejects: dict[str, Counter[int]] = {
             account: Counter() for account in ("expected", "found", "before_cut", "missing")
         }
+        self.duplicates: Counter[int] = Counter()
+        """The records that inline deduplication has dropped as copies, by version."""
+        self.forgotten = 0
+        """The number of records that its list no longer has. They are booked as if they were deleted."""
         self._orders: dict[TopicPartition, ResultOrder] = {}
         self.differences = Differences()
 
@@ -117,13 +121,13 @@ class Accounts:
         else:
             self.reasons -= Counter([verdict])
 
-    def find_reject(self, reject: Reject, version: int, timestamp_ms: int) -> None:
+    def find_reject(self, reject: Reject, version: int, timestamp_ms: int, *, is_forgotten: bool = False) -> None:
         """Add a record of the rejects topic. Version and Kafka timestamp are those of the rejected record."""
         is_before = reject.offset < self.begin.get(reject[:2], 0)
         if is_before and reject[:2] in self._skipped:
             return
         self._rejects["found"][version] += 1
-        if is_before:
+        if is_before or is_forgotten:
             self._rejects["before_cut"][version] += 1
         elif timestamp_ms <= self._rejects_deleted:
             self._rejects["missing"][version] -= 1
@@ -158,7 +162,7 @@ class Accounts:
         while self._orders:
             self._orders.pop(next(iter(self._orders))).check()
         books = tuple(map(self._books, range(len(verdicts)), verdicts))
-        deleted = sum(self.begin.values())
+        deleted = sum(self.begin.values()) + self.forgotten
         for one in books:
             # Nothing limits the events that a transform has made of a deleted record.
             if one.before_cut > deleted and not (deleted and self._plans.has_transform):
@@ -175,6 +179,7 @@ class Accounts:
     def _books(self, index: int, verdict: Verdict) -> Books:
         plan, versions = self._plans.all[index], self._plans.versions_of(index)
         rejects = {account: sum(counts[version] for version in versions) for account, counts in self._rejects.items()}
+        duplicates = sum(self.duplicates[version] for version in versions)
         totals = self._totals[index] | {
             "open": verdict.open.total,
             "before_cut": verdict.before_cut.total,
@@ -187,12 +192,13 @@ class Accounts:
             records_in=totals["accepted"].count
             + self._filtered[index]
             + rejects["expected"]
+            + duplicates
             - self._more_events[index],
             more_events=self._more_events[index],
             results=totals["results"].count,
             corrections=totals["corrections"].count,
             rejected=rejects["found"],
-            duplicates=0,
+            duplicates=duplicates,
             open=totals["open"].count,
             open_windows=verdict.open.windows,
             before_cut=totals["before_cut"].count + rejects["before_cut"],

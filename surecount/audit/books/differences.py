@@ -24,6 +24,7 @@ Kind = Literal[
     "duplicate_missing",
     "duplicate_unexpected",
     "duplicate_changed",
+    "unlisted",
     "marker_missing",
     "marker_unexpected",
     "void_passed",

@@ -81,9 +81,14 @@ class Flow:
 
 @dataclass(frozen=True)
 class IngestBooks:
-    """The books of ingest by pathway. ``duplicates`` are accepted records whose event is already in clean."""
+    """The books of ingest by pathway. ``duplicates`` are accepted records whose event is already in clean.
+
+    With ``is_inline``, they are those of the aggregate job's deduplication, and ``clean`` are the kept records.
+    The books of each aggregate then have the duplicates and rejects, too.
+    """
 
     pathways: Mapping[str, Flow]
+    is_inline: bool = False
 
     @property
     def total(self) -> Flow:
@@ -98,7 +103,8 @@ class IngestBooks:
     def to_dict(self) -> dict[str, Any]:
         """The JSON object."""
         pathways = {name: flow.to_dict() for name, flow in self.pathways.items()}
-        return {**self.total.to_dict(), "balanced": self.balanced, "pathways": pathways}
+        inline = {"inline": True} if self.is_inline else {}
+        return {**self.total.to_dict(), "balanced": self.balanced, "pathways": pathways, **inline}
 
 
 @dataclass(frozen=True)
@@ -223,7 +229,7 @@ class Report:
     - ``rejected_by_reason``: rejected records of the input
     - ``notes``: what limits the audit
     - ``seconds``: how long reading took
-    - ``ingest``: None if the pipeline has no ingest job
+    - ``ingest``: None if the pipeline does not deduplicate
     - ``views``: the databases of a view, with ``--view``
     - ``spools``: the books of spools that have sent to the raw topics
     - ``journal``: None if the pipeline has no entries and no adjustments
@@ -286,7 +292,7 @@ class Report:
     def verdict(self) -> str:
         """Whether the books balance. One line if all aggregates have the same books, else one for each."""
         lines = [(f"spool {books.spool}: ", books.equation()) for books in self.spools]
-        lines += [("ingest: ", self.ingest.total.equation())] if self.ingest else []
+        lines += [("ingest: ", self.ingest.total.equation())] if self.ingest and not self.ingest.is_inline else []
         equations = [books.equation() for books in self.books]
         if len(set(equations)) == 1:
             lines.append(("aggregate: " if lines else "", equations[0]))
@@ -334,7 +340,7 @@ class Report:
         If the output is not a terminal, the last line is the summary, without line wrapping.
         """
         tables: list[Table] = []
-        if self.ingest:
+        if self.ingest and (len(self.ingest.pathways) > 1 or not self.ingest.is_inline):
             pathways: list[tuple[str, object]] = [*self.ingest.pathways.items()]
             total = [("all", self.ingest.total)] if len(pathways) > 1 else []
             tables += tables_of([*pathways, *total], _FLOW, console.width)

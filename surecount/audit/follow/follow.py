@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import math
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, nullcontext
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -21,17 +21,18 @@ from surecount.audit.follow.reading import read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store, Watch
+from surecount.audit.inline.listed import Listed
 from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.records.times import format_rfc3339
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut, find_cut
-from surecount.history.cuts.stages import aggregate_stage, ingest_stage
+from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
-from surecount.journal.entries import Close, positions
+from surecount.journal.entries import Close, offsets, positions
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges
@@ -77,7 +78,7 @@ class Progress:
 
 
 class Follower:
-    """Audits one aggregate job, step by step, and its ingest job.
+    """Audits one aggregate job, step by step, and the deduplication in it or before it.
 
     - ``past`` reads what the run ledger knows of the job, and ``ingest_past`` of ingest.
     - ``on_progress`` is called before each save of the state. So after a crash, it may get the same differences again.
@@ -99,14 +100,15 @@ class Follower:
         log: Log | None = None,
         ingest_past: Callable[[], Past] = lambda: NO_PAST,
     ) -> None:
-        self._ingest_past, self._is_indexed = ingest_past, log is None
+        self._ingest_past, self._is_indexed = past if pipeline.is_inline else ingest_past, log is None
         self._ingest: IngestFollower | None = None
         self._proofs: Proofs | None = None
         self._ingest_at, self._ingest_problem = -math.inf, ""
         self._pipeline, self._store, self._share = pipeline, store, share
         self._timeout_s, self._past, self._on_progress = timeout_s, past, on_progress
         self._open_reader = open_reader or self._open_topics
-        self._recount = RunningRecount(pipeline, (), store.load(), share)
+        self._listed = Listed(pipeline, timeout_s) if pipeline.is_inline else None
+        self._recount = RunningRecount(pipeline, (), store.load(), share, listed=self._listed)
         self._versions: Sequence[ConfigVersion] = ()
         self._log = log or Log(pipeline, timeout_s)
         self._problem, self._is_judged = "", False
@@ -138,7 +140,7 @@ class Follower:
         with ExitStack() as files:
             if self._share.sample >= 1:
                 self._proofs = files.enter_context(closing(Proofs(self._store.file(SUFFIX))))
-            if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.has_ingest:
+            if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.deduplicates:
                 ingest = IngestFollower(
                     self._store.file("ids"), self._pipeline.source.horizon, self._ahead_ms, self._timeout_s
                 )
@@ -160,11 +162,15 @@ class Follower:
                 on_problem(error.message)
             self._problem = error.message
 
+    def _stage(self, pipeline: Pipeline) -> Stage:
+        return aggregate_stage(pipeline, has_finished=pipeline.is_inline and self._past().has_finished)
+
     def _follow(self) -> None:
-        stage = aggregate_stage(self._newest)
+        stage = self._stage(self._newest)
         cut = find_cut(stage, bounded=False, timeout_s=self._timeout_s)
         if cut.has_group:
-            self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
+            topics = {topic for topic, _ in (*cut.sources, *cut.outputs)} | {*filter(None, [stage.dropped])}
+            self.check_topics(ids_of(stage.source_kafka, topics))
             self.step(cut)
             if self._proofs is not None and self._share.shard == 1:
                 outputs = {at: ends for at, ends in cut.outputs.items() if at[0] != self._newest.topics.rejects}
@@ -179,7 +185,7 @@ class Follower:
             newest = (
                 versions[-1].pipeline.model_copy(update={"kafka": self._pipeline.kafka}) if versions else self._pipeline
             )
-            stage = ingest_stage(newest)
+            stage = self._stage(newest) if newest.is_inline else ingest_stage(newest)
             cut = find_cut(
                 stage, bounded=False, timeout_s=min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000)
             )
@@ -189,7 +195,7 @@ class Follower:
             self._ingest_problem = ""
         except _PASSING as error:
             if error.message != self._ingest_problem:
-                on_problem(f"ingest: {error.message}")
+                on_problem(f"{'deduplication' if self._listed else 'ingest'}: {error.message}")
             self._ingest_problem = error.message
         self._ingest_at = clock.monotonic()
 
@@ -212,6 +218,9 @@ class Follower:
         if self._ingest is not None:
             ingest = self._ingest.head
             doubted[""], inputs = max(doubted[""], ingest.doubted), ingest.positions | inputs
+            if self._listed is not None:  # both proofs read the same input
+                of_ids = offsets(ingest.positions)
+                inputs = positions((at, min(end, of_ids.get(at, 0))) for at, end in offsets(inputs).items())
         head = replace(
             self._proofs.head, shards=self._share.shards, topic_ids={**recount.topic_ids}, judged=read, inputs=inputs,
             doubted=doubted, waiting=waiting, entries=[*recount.journal.right],
@@ -271,7 +280,9 @@ class Follower:
         if past.versions and past.versions != self._versions:
             self._save(behind=0)  # a step that failed may have found something
             self._versions = past.versions
-            self._recount = RunningRecount(self._pipeline, past.versions, self._recount.state, self._share)
+            self._recount = RunningRecount(
+                self._pipeline, past.versions, self._recount.state, self._share, listed=self._listed
+            )
         topics = {topic for topic, _ in cut.sources}
         job = self._newest.with_found(topics).aggregate_job
         if (topics, pattern) != ({*job.inputs}, job.pattern):
@@ -283,8 +294,9 @@ class Follower:
             {one: (reached.get(one, begin), end) for one, (begin, end) in ranges.items()}
             for ranges in (cut.sources, cut.outputs)
         )
-        read(self._recount, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times)
-        self._take_given_up(cut)
+        with self._listed.opened(past.versions) if self._listed else nullcontext():
+            read(self._recount, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times)
+            self._take_given_up(cut)
         # After a restore from an older snapshot, the job first has to come back to where it was.
         if all(begin <= end for begin, end in sources.values()):
             read_through = {one: end for one, (_, end) in sources.items()}

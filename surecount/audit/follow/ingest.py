@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,15 +13,21 @@ import numpy as np
 from surecount.audit.books.report import Report
 from surecount.audit.events import CLEAN, EVENTS, MARKED
 from surecount.audit.follow.database import Database
+from surecount.audit.follow.inputs import Inputs
 from surecount.audit.follow.residual_table import CHECKPOINTS
+from surecount.audit.inline.listed import FORGOTTEN, Listed
+from surecount.audit.inline.proof import ListProof
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
 from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
 from surecount.audit.upstream import Earlier, Upstream
+from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, ReadTime
+from surecount.history.log import KafkaLog
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Positions, Void, offsets, positions
 
@@ -58,13 +65,17 @@ class IdsHead:
 
 
 class IngestFollower:
-    """Judges ingest step by step. Its methods raise SurecountError. ``ahead_ms`` limits event times, as in Evidence."""
+    """Judges ingest, or inline deduplication, step by step. Its methods raise SurecountError.
+
+    ``ahead_ms`` limits event times, as in Evidence.
+    """
 
     def __init__(self, file: Path, horizon_ms: int, ahead_ms: Callable[[], int], timeout_s: float) -> None:
         self._evidence, self._timeout_s = Evidence(ahead_ms), timeout_s
         self._database = Database(file, _TABLES)
         with self._database.errors():
             self.head = IdsHead(**self._database.head() or {"width": max(_LEAST_SLICE_MS, horizon_ms)})
+        self._listed: Listed | None = None
         self._suspects: list[set[str]] = []
 
     def close(self) -> None:
@@ -83,6 +94,10 @@ class IngestFollower:
         ``on_verdict`` gets the report before the commit, and by void the times of its copies that have passed.
         """
         read = offsets(self.head.positions)
+        if pipeline.is_inline:
+            cut = replace(
+                cut, outputs={at: ends for at, ends in cut.outputs.items() if at[0] == pipeline.topics.rejects}
+            )
         ranges = {**cut.sources, **cut.outputs}
         # After a restore from an older snapshot, the job first has to come back to where it was.
         ends = [(read.get(at, 0), end) for at, (_, end) in ranges.items()]
@@ -99,21 +114,38 @@ class IngestFollower:
         step = _Step(self._database, replace(self.head), versions, continued)
         with self._database.errors():
             self._database.connection.rollback()  # a step may have failed
-            upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
-            read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
-            report = upstream.ingest(cut, read_by_now, self.head.dropped, step)
+            if pipeline.is_inline:
+                report = self._inline(pipeline, cut, versions, step)
+            else:
+                upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
+                read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
+                report = upstream.ingest(cut, read_by_now, self.head.dropped, step)
             if not self._is_lasting(report, is_quiet=cut.quiet):
                 self._database.connection.rollback()
                 return
             head = step.finish(positions((at, end) for at, (_, end) in ranges.items()))
             if gaps := sorted({topic for topic, _ in ranges.keys() - continued}):
-                note = f"Kafka had deleted records of {', '.join(gaps)}, so ingest is proven from here on only"
+                what = "deduplication" if pipeline.is_inline else "ingest"
+                note = f"Kafka had deleted records of {', '.join(gaps)}, so {what} is proven from here on only"
                 report = replace(report, notes=(*report.notes, note))
-            if gaps or not report.balanced:
+            if gaps or step.has_forgotten or not report.balanced:
                 head.doubted = self._evidence.latest(cut.at_ms)
             on_verdict(report, step.passed)
             self._database.commit(asdict(head))
         self.head = head
+
+    def _inline(self, pipeline: Pipeline, cut: Cut, versions: Sequence[ConfigVersion], step: _Step) -> Report:
+        log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s)
+        self._listed = listed = self._listed or Listed(pipeline, self._timeout_s)
+        inputs, proof = Inputs(versions, Plans(versions), listed), ListProof(pipeline, versions, cut, step)
+        with closing(proof), listed.opened(versions), rare_garbage_collection():
+            for runs in log.scan(cut.sources):
+                for *_, judged in inputs.judged(runs, proof):
+                    step.has_forgotten |= FORGOTTEN in judged.rejected.values()
+            for message in log.messages(cut.outputs):
+                proof.take_reject(message)
+            deleted_ms = self._evidence.latest(cut.at_ms) if cut.sources.keys() - cut.skipped else NEVER
+            return proof.report(deleted_ms, self.head.dropped, self._timeout_s)
 
     def _is_lasting(self, report: Report, *, is_quiet: bool) -> bool:
         """A cut may fall between the commits of a checkpoint. What differs then is gone at the next cut."""
@@ -133,6 +165,8 @@ class _Step(Earlier):
         super().__init__()
         self.pathway_partitions = PathwayPartitions(map(tuple, head.partitions))  # type: ignore[arg-type]
         self.read, self.reached = read, offsets(head.reached)
+        self.has_forgotten = False
+        """Whether the list of dropped records no longer had some of the step's records."""
         self.passed: dict[str, list[int]] = {}
         self._sql, self._head, self._slices = database.connection, head, {*head.slices}
         sources = [version.pipeline.source for version in versions]

@@ -10,11 +10,14 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit.follow.residual_table import Rows
+from surecount.audit.inline.arrivals import Arrivals
+from surecount.audit.inline.listed import Listed, drop
+from surecount.audit.inline.proof import ListProof
 from surecount.audit.measures import measures_of
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.outputs.given_up import RecordId
-from surecount.audit.outputs.rejects import Reject, content_under
+from surecount.audit.outputs.rejects import Reject, content_under, with_origin
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.truth import Truth
@@ -25,25 +28,42 @@ from surecount.kafka.reader import offset_of, partition_of
 
 
 class Inputs:
-    """Says what the input records of one job should become: rows of windows, or rejects."""
+    """Says what the input records of one job should become: rows of windows, or rejects.
 
-    def __init__(self, versions: Sequence[ConfigVersion], plans: Plans) -> None:
+    With inline deduplication, markers are left out. So are the records that are ``listed`` as dropped.
+    """
+
+    def __init__(self, versions: Sequence[ConfigVersion], plans: Plans, listed: Listed | None = None) -> None:
+        self._listed = listed
+        self._arrivals = [Arrivals(one.pipeline) for one in versions] if versions[-1].pipeline.is_inline else []
         self._version_at, self._plans = ConfigVersions(versions), plans
         self._truths = list(map(_truth, versions))
         self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
         self._measures = list(map(measures_of, plans.all))
 
-    def judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
+    def judged(
+        self, runs: Sequence[Run], proof: ListProof | None = None
+    ) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
         """For each version of the configuration: its runs, and their records, Kafka timestamps and verdicts."""
         parts: dict[int, list[Run]] = {}
-        for run in runs:
+        if proof is not None:
+            proof.take_markers(runs)
+        for run in self._arrivals[-1].records(runs) if self._arrivals else runs:
             for version, part in self._version_at.split(run):
                 parts.setdefault(version, []).append(part)
         for version, several in parts.items():
             messages, truth = messages_of(several), self._truths[version]
-            timestamps = list(map(itemgetter(1), map(Message.timestamp, messages)))
-            envelopes = list(map(envelope_of, messages)) if truth.reads_envelopes else []
-            judged = truth.judge_columns(list(map(Message.value, messages)), timestamps, envelopes)
+            if self._arrivals:
+                timestamps, judged = self._arrivals[version].judge(truth, several, messages)
+            else:
+                timestamps = list(map(itemgetter(1), map(Message.timestamp, messages)))
+                envelopes = list(map(envelope_of, messages)) if truth.reads_envelopes else []
+                judged = truth.judge_columns(list(map(Message.value, messages)), timestamps, envelopes)
+            if self._listed is not None:
+                fates = self._listed.fates(several)
+                if proof is not None:
+                    proof.take(version, several, timestamps, judged, fates)
+                drop(judged, fates)
             yield version, several, messages, timestamps, judged
 
     def rows(self, counted: Judged, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
@@ -72,6 +92,8 @@ class Inputs:
         """The reject that an input record should have."""
         record = record_id(message)
         content = content_under(self.reject_limit(record), reason, message.key(), message.value(), {})
+        if self._arrivals:
+            content = with_origin(content, *self._arrivals[self.version_of(record)].origin(message))
         return Reject(*record, reason, content)
 
 

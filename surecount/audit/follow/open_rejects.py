@@ -8,6 +8,7 @@ from surecount.audit.books.differences import Difference
 from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.share import Selection
 from surecount.audit.follow.state import OpenReject, State
+from surecount.audit.outputs.contents import OMITTED
 from surecount.audit.outputs.given_up import RecordId, may_be_given_up
 from surecount.audit.outputs.rejects import Reject
 from surecount.kafka.partition import TopicPartition
@@ -38,6 +39,8 @@ class OpenRejects:
         return self._state.rejects.setdefault(reject[:3], OpenReject()) if is_compared else None
 
     def _drop_if_matched(self, record: RecordId, entry: OpenReject) -> None:
+        if entry.expected and entry.found == [entry.expected._replace(content=OMITTED)]:
+            entry.found = [entry.expected]
         if entry.found == [entry.expected] and not self._keeps_all:
             del self._state.rejects[record]
 

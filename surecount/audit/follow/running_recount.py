@@ -26,6 +26,8 @@ from surecount.audit.follow.residual_table import Forget, ResidualTable, Rows, V
 from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import JournalState, State
 from surecount.audit.follow.watermark import KnownWatermark
+from surecount.audit.inline.listed import COPY, FORGOTTEN, Listed, rows_with
+from surecount.audit.inline.proof import ListProof
 from surecount.audit.measures.value_sets import PARTS, ValueSets
 from surecount.audit.offsets.version_plans import Plans, spread_ms
 from surecount.audit.outputs.contents import header_ms, headers_of
@@ -73,6 +75,7 @@ class RunningRecount:
     - ``forget``: when even windows are dropped; with ``never``, matched rejects are kept, too
     - ``accounts``: books to keep of all records
     - ``left_out``: records that count in no window, as the job is known to have failed on them
+    - ``listed``: the list of a job that deduplicates inline; ``proof`` gets what it needs to prove that list
     """
 
     def __init__(
@@ -85,7 +88,10 @@ class RunningRecount:
         forget: Forget = "safely",
         accounts: Accounts | None = None,
         left_out: Collection[RecordId] = (),
+        listed: Listed | None = None,
+        proof: ListProof | None = None,
     ) -> None:
+        self._listed, self._proof = listed, proof
         self.versions = versions or [ConfigVersion(pipeline)]
         self._state = replace(state or State(), tables={})
         self._share, self._accounts, self._left_out = share, accounts, left_out
@@ -94,7 +100,7 @@ class RunningRecount:
         self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
         self._plans = Plans(self.versions)
         self.spread_ms = spread_ms(pipeline, self._plans)
-        self._inputs = Inputs(self.versions, self._plans)
+        self._inputs = Inputs(self.versions, self._plans, listed)
         self._identities = list(map(identity, self._plans.all))
         # Residuals of aggregates that no version has stay as they are.
         self._others = dict(state.tables) if state else {}
@@ -215,11 +221,15 @@ class RunningRecount:
     def take_input(self, runs: Sequence[Run]) -> Clocks:
         """Count input records."""
         clocks: dict[TopicPartition, int] = {}
-        for version, several, messages, timestamps, judged in self._inputs.judged(runs):
+        for version, several, messages, timestamps, judged in self._inputs.judged(runs, self._proof):
             if self._left_out:
                 judged.leave_out(np.array([record_id(message) in self._left_out for message in messages]))
             self._count(several, judged, version, 1)
+            if self._listed is not None:
+                self._take_dropped(judged, version)
             for row, reason in judged.rejected.items():
+                if reason in (COPY, FORGOTTEN):
+                    continue
                 reject = self._inputs.reject_of(messages[row], reason)
                 self.rejects.expect(reject, timestamps[row])
                 if self._accounts:
@@ -229,6 +239,13 @@ class RunningRecount:
             if self._forget == "safely" and any(table.has_sets for table in self._tables):
                 self._watermark.note_input(several, np.where(counts, np.minimum(judged.times, timestamps), NEVER))
         return clocks
+
+    def _take_dropped(self, judged: Judged, version: int) -> None:
+        if forgotten := rows_with(judged, FORGOTTEN):
+            self.allow_for(input_ms=int(judged.times[forgotten].max()))
+        if self._accounts:
+            self._accounts.duplicates[version] += len(rows_with(judged, COPY))
+            self._accounts.forgotten += len(forgotten)
 
     def pass_time(self, clock_ms: int | None) -> None:
         """Note how far all input is, in ms of event time. An eager recount then drops old sets, if they are large.
@@ -339,9 +356,13 @@ class RunningRecount:
         except MalformedError as error:
             self.report(Difference("malformed", str(error), where(message)))
             return -1
-        self.rejects.find(reject, timestamp_ms)
+        if self._proof is not None:
+            self._proof.take_reject(message)
+        if not (is_forgotten := self._listed is not None and self._listed.has_forgotten(reject)):
+            self.rejects.find(reject, timestamp_ms)
         if self._accounts:
-            self._accounts.find_reject(reject, self._inputs.version_of(reject[:3]), timestamp_ms)
+            version = self._inputs.version_of(reject[:3])
+            self._accounts.find_reject(reject, version, timestamp_ms, is_forgotten=is_forgotten)
         return timestamp_ms if is_kafka_time(timestamp_ms) else -1
 
     def _advance(self, runs: Sequence[Run], times: Ints, clocks: dict[TopicPartition, int]) -> None:

@@ -28,6 +28,7 @@ class KnownWatermark:
     def __init__(self, pipeline: Pipeline, recent: list[int]) -> None:
         self._recent, self._newest = recent, max(recent, default=NEVER)
         self._has_ingest, self._behind_ms = pipeline.has_ingest, pipeline.source.out_of_orderness
+        self._relayed, self._replay = pipeline.copies, pipeline.topics.replay if pipeline.is_inline else None
         self._partitions: dict[TopicPartition, int] = {}
 
     def note_outputs(self, watermark: int) -> None:
@@ -39,11 +40,11 @@ class KnownWatermark:
         end = 0
         for topic_partition, messages in runs:
             rows, end, watermark = slice(end, end + len(messages)), end + len(messages), NEVER
-            if not self._has_ingest:
-                watermark = int(times[rows].max()) - self._behind_ms
-            else:
+            if self._has_ingest:
                 with suppress(MalformedError):
                     watermark = header_ms(headers_of(messages[-1]), "watermark")
+            elif topic_partition[0] not in self._relayed:
+                watermark = int(times[rows].max()) - self._behind_ms
             self._partitions[topic_partition] = max(watermark, self._partitions.get(topic_partition, NEVER))
 
     def settled(self, sources: Collection[TopicPartition], now_ms: int, *, is_next: bool, is_final: bool) -> int:
@@ -52,7 +53,7 @@ class KnownWatermark:
         Outputs may be ahead of the input, and watermarks follow their records. So it is that of some checkpoints ago,
         unless nothing is moving.
         """
-        of_input = min((self._partitions.get(one, NEVER) for one in sources), default=NEVER)
+        of_input = min((self._partitions.get(one, NEVER) for one in sources if one[0] != self._replay), default=NEVER)
         self.note_outputs(min(of_input, now_ms - MAX_CLOCK_SKEW_MS - self._behind_ms))
         if is_next:
             self._recent[:] = [*self._recent, self._newest][-CHECKPOINTS:]

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from surecount.audit.ingest import BEYOND_HORIZON
 from surecount.audit.outputs.contents import (
     HEAD_BYTES,
     LARGE_BYTES,
+    OMITTED,
     PREFIX,
     Headers,
     comparable,
@@ -47,11 +49,25 @@ def is_reject_of(job: str, headers: Headers) -> bool:
 
 
 def parse_reject(headers: Headers, key: bytes | None, value: bytes | None, limit: int | None = None) -> Reject:
-    """Read a record of the rejects topic, which was written under a size ``limit``. Raises MalformedError."""
+    """Read a record of the rejects topic, which was written under a size ``limit``. Raises MalformedError.
+
+    With inline deduplication, it is named by where the job has read it, and its stated origin is part of its content.
+    """
     topic, partition, offset, reason = (header(headers, name) for name in ("topic", "partition", "offset", "reason"))
+    content = content_under(limit, reason, key, value, headers)
+    if f"{PREFIX}read_at" in headers:
+        is_omitted = reason == BEYOND_HORIZON and f"{PREFIX}omitted" in headers
+        content = OMITTED if is_omitted else with_origin(content, header(headers, "pathway"), topic, partition, offset)
+        topic, _, rest = header(headers, "read_at").partition(":")
+        partition, _, offset = rest.partition(":")
     if not (partition.isascii() and partition.isdigit() and offset.isascii() and offset.isdigit()):
         raise MalformedError(f"its partition is {partition!r} and its offset {offset!r}")
-    return Reject(topic, int(partition), int(offset), reason, content_under(limit, reason, key, value, headers))
+    return Reject(topic, int(partition), int(offset), reason, content)
+
+
+def with_origin(content: int, *origin: str | int) -> int:
+    """Add pathway, topic, partition and offset to the digest of a reject, unless that is not compared."""
+    return content and digest(*(str(part).encode() for part in (content, *origin)))
 
 
 def content_under(limit: int | None, reason: str, key: bytes | None, value: bytes | None, written: Headers) -> int:

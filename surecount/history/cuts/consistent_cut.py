@@ -111,6 +111,11 @@ def find_cut(stage: Stage, *, bounded: bool, timeout_s: float) -> Cut:
 
     found = wait_until(cut_of_all_topics, timeout_s, f"a moment without new topics that match {stage.pattern}")
     assert found is not None
+    if stage.dropped is not None:
+        # The list of a checkpoint is written before the group's offsets, but may be committed after them.
+        listed = _partitions(stage.output_kafka, [stage.dropped])
+        with _as_no_answer():
+            listed.await_stable(listed.ends(), timeout_s, "the list of dropped records to be committed")
     return found
 
 

@@ -18,7 +18,7 @@ class Stage:
     """One job: its consumer group, the topics it reads and writes, and their clusters.
 
     It also reads the topics that match ``pattern``. Commands write adjustments to its output ``adjusted``.
-    It will never read what waits in its source ``abandoned``.
+    It will never read what waits in its source ``abandoned``. It lists the records that it drops in ``dropped``.
     """
 
     group: str
@@ -30,6 +30,7 @@ class Stage:
     pattern: str | None = None
     adjusted: str | None = None
     abandoned: str | None = None
+    dropped: str | None = None
 
 
 def relay_stage(pipeline: Pipeline, pathway: Pathway) -> Stage:
@@ -45,8 +46,11 @@ def ingest_stage(pipeline: Pipeline, *, has_finished: bool = False) -> Stage:
     return replace(stage, abandoned=pipeline.topics.replay) if has_finished else stage
 
 
-def aggregate_stage(pipeline: Pipeline) -> Stage:
-    """The aggregate job. Its outputs include the rejects, also behind ingest."""
+def aggregate_stage(pipeline: Pipeline, *, has_finished: bool = False) -> Stage:
+    """The aggregate job. Its outputs include the rejects, also behind ingest. Inline, it gets markers like ingest."""
     job, interval = pipeline.aggregate_job, pipeline.checkpoint.interval
     outputs, adjusted = pipeline.topics.all, pipeline.topics.corrections
-    return Stage(job.group_id, job.source, job.inputs, pipeline.kafka, outputs, interval, job.pattern, adjusted)
+    stage = Stage(job.group_id, job.source, job.inputs, pipeline.kafka, outputs, interval, job.pattern, adjusted)
+    if not pipeline.is_inline:
+        return stage
+    return replace(stage, abandoned=pipeline.topics.replay if has_finished else None, dropped=pipeline.dropped_topic)

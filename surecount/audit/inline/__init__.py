@@ -1,0 +1,1 @@
+"""Audit inline deduplication: count the input less the listed records, and prove the list."""

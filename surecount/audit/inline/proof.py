@@ -1,0 +1,188 @@
+"""Prove the list of dropped records, from the verdicts that the count of windows needs anyway.
+
+- The list covers each record that the job has read, and drops only accepted ones.
+- Kept records and duplicates follow the rules in :mod:`surecount.audit.ingest`, where kept is clean.
+- A record is too old only if its event time is before the ids that the job must hold. A replayed one never is.
+
+The count of windows then shows that exactly the kept records have counted, and that each too old one has its reject.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+from confluent_kafka import Message
+
+from surecount.audit.books.differences import Difference, Differences, Kind
+from surecount.audit.books.report import Flow, IngestBooks, Report
+from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge
+from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks
+from surecount.audit.ingest import with_events
+from surecount.audit.inline.arrivals import Arrivals
+from surecount.audit.intake import ids_of
+from surecount.audit.markers import Markers
+from surecount.audit.offsets.beginnings import Deleted
+from surecount.audit.offsets.origins import Origins
+from surecount.audit.outputs.contents import header, headers_of
+from surecount.audit.outputs.rejects import parse_reject
+from surecount.audit.outputs.results import MalformedError
+from surecount.audit.records.judged import Judged
+from surecount.audit.records.reasons import GIVEN_UP
+from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.records.wide_ints import Ints
+from surecount.audit.spill import Rows, Spill, rows_of
+from surecount.audit.upstream import Earlier
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.deletions.retention import trimmed
+from surecount.history.dropped import DUPLICATE, KEPT, TOO_OLD, UNKNOWN, UNREAD, Fates
+from surecount.history.log import KafkaLog
+from surecount.history.versions import ConfigVersion
+from surecount.journal.reading import read_journal
+from surecount.kafka.alignment import Run
+
+if TYPE_CHECKING:
+    from surecount.config import Pipeline
+
+_TOO_OLD = np.dtype([("id", "<u8"), ("origin", "<u8"), ("needed", "<i8"), ("watermark", "<i8")])
+"""A record is too old once the watermark is later than ``needed``."""
+
+
+class ListProof:
+    """Takes the input and the rejects of a cut, in any order. Its methods raise SurecountError."""
+
+    def __init__(
+        self, pipeline: Pipeline, versions: Sequence[ConfigVersion], cut: Cut, earlier: Earlier | None = None
+    ) -> None:
+        self._pipeline, self._cut, self._earlier = pipeline, cut, earlier or Earlier()
+        self._versions = versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
+        self._sources = [version.pipeline.source for version in versions]
+        self._kept_ms: list[int] = [source.remember or source.horizon for source in self._sources]
+        self._arrivals = [Arrivals(version.pipeline) for version in versions]
+        self._numbers, self._differences, self._by_id = self._earlier.pathway_partitions, Differences(), Spill("id")
+        # It is read after the cut, so it has the entry of each marker before the cut.
+        journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
+        self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "events"))
+        self._accounts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        self._failed: list[int] = []
+        self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER
+        """No record moves the watermark further. So the list cannot make a record old by a wrong watermark."""
+
+    def close(self) -> None:
+        """Delete the temporary file."""
+        self._by_id.close()
+
+    def take_markers(self, runs: Sequence[Run]) -> None:
+        """Note the markers among some input."""
+        for run in runs:
+            if run.topic_partition[0] == self._pipeline.topics.replay:
+                self._markers.without(run)
+
+    def take(self, version: int, runs: Sequence[Run], timestamps: Sequence[int], judged: Judged, fates: Fates) -> None:
+        """Add records with the verdicts of a configuration before deduplication."""
+        (codes, watermarks), accepted, times = fates, judged.wanted.any(axis=0), judged.times
+        origins = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
+        ids, end = ids_of(self._sources[version].id_fields, judged, origins), 0
+        replayed, is_invalid = np.zeros((2, len(origins)), bool)
+        is_invalid[[*judged.rejected]] = True
+        for run in runs:
+            rows, end = slice(end, end + len(run.messages)), end + len(run.messages)
+            replayed[rows] = run.topic_partition[0] == self._pipeline.topics.replay
+            self._markers.note_ids(run, origins[rows], ids["id"][rows])
+        listed, reached = (self._pipeline.dropped_topic, 0), self._earlier.reached
+        reached[listed] = max(reached.get(listed, NEVER), int(watermarks.max()))
+        self._newest_ms = max(self._newest_ms, max(timestamps), int(times[accepted].max(initial=NEVER)))
+
+        if self._cut.has_group:  # otherwise, the cut may have records that the job has not read
+            self._report("unlisted", origins[codes == UNREAD], "is not covered by the list of dropped records")
+        is_dropped, is_too_old = (codes == DUPLICATE) | (codes == TOO_OLD), accepted & (codes == TOO_OLD)
+        detail = "is in the list of dropped records, but should be filtered or rejected"
+        self._report("duplicate_unexpected", origins[is_dropped & ~accepted], detail)
+        accounts = {
+            "raw_in": np.ones(len(origins), bool),
+            "clean": accepted & ((codes == KEPT) | (codes == UNREAD)),
+            "rejected": is_invalid | is_too_old,
+            "filtered": ~accepted & ~is_invalid,
+            "outputs_deleted": accepted & (codes == UNKNOWN),
+        }
+        for account, chosen in accounts.items():
+            self._accounts[account] += self._numbers.by_pathway(origins[chosen])
+
+        if is_too_old.any():
+            needed = np.where(replayed, FOREVER, self._needed_watermarks(version, times))
+            old = rows_of(_TOO_OLD, len(origins), id=origins, origin=origins, needed=needed, watermark=watermarks)
+            self._by_id.add("too_old", old[is_too_old])
+        # The list has the watermark at the end of a checkpoint. When the job kept a record, that was not yet too old.
+        watermarks = np.where(replayed, watermarks, np.minimum(watermarks, times + self._kept_ms[version]))
+        # A record that the list lacks may have counted, so it explains duplicates as a recount's marker does.
+        found = np.select([codes == KEPT, codes == DUPLICATE], [CLEAN, DUPLICATES], MARKED)
+        events = rows_of(
+            EVENTS, len(origins), id=ids["id"], check=ids["check"], time=times, watermark=watermarks, origin=origins,
+            found=found, replayed=replayed,
+        )  # fmt: skip
+        self._by_id.add("events", events.compress(accepted & ~is_too_old))
+
+    def _needed_watermarks(self, version: int, times: Ints) -> Ints:
+        """The watermarks after which events are too old. To keep ids for longer does not bring earlier ones back."""
+        needed = np.full(len(times), FOREVER)
+        latest = latest_watermarks(self._versions, self._cut.at_ms)
+        for kept_ms, watermark in zip(self._kept_ms[: version + 1], latest, strict=False):
+            needed = np.where(times + kept_ms < watermark, np.minimum(needed, times + kept_ms), needed)
+        return needed
+
+    def take_reject(self, message: Message) -> None:
+        """Note a record that the job has failed on. It is not listed, and its id is not taken."""
+        with suppress(MalformedError):  # the count of rejects reports it
+            if header(headers := headers_of(message), "reason") in GIVEN_UP:
+                topic, partition, offset, *_ = parse_reject(headers, None, None)
+                self._failed.append(self._numbers.first(header(headers, "pathway"), topic, partition) + offset)
+
+    def report(self, deleted_ms: int, since_ms: int, timeout_s: float) -> Report:
+        """Judge all events. Those up to ``deleted_ms`` may be deleted, and those before ``since_ms`` skipped."""
+        pipeline, versions, cut, markers = self._pipeline, self._versions, self._cut, self._markers
+        for difference in markers.checked(cut.sources, KafkaLog(pipeline.kafka, timeout_s=timeout_s), "the job"):
+            self._differences.add(difference)
+        if deleted_ms != NEVER:  # a copy may be later than its first record
+            deleted_ms += max(source.horizon for source in self._sources)
+        judge = EventJudge(
+            self._numbers, self._differences, self._sources[-1].horizon, False,
+            self._earlier.deleted(Deleted(clean=deleted_ms)), held_from(versions, cut.at_ms),
+            earlier_horizons(versions, cut.at_ms), since_ms, np.fromiter(markers.void_ids(), np.uint64), is_inline=True,
+        )  # fmt: skip
+        too_late = np.fromiter(markers.too_late(version.begin for version in versions), np.uint64)
+        failed = np.array(self._failed, np.uint64)
+        for part in self._by_id.parts():
+            if (old := part.get("too_old")) is not None:
+                is_held = np.minimum(old["watermark"], self._newest_ms) <= old["needed"]
+                detail = "is dropped as too old, but the job must still know the ids of its event time"
+                self._report("reject_unexpected", old["origin"][is_held], detail)
+            if (events := part.get("events")) is not None:
+                events = self._without(failed, events)
+                passed = events["origin"][np.isin(events["origin"], too_late) & (events["found"] == CLEAN)]
+                self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
+                judge.judge(self._earlier.joined(events, markers))
+        names = [*(pathway.name for pathway in pipeline.pathways), *self._accounts["raw_in"]]
+        flows = {name: Flow(**{account: its[name] for account, its in self._accounts.items()}) for name in names}
+        books, notes = with_events(IngestBooks(flows, is_inline=True), judge), judge.notes()
+        if number := self._accounts["outputs_deleted"].total():
+            notes.append(f"{number:,} records are taken for deleted, as {pipeline.dropped_topic} no longer covers them")
+        if number := judge.outputs_deleted.total():
+            notes.append(f"{number:,} duplicates are not proven, as the first records of their events may be deleted")
+        return Report(pipeline.name, (), self._differences.named, self._differences.count, {}, (*notes,), 0.0, books)
+
+    def _without(self, failed: Origins, events: Rows) -> Rows:
+        """Move the records that the job has failed on to the account of rejects."""
+        if not len(failed):
+            return events
+        is_failed = np.isin(events["origin"], failed) & (events["found"] == CLEAN)
+        moved = self._numbers.by_pathway(events["origin"][is_failed])
+        self._accounts["clean"] -= moved
+        self._accounts["rejected"] += moved
+        return events.compress(~is_failed)
+
+    def _report(self, kind: Kind, origins: Origins, detail: str) -> None:
+        self._differences.add_all(origins.tolist(), lambda origin: Difference(kind, detail, self._numbers.name(origin)))
