@@ -11,7 +11,7 @@ from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.plan import Plan, Step
 from tests.simulation.histories.real_stage import RealStage
 from tests.simulation.histories.rules import Rules
-from tests.simulation.histories.running import simulate, take_steps
+from tests.simulation.histories.running import simulate, take_steps, without_timing
 from tests.simulation.world import START_MS
 
 PLAN = Plan(
@@ -40,11 +40,6 @@ PLAN = Plan(
 )
 
 
-def _without_late(answers: list) -> list:
-    """Which records were late depends on timing."""
-    return [[{**row, "late": None} for row in rows] for rows in answers]
-
-
 @pytest.mark.timeout(1_800)
 @pytest.mark.usefixtures("no_jobs_left")
 def test_a_history_gives_the_same_answers_as_in_the_simulation(stack: Stack, tmp_path: Path) -> None:
@@ -57,4 +52,4 @@ def test_a_history_gives_the_same_answers_as_in_the_simulation(stack: Stack, tmp
         take_steps(desk)
     finally:
         print(*desk.story, sep="\n")
-    assert _without_late(desk.answers) == _without_late(simulated.answers)
+    assert without_timing(desk.answers) == without_timing(simulated.answers)

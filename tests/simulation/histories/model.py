@@ -93,11 +93,13 @@ class Model:
     def replay(self, now_ms: int, *, has_warned: bool) -> None:
         self.warn_of(name for _, name in self.too_old if has_warned)
         for _, name in self.too_old:
-            event = self.events[name]
-            is_taken_in = any(name in names for names in self.counted.values())
-            if name not in self.void and name not in self.passed and not is_taken_in and self.rules.passes(event):
+            if self.is_missing(name) and name not in self.passed and self.rules.passes(self.events[name]):
                 self._count(name, now_ms)
         self.too_old.clear()
+
+    def is_missing(self, name: str) -> bool:
+        """Whether an event counts nowhere, and is not void. A replay may send no other."""
+        return name not in self.void and not any(name in names for names in self.counted.values())
 
     def warn_of(self, names: Iterable[str]) -> None:
         self.warned |= {self.window(one, self.events[name]) for name in names for one in self.rules.aggregates}
@@ -137,6 +139,13 @@ class Model:
                     self.recounted.add(window)
                     for marked in (self.beyond_sets, self.warned):
                         marked.discard(window)
+
+    def may_follow_recount(self, names: Iterable[str]) -> None:
+        """These events came while a recount ran. After its cut, they are corrections with the job's mark."""
+        for name in names:
+            self.recounted -= {
+                self.window(one, self.events[name]) for one in self.added_ms if name in self.counted[one]
+            }
 
     def is_due(self, aggregate: str, name: str) -> bool:
         """Whether a bill by the present rules has to have an event."""

@@ -207,8 +207,10 @@ class Owner:
         """Only a hint names aggregates."""
         chosen = [f"--aggregate={name}" for name in names]
         arguments = ("--from", iso(begin), "--to", iso(end), *chosen, "--reason", self._reason, "--yes")
+        known = {*self._model.events}
         if is_done := self._amend("recount", *arguments, *["--trust-timestamps"] * bool(names), is_advised=bool(names)):
             self._model.recount(begin, end, self._stage.now_ms, names)
+            self._model.may_follow_recount(self._model.events.keys() - known)
         return is_done
 
     def backfill(self) -> None:
@@ -263,7 +265,13 @@ class Owner:
             ends.append(self._desk.must("rejects replay", *arguments))
         summaries = [json.loads(done.out) for done in ends if done.code == 0]
         if reason:
-            self._model.replay(self._stage.now_ms, has_warned=any(summary["warnings"] for summary in summaries))
+            has_warned = any(summary["warnings"] for summary in summaries)
+            # The job drops most of what is sent in vain, so the totals would not tell.
+            sent = sum(one["count"] for summary in summaries for one in summary["replayed"])
+            missing = [name for _, name in self._model.too_old if self._model.is_missing(name)]
+            if sent > len(missing) and not has_warned:
+                raise Fault("a replay sends events that count or are void", f"{summaries} for {missing}")
+            self._model.replay(self._stage.now_ms, has_warned=has_warned)
         self._desk.has_replayed = True
         self._stage.settle()
 

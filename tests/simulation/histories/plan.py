@@ -66,4 +66,6 @@ def plan_of(seed: int) -> Plan:
     ending = (Step(kind, random.randrange(1000)) for kind in kinds)
     input_days, output_days = random.choice(_RETENTIONS)
     rules = replace(rules, has_retention=input_days is None and random.random() < 0.7)
-    return Plan(seed, rules, (*steps, *ending), input_days, output_days, bool(input_days) and random.random() < 0.2)
+    is_followed = bool(input_days) and random.random() < 0.2
+    rules = replace(rules, is_inline=has_ids and random.random() < 0.5, has_running=random.random() < 0.2)
+    return Plan(seed, rules, (*steps, *ending), input_days, output_days, is_followed)

@@ -21,7 +21,7 @@ FAULTS = {
     "ingest_passes_copies": Planted(
         "surecount.udfs.deduplicate", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old"
     ),
-    "ingest_ignores_voids": Planted("surecount.udfs.deduplicate", "self._logs[bucket].void(void)", "pass"),
+    "ingest_ignores_voids": Planted("surecount.udfs.deduplicate", "self._log(bucket).void(void)", "pass"),
     "late_batch_loses_open_rows": Planted("surecount.engine.bucket_windows", "if not is_late.all():", "if False:"),
     "added_aggregate_is_not_partial": Planted(
         "surecount.engine.bucket_windows", "or start <= state.started", "or False and start <= state.started"
@@ -42,12 +42,8 @@ FAULTS = {
         "len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1",
         "False",
     ),
-    "replay_sends_recounted_events": Planted(
-        "surecount.rejects.amended", "if not (journal.recounts or journal.voids):", "if not journal.voids:"
-    ),
-    "ingest_ignores_recounts": Planted(
-        "surecount.udfs.deduplicate", "self._logs[bucket].admit(*counted,", "(*counted,"
-    ),
+    "replay_sends_recounted_events": Planted("surecount.rejects.amended", "if journal.recounts:", "if False:"),
+    "ingest_ignores_recounts": Planted("surecount.udfs.deduplicate", "self._log(bucket).admit(*counted,", "(*counted,"),
     "close_ignores_old_rejects": Planted(
         "surecount.amend.close_doubts", "if spans := [*rejects.too_old.values()]:", "if spans := []:"
     ),

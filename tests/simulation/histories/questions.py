@@ -40,14 +40,20 @@ class Questions:
         return is_right
 
     def _rows(self, aggregate: str) -> tuple[list[Row], bool]:
-        """The rows of the view, and whether all are right."""
-        answer = self._desk.ask("query", aggregate, "--all")
-        self._desk.answers.append(rows := answer["rows"])
+        """The view's rows of closed windows, and whether all are right. Running totals are judged, too."""
+        has_running = self._model.rules.has_running
+        answer = self._desk.ask("query", aggregate, "--all", *["--open"] * has_running)
+        self._desk.answers.append(answer["rows"])
+        rows = [row for row in answer["rows"] if not (has_running and row.get("open"))]
         before = ms_of(answer["incomplete_before"]) if "incomplete_before" in answer else 0
         if (before and self._desk.view_lacks_ms < 0) or any(
-            (ms_of(row["start"]) < before) != ("incomplete" in row) for row in rows
+            (ms_of(row["start"]) < before) != ("incomplete" in row) for row in answer["rows"]
         ):
             raise Fault("a wrong mark of a new view", answer)
+        if has_running:
+            so_far = [row for row in answer["rows"] if row.get("open")]
+            window = self._model.rules.window(aggregate, self._desk.stage.now_ms)
+            self._judge_rows("wrong running total", aggregate, so_far, *window, before)
         return rows, self._judge_rows("wrong row", aggregate, rows, 0, self._desk.closed_until(aggregate), before)
 
     def _judge_rows(

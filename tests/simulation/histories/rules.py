@@ -84,13 +84,17 @@ class Rules:
     has_added_measures: bool = False
     has_added_aggregate: bool = False
     has_retention: bool = False
+    is_inline: bool = False
+    has_running: bool = False
 
     def text(self, name: str, servers: str) -> str:
         ids = 'event_id = "id"' + '\nremember = "500 d"' * self.remembers if self.has_ids else ""
+        ids += '\ndeduplicate = "inline"' * self.is_inline
         envs = str([*self.envs]).replace("'", '"')
         text = _FILE.format(name=name, servers=servers, envs=envs, ids=ids, zone=self.zone)
         added = _ADDED_AGGREGATE.format(large=LARGE, zone=self.zone) * self.has_added_aggregate
-        return text + _ADDED_MEASURES * self.has_added_measures + added + _RETENTION * self.has_retention
+        text += _ADDED_MEASURES * self.has_added_measures + added + _RETENTION * self.has_retention
+        return text.replace("\nwindow = ", '\nrunning = "1 s"\nwindow = ') if self.has_running else text
 
     @property
     def aggregates(self) -> tuple[str, ...]:

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import gc
 import tempfile
 import traceback
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+from surecount.config import Pipeline
+from surecount.engine.spec import Spec
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
@@ -35,6 +42,11 @@ class Outcome:
         return "\n".join([*self.story, self.detail, f"to repeat it: {self.plan}"])
 
 
+def without_timing(answers: list[Any]) -> list[Any]:
+    """The answers of a history, without which records were late, and when a running total was computed."""
+    return [[{**row, "late": None, "as_of": None} for row in rows] for rows in answers]
+
+
 def take_steps(desk: Desk) -> None:
     """Raises Fault."""
     owner = Owner(desk)
@@ -43,12 +55,29 @@ def take_steps(desk: Desk) -> None:
         owner.take(step)
 
 
+@contextmanager
+def _less_work() -> Iterator[None]:
+    """Commands ask a pipeline for its spec many times, and some collect garbage, which walks through all modules."""
+    spec, known = Pipeline.spec, dict[int, tuple[Pipeline, Spec]]()
+
+    def known_spec(pipeline: Pipeline) -> Spec:
+        if id(pipeline) not in known:
+            known[id(pipeline)] = pipeline, spec(pipeline)
+        return known[id(pipeline)][1]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Pipeline, "spec", known_spec)
+        patch.setattr(gc, "collect", lambda *_: 0)
+        yield
+
+
 def simulate(plan: Plan, start_ms: int = START_MS) -> Outcome:
     fault = detail = ""
     with (
         tempfile.TemporaryDirectory(prefix="surecount-history-") as folder,
         World(plan.seed, Path(folder), start_ms) as world,
         Cluster(world) as cluster,
+        _less_work(),
     ):
         desk = Desk(SimulatedStage(world, cluster), plan)
         try:

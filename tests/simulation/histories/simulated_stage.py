@@ -79,7 +79,8 @@ class SimulatedStage:
                 raise Fault("a job keeps failing", [job.graph.name for job in self._cluster.running])
 
     def kill_jobs(self) -> None:
-        self._cluster.kill(self._world.random.choice(["", "", ".ingest", ".aggregate"]))
+        name = self._world.random.choice(["", "", ".ingest", ".aggregate"])
+        self._cluster.kill(name if len(self._cluster.running) > 1 else "")
 
     def apply_retention(self) -> set[str]:
         topics = self._world.kafka.topics

@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 
 from tests.simulation.histories import planted
-from tests.simulation.histories.plan import Step, plan_of
+from tests.simulation.histories.plan import Plan, Step, plan_of
+from tests.simulation.histories.rules import Rules
+from tests.simulation.histories.running import simulate, without_timing
 from tests.simulation.histories.shrinking import shortest
 from tests.suite.groups import ROOT
 from tests.support.examples import full_suite_only
@@ -44,6 +46,33 @@ def test_a_planted_fault_is_found():
 @pytest.mark.parametrize("fault", planted.FAULTS.values(), ids=planted.FAULTS)
 def test_each_fault_can_be_planted(fault):
     assert Path(find_spec(fault.module).origin).read_text(encoding="utf-8").count(fault.right) == 1
+
+
+SHORT_PLANS = {
+    "an event after the cut of a recount is partial": Plan(
+        169,
+        Rules(),
+        (Step("days", 850, days=60), Step("upgrade", 131), Step("recount", 234, trouble="late", at=2), Step("query")),
+    ),
+}
+
+
+@pytest.mark.parametrize("plan", SHORT_PLANS.values(), ids=SHORT_PLANS)
+def test_a_plan_that_once_failed(plan):
+    outcome = simulate(plan)
+    assert not outcome.fault, outcome
+
+
+@pytest.mark.parametrize("remembers", [False, True])
+def test_both_modes_of_deduplication_give_the_same_totals(remembers):
+    kinds = ("days", "kill", "void", "days", "old", "replay", "query", "pause", "backfill", "copies", "query")
+    steps = tuple(Step(kind, seed, days=25 * (kind == "days")) for seed, kind in enumerate(kinds))
+    rules = Rules(remembers=remembers, has_running=True)
+    ingest, inline = (simulate(Plan(1, replace(rules, is_inline=mode), steps)) for mode in (False, True))
+    assert not ingest.fault, ingest
+    assert not inline.fault, inline
+    assert {row.get("open", False) for row in inline.answers[-1]} == {False, True}
+    assert without_timing(inline.answers) == without_timing(ingest.answers)
 
 
 def test_a_failing_plan_is_shortened_to_what_it_needs():
