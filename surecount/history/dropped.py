@@ -150,11 +150,11 @@ class DroppedList:
             last = self._first_pages[run]
 
     def _first_page(self, run: str, pages: range) -> int:
-        def has_begun(number: int) -> bool:
+        def filled(number: int) -> int:
             # A page may have only aborted records.
-            return run in next(filter(None, (self._page(one).checkpoints for one in range(number, pages.stop))))
+            return next(one for one in range(number, pages.stop) if self._page(one).checkpoints)
 
-        return _bisect(pages, has_begun, pages.start)
+        return filled(_bisect(pages, lambda number: run in self._page(filled(number)).checkpoints, pages.start))
 
     def _reaching(self, run: str, pages: range, partition: TopicPartition, offset: int) -> _Stretch | None:
         """The first stretch of a run that ends after an offset."""
