@@ -97,6 +97,21 @@ def _replace_all() -> None:
     _commit_state_in_one_round_trip()
     _keep_freed_memory()
     _forget_removed_segments()
+    _copy_segments_at_once()
+
+
+def _copy_segments_at_once() -> None:
+    """Encode the values of map state, which are bytes in all our jobs, without PyFlink's loop over each byte."""
+    append: Callable[[Any, Any, Any, Any, Any], Any] = load("CachingMapStateHandler._append_raw")
+
+    def encode(segment: bytes, stream: Any) -> None:
+        stream.write_bigendian_int32(len(segment))
+        stream.write(bytes(segment))
+
+    def append_at_once(self: Any, state_key: Any, items: Any, encode_key: Any, _encode_value: Any) -> Any:
+        return append(self, state_key, items, encode_key, encode)
+
+    replace("CachingMapStateHandler._append_raw", append_at_once)
 
 
 def _forget_removed_segments() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from benchmarks import compare
@@ -21,7 +21,8 @@ ROWS = {
     "4": Workload("4: minutes", Records(100_000), minutes=1),
     "5": Workload("5: ids", Records(3_000_000), with_ids=True),
 }
-PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap")
+PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "without-ids", "ingest")
+"""The last two are surecount's: it counts the copies, too, or removes them in a second job."""
 _WARM_UP_EVENTS = 300_000
 """Of the warm-up with ids. The other one has all events of its row: the JVM compiles for as long as that takes."""
 
@@ -83,7 +84,8 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
 
 
 def _once(session: Session, plan: Plan, when: str, name: str, work: Workload) -> BoundedRun:
-    peer = session.peer(name)
+    peer = session.peer("surecount" if name in PROGRAMS[3:] else name)
+    work = replace(work, with_ids=work.with_ids and name != "without-ids", by_ingest=name in ("ingest", RELEASED))
     with jobs_of(peer, work) as jobs:
         ran = measure(name, peer, work, jobs, plan.limit_s, profile=plan.profile)
     err.print(f"{when}: {ran.line()}", highlight=False, soft_wrap=True, markup=False)

@@ -103,7 +103,7 @@ def _of_surecount(peer: Ours, work: Workload, name: str) -> Iterator[Jobs]:
         return FlinkRun(peer.host, peer.submit(file, job, bounded=True))
 
     try:
-        submits = [partial(submit, job) for job in (("ingest", "aggregate") if work.with_ids else ("aggregate",))]
+        submits = [partial(submit, job.short_name) for job in pipeline.jobs]
         yield Jobs(submits, [pipeline.topics.results, pipeline.topics.corrections], file)
     finally:
         peer.stage.delete(topics.existing(pipeline.kafka, pipeline.topics.all))

@@ -36,6 +36,7 @@ class Workload:
 
     - ``by_type``: there is an aggregate for each event type, with a condition. Otherwise one counts all types.
     - ``with_ids``: each event counts once. Otherwise each record counts, also a copy.
+    - ``by_ingest``: an ingest job removes the copies, and not the aggregate job.
     """
 
     name: str
@@ -43,6 +44,7 @@ class Workload:
     minutes: int = 60
     by_type: bool = False
     with_ids: bool = False
+    by_ingest: bool = False
 
     @property
     def aggregates(self) -> dict[str, str | None]:
@@ -57,7 +59,8 @@ class Workload:
 
     def toml(self) -> str:
         """Return the pipeline file, without name and ``[kafka]``."""
-        source = _SOURCE.format(topic=self.records.topic, reading=_WITH_IDS if self.with_ids else _WITHOUT_IDS)
+        with_ids = _WITH_IDS if self.by_ingest else f'{_WITH_IDS}\ndeduplicate = "inline"'
+        source = _SOURCE.format(topic=self.records.topic, reading=with_ids if self.with_ids else _WITHOUT_IDS)
         return source + "".join(
             _AGGREGATE.format(
                 name=name,

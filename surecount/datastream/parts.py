@@ -108,7 +108,8 @@ def bundles(pipeline: config.Pipeline) -> Mapping[str, Bundle]:
     one_batch, of_buckets = Bundle(1, performance.bundle_time), Bundle(8 * pipeline.state.buckets, 20)
     sizes = {"decode": Bundle(8, performance.bundle_time), "windows": of_buckets}
     if pipeline.is_inline:
-        sizes |= {"decode_replayed": one_batch, "deduplicate": of_buckets}
+        # The newest ids are written to state at the end of each bundle, and once more when they fill a sheet.
+        sizes |= {"decode_replayed": one_batch, "deduplicate": Bundle(of_buckets.elements, 2 * performance.bundle_time)}
     # PyFlink's own operators share one configuration, and do not end a bundle early.
     return sizes if performance.replace_internals else dict.fromkeys(sizes, one_batch)
 

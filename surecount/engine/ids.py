@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Sequence
+from itertools import chain
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 from xxhash import xxh3_64_digest, xxh3_128_digest
 
-from surecount.engine.arrow_columns import to_list
+from surecount.engine.arrow_columns import offsets, to_list
+from surecount.engine.binary import value_bytes
 from surecount.engine.id_log import UNKNOWN, Digests, Ids
 
 assert sys.byteorder == "little", "event ids are stored as little-endian words"
@@ -24,10 +26,29 @@ assert sys.byteorder == "little", "event ids are stored as little-endian words"
 def of_fields(columns: Sequence[pa.Array]) -> Ids:
     """Return the ids of records by their id fields: at least one string, bool or int64 column, without nulls."""
     texts = [column.cast(pa.string()) for column in columns]
+    if (rows := _of_one_width(texts)) is not None:
+        return _hashed(rows)
     if len(texts) > 1:
         parts = [part for text in texts for part in (pc.binary_length(text).cast(pa.string()), ":", text)]
         texts = [pc.binary_join_element_wise(*parts, "")]
     return _hashed(to_list(texts[0].cast(pa.binary())))
+
+
+def _of_one_width(texts: Sequence[pa.Array]) -> Iterable[bytes] | None:
+    """Return the bytes of the ids if each field has one length, as UUIDs do. That takes a third of the time."""
+    parts = []
+    for text in texts:
+        lengths = np.diff(offsets(text)) if isinstance(text, pa.Array) else ()
+        if not len(lengths) or not 0 < lengths[0] == np.min(lengths) == np.max(lengths):
+            return None
+        parts += [np.frombuffer(prefix := b"%d:" % lengths[0], f"V{len(prefix)}")] if len(texts) > 1 else []
+        parts.append(np.frombuffer(value_bytes(text), f"V{lengths[0]}"))
+    joined = np.empty(len(texts[0]), [(str(at), part.dtype) for at, part in enumerate(parts)])
+    for at, part in enumerate(parts):
+        joined[str(at)] = part
+    rows = joined.view(f"V{joined.itemsize}")
+    # So many bytes objects stay in the CPU's cache.
+    return chain.from_iterable(rows[at : at + 1_000].tolist() for at in range(0, len(rows), 1_000))
 
 
 def of_origins(origins: Iterable[tuple[str, str, int, int]]) -> Ids:

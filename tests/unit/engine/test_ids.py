@@ -39,3 +39,9 @@ def test_ids_are_spread_evenly_over_buckets() -> None:
 
 def _hex(ids: Ids) -> list[str]:
     return [row.tobytes().hex() for row in ids]
+
+
+def test_an_id_does_not_depend_on_the_lengths_of_its_neighbours():
+    for fields in (1, 2, 3):
+        columns = [pa.array(["longer", *(f"é{row * field:05}\0" for row in range(2_500))]) for field in range(fields)]
+        assert (of_fields([column[1:] for column in columns]) == of_fields(columns)[1:]).all()

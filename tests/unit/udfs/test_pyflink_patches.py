@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -15,11 +16,14 @@ from apache_beam.runners.worker import statesampler
 from apache_beam.runners.worker.sdk_worker import _DeferredCall, _Future
 from apache_beam.runners.worker.statesampler import StateSampler
 from apache_beam.utils.counters import CounterFactory
-from pyflink.fn_execution.state_impl import CachedMapState, RemoteKeyedStateBackend
+from pyflink.fn_execution.beam.beam_coders import FlinkCoder
+from pyflink.fn_execution.coders import from_type_info
+from pyflink.fn_execution.state_impl import CachedMapState, CachingMapStateHandler, RemoteKeyedStateBackend
 
 from tests.support.examples import full_suite_only
 from udfs import pyflink_patches
 from udfs.pyflink_patches import SWITCH, prepare_worker
+from udfs.rows import BYTES
 
 REPLACED = ((StateSampler, "start"), (StateSampler, "stop"), (RemoteKeyedStateBackend, "commit"), (_Future, "get"))
 REPLACED += ((_DeferredCall, "get"),)
@@ -27,7 +31,7 @@ REPLACED += ((_DeferredCall, "get"),)
 
 @pytest.fixture(autouse=True)
 def _restore_replaced_functions(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    for kind, name in (*REPLACED, (CachedMapState, "put")):
+    for kind, name in (*REPLACED, (CachedMapState, "put"), (CachingMapStateHandler, "_append_raw")):
         monkeypatch.setattr(kind, name, getattr(kind, name))
     pyflink_patches._replace_all.cache_clear()
     yield
@@ -165,3 +169,16 @@ def test_a_client_loads_beam_only_without_the_patch(plans: str, loaded: str) -> 
     command = [sys.executable, "-c", _CLIENT.format(plans)]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
     assert done.stdout.strip() == loaded
+
+
+def test_segments_are_encoded_as_by_pyflink():
+    handler = CachingMapStateHandler.__new__(CachingMapStateHandler)
+    handler._underlying = SimpleNamespace(append_raw=lambda _, data: data)
+    encode = partial(FlinkCoder(from_type_info(BYTES)).get_impl().encode_to_stream, nested=True)
+    items = [(handler.SET_VALUE, b"a", bytes(range(256)) * size) for size in (0, 1, 5_000)]
+    items.append((handler.DELETE, b"b", None))
+    theirs = handler._append_raw(None, items, encode, encode)
+
+    prepare("true")
+
+    assert handler._append_raw(None, items, encode, None) == theirs
