@@ -78,7 +78,7 @@ def load_options(pipeline: Pipeline, request: Request, start_ms: int) -> Options
     disorder_ms = pipeline.source.out_of_orderness // 2
     return Options(
         events=int(request.rate * 60 * (request.minutes + _SPARE_MINUTES)), keys=request.keys, rate=request.rate,
-        seed=request.seed, late=0.005, bad=0.005, duplicates=0.01 if pipeline.has_ingest else 0.0,
+        seed=request.seed, late=0.005, bad=0.005, duplicates=0.01 if pipeline.deduplicates else 0.0,
         disorder_ms=disorder_ms, partitions=request.partitions, start_ms=start_ms,
         skew_ms=0 if pipeline.source.event_time == "kafka" else max(0, pipeline.source.max_ahead // 2 - disorder_ms),
         pathway=pathways_of_spool(pipeline)[0].name if request.spool else None,

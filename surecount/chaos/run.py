@@ -196,7 +196,11 @@ class _Run:
             watcher.add_event("note", note)
         filtered = {one.aggregate: one.filtered for one in books.books}
         live = comparable(watcher.live, earlier, final)
-        return self._account(began_ms, watcher, sent, books, judge(output, live, final, filtered))
+        verdict = judge(output, live, final, filtered)
+        if pipeline.has_running:
+            watcher.add_event("note", f"{watcher.running.seen:,} running totals are judged")
+            verdict = watcher.running.judged(verdict, final)
+        return self._account(began_ms, watcher, sent, books, verdict)
 
     def _spool(self) -> SpoolProcess:
         return SpoolProcess(self._pipeline, self._stack.directory / "spool", self._stack.logs_dir / "spool.log")

@@ -10,7 +10,7 @@ from surecount.engine.spec import Spec
 from surecount.generator.answers import Answer
 from surecount.kafka.partition import TopicPartition
 
-Output = Literal["results", "corrections", "rejects"]
+Output = Literal["results", "corrections", "rejects", "running"]
 
 EventKind = Literal["fault", "recovered", "restart", "checkpoint", "checkpoint failed", "note"]
 

@@ -13,6 +13,7 @@ from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount import clock
+from surecount.chaos.running import RunningCounts
 from surecount.chaos.seen import EventKind, Output, Record, TimelineEvent
 from surecount.config import Kafka, Pipeline
 from surecount.engine import times
@@ -40,6 +41,7 @@ class Watcher:
 
     def __init__(self, pipeline: Pipeline, flink: Flink, on_event: Callable[[TimelineEvent], None]) -> None:
         self.live: list[Record] = []
+        self.running = RunningCounts()
         self.newest_end_ms = 0
         self.happened: list[TimelineEvent] = []
         self.results: Counter[int] = Counter()
@@ -49,6 +51,8 @@ class Watcher:
         self._flink = flink
         self._on_event = on_event
         self._outputs = _outputs(pipeline)
+        if pipeline.has_running:
+            self._outputs[pipeline.running_topic] = "running"
         self._failures: list[Exception] = []
         self._last: dict[TopicPartition, int] = {}
         self._ended = threading.Event()
@@ -119,6 +123,9 @@ class Watcher:
             for message in self._consumer.consume(10_000, 0.1):
                 if (error := message.error()) is None:
                     record = _record(self._outputs, message, clock.now_ms())
+                    if record.output == "running":
+                        self.running.add(record.value)
+                        continue
                     self.live.append(record)
                     self._last[record.topic_partition] = record.offset
                     if record.output == "results":

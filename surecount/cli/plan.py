@@ -40,7 +40,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
         },
         "where": [*map(condition_text, spec.where)],
         "checks": [*map(condition_text, spec.checks)],
-        "deduplicates": _deduplicates(pipeline) if pipeline.has_ingest else None,
+        "deduplicates": _deduplicates(pipeline) if pipeline.deduplicates else None,
         "aggregates": [
             {
                 "name": aggregate.name,
@@ -148,7 +148,7 @@ def warnings(pipeline: Pipeline) -> list[str]:
     """Warn if ingest rejects records whose window is still open, or if ``source.remember`` may miss copies."""
     source, found = pipeline.source, []
     longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
-    if pipeline.has_ingest and (accepted_ms := source.remember or source.horizon) < longest:
+    if pipeline.deduplicates and (accepted_ms := source.remember or source.horizon) < longest:
         setting = "horizon" if source.remember is None else "remember"
         to_set = "remember" if longest > DAY_MS and _can_remember(pipeline) else setting
         found.append(
@@ -164,9 +164,8 @@ def warnings(pipeline: Pipeline) -> list[str]:
 
 
 def _writes(pipeline: Pipeline) -> dict[str, str]:
-    topics = {kind: topic for kind, topic in pipeline.topics.model_dump().items() if topic is not None}
-    if not pipeline.has_ingest:
-        del topics["clean"], topics["replay"]
+    used = {*pipeline.written, *([pipeline.topics.replay] if pipeline.deduplicates else [])}
+    topics = {kind: topic for kind, topic in pipeline.topics.model_dump().items() if topic in used}
     relays = {f"relay of {p.name}": pipeline.relay_topic(p) for p in pipeline.pathways if pipeline.is_relayed(p)}
     return {**relays, **topics}
 

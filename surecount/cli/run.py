@@ -187,7 +187,7 @@ def print_results(pipeline: Pipeline, results: Results, *, as_csv: bool) -> None
 
 def left_out(report: Report) -> Iterator[str]:
     """For each aggregate that lacks some of the input: how much, and why."""
-    duplicates = report.ingest.total.duplicates if report.ingest else 0
+    duplicates = report.ingest.total.duplicates if report.ingest and not report.ingest.is_inline else 0
     rejected_as = {f"rejected as {reason}": number for reason, number in report.rejected_by_reason.items()}
     for books in report.books:
         causes = +Counter({"duplicates": duplicates + books.duplicates, "filtered": books.filtered, **rejected_as})

@@ -52,7 +52,8 @@ _FUTURE_MEND = (
 )
 _DIFFERING_MEND = (
     "check whether a producer gives one id to different events, or sends a correction under the id of its event; with "
-    f"topics.duplicates, these records are kept, and have the header {DIFFERS_HEADER}"
+    f"topics.duplicates, these records are kept, and have the header {DIFFERS_HEADER}; inline deduplication lists "
+    "their offsets in topics.dropped"
 )
 _WAIT_MEND = "check the clocks of the partition's producers: old timestamps hold the watermark back"
 
@@ -107,7 +108,7 @@ def _check_windows(job: RunningJob) -> Finding:
         + (f"; it waits for {first_few(lagging)}" if lagging else "")
     )
     # If all pathways are relayed, windows wait for the slowest one by design.
-    by_design = job.pipeline.has_ingest and all(map(job.pipeline.is_relayed, job.pipeline.pathways))
+    by_design = all(map(job.pipeline.is_relayed, job.pipeline.pathways))
     return Finding("warn" if by_design and not _is_stuck(job) else "fail", message, _WAIT_MEND)
 
 

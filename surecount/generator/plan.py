@@ -227,7 +227,7 @@ def plan(pipeline: Pipeline, options: Options, now_ms: int) -> Plan:
         bounds=bounds,
     )
     _check_values(run)
-    if pipeline.has_ingest:
+    if pipeline.deduplicates:
         _check_age(run, options, pipeline)
     return run
 

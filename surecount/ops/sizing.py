@@ -37,6 +37,8 @@ DISTINCT_S = 0.22e-6
 """For each distinct count, in the same way, with a new value in each record."""
 INGEST_S = 8.2e-6
 """In the ingest job: 5,500,000 records, of which 10 % are duplicates."""
+INLINE_S = 1.5e-6
+"""What inline deduplication adds to the aggregate job: the benchmark `meter`, with ids and without."""
 _MEASURED_BYTES = 60
 
 HEADROOM = 2
@@ -67,6 +69,8 @@ _FILE_BYTES, _OPEN_FILE_BYTES = 64 * MIB, 8 << 10
 """A file of RocksDB, and memory for it without its index: 1.6 kB measured, and room for Flink's handles."""
 DISTINCT_WORKER_BYTES = 88 * MIB
 """Memory for sets of distinct values, whatever their size: 48 MiB of recent segments, and 40 MiB to merge or count."""
+_LIST_BYTES = 1_000
+"""A record of the list of dropped records with ten partitions, without its offsets."""
 # Limits in the jobs' code: docs/limits.md, decisions 0018 and 0031.
 _MAX_BATCH = 16 * MIB
 _BUNDLE = 48 * MIB
@@ -174,6 +178,7 @@ def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
     aggregates = len(pipeline.aggregate)
     others = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
     measuring = sum(DISTINCT_S if measure.traits.keeps_set else MEASURE_S for measure in others)
+    measuring += INLINE_S if pipeline.is_inline else 0
     return RECORD_S + size + measuring + AGGREGATE_S * (aggregates - 1) + PARTIAL_S * aggregates * distinct / batch
 
 
@@ -210,7 +215,7 @@ def _windows(aggregate: Aggregate, behind_ms: int) -> int:
 
 def ids(pipeline: Pipeline, load: Load) -> int:
     """Return how many event ids are within the horizon."""
-    return round(load.rate * pipeline.source.horizon / 1000) if pipeline.has_ingest else 0
+    return round(load.rate * pipeline.source.horizon / 1000) if pipeline.deduplicates else 0
 
 
 def remembered_ids(pipeline: Pipeline, load: Load) -> int:
@@ -229,9 +234,10 @@ def worker_bytes(pipeline: Pipeline, load: Load, held_ids: float) -> int:
     batch = min(_MAX_BATCH, pipeline.performance.batch_records * load.value_bytes)
     of_rows = min(_WINDOWS_WORKER_BYTES, state_bytes(pipeline, load))
     of_sets = DISTINCT_WORKER_BYTES if _with_distinct(pipeline) else of_rows
-    of_pages = ID_WORKER_BYTES + _ID_TAIL_BYTES * pipeline.state.buckets if pipeline.has_ingest else 0
-    # Sets and ids are in different jobs, so in different workers. Filters are allocated exactly, and need no spare.
-    parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + max(of_sets, of_pages)
+    of_pages = ID_WORKER_BYTES + _ID_TAIL_BYTES * pipeline.state.buckets if pipeline.deduplicates else 0
+    # With ingest, sets and ids are in different workers. Filters are allocated exactly, and need no spare.
+    of_state = of_sets + of_pages if pipeline.is_inline else max(of_sets, of_pages)
+    parts = WORKER_BYTES + _BUNDLE + BATCH_FACTOR * batch + of_state
     return max(_LEAST_WORKER, round(WORKER_SPARE * parts + ID_MEMORY_BYTES * held_ids))
 
 
@@ -296,7 +302,7 @@ def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Mem
     """Estimate the memory of a TaskManager whose slots all run the job that needs most."""
     keeps_values = pipeline.source.decode is None
     heap = _READ_AHEAD + 2 * _MAX_BATCH + _SINK_BUFFER + (_WHOLE_VALUES if keeps_values else 0)
-    subtasks = parallelism.get(pipeline.ingest_job, 1)
+    subtasks = parallelism.get(pipeline.reading_job, 1)
     worker = worker_bytes(pipeline, load, ids(pipeline, load) / subtasks)
     indexes = round(_id_index_bytes(pipeline, load) / subtasks)
     total_heap = _FRAMEWORK + round(load.slots * heap * _G1_SPARE)
@@ -322,7 +328,7 @@ def _id_index_bytes(pipeline: Pipeline, load: Load) -> float:
 def _disk(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     sets, remembered = distinct_bytes(pipeline, load), remembered_ids(pipeline, load)
     state = state_bytes(pipeline, load) + sets + id_state_bytes(ids(pipeline, load), remembered)
-    why = "keys, windows and buckets" + (", and event ids" if pipeline.has_ingest else "")
+    why = "keys, windows and buckets" + (", and event ids" if pipeline.deduplicates else "")
     yield Need("disk", "state, on all TaskManagers", state, "B", why)
     if sets:
         yield Need("disk", "of which distinct values", sets, "B", "of open windows, and within the horizon")
@@ -344,6 +350,8 @@ def _written(pipeline: Pipeline, load: Load) -> dict[str, float]:
     found |= dict.fromkeys(relayed, copied)
     if pipeline.has_ingest:
         found[pipeline.topics.clean] = copied
+    if pipeline.is_inline:  # about two bytes for a dropped offset; at most every second record is taken to be one
+        found[pipeline.dropped_topic] = load.rate + _LIST_BYTES * 1000 / pipeline.checkpoint.interval
     results = sum(
         _keys(load, spec) * result_bytes(spec, load.key_bytes) * 1000 / spec.window_ms
         for spec in pipeline.spec().aggregates
@@ -369,7 +377,7 @@ def _network(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     written = _written(pipeline, load)
     source, *of_jobs = written.values()
     # Each topic between two jobs is read once, and results by others.
-    read = source + sum(of_jobs[:-1])
+    read = source + sum(written[topic] for topic in pipeline.copies)
     yield Need("Kafka", "read by the jobs", round(read), "B/s", "rate × size")
     yield Need("Kafka", "written by the jobs", round(sum(of_jobs)), "B/s", "rate × size")
     copies = (load.replicas - 1) * sum(written.values())

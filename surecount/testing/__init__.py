@@ -213,7 +213,7 @@ class _Simulation:
         )
         self._decode = Decoder(self._spec)
         source = pipeline.source
-        self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember) if pipeline.has_ingest else None
+        self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember) if pipeline.deduplicates else None
         self._combine = Combiner(replace(self._spec, buckets=1))
         self._windows = BucketWindows(self._spec, _MemoryStore())
         self._timer: int | None = None

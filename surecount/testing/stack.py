@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import count
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 from confluent_kafka import KafkaError, Message
 
 from surecount import config
@@ -19,6 +20,7 @@ from surecount.errors import SurecountError
 from surecount.flink.bounded import wait_for_end
 from surecount.flink.code import check_decode, users_files
 from surecount.flink.rest import Flink
+from surecount.history.dropped import DIFFERING, DUPLICATE, DroppedList
 from surecount.history.log import KafkaLog
 from surecount.history.partitions import Partitions, between
 from surecount.kafka import clients, topics
@@ -157,10 +159,18 @@ def _outcome(pipeline: Pipeline, sent: int, filtered: dict[str, list[int]]) -> O
     if outputs.duplicates is not None:
         copies = [StoredReject.of(message) for message in _read(pipeline, outputs.duplicates)]
         found.duplicates = sorted(one.number("offset") or 0 for one in copies)
+    elif pipeline.is_inline:
+        found.duplicates = _listed_duplicates(pipeline, sent)
     not_accepted = {*found.duplicates, *(one.record for one in found.rejects)}
     not_accepted |= set.intersection(*({*filtered.get(one.name, ())} for one in pipeline.aggregate))
     found.accepted = [number for number in range(sent) if number not in not_accepted]
     return found
+
+
+def _listed_duplicates(pipeline: Pipeline, sent: int) -> list[int]:
+    with closing(KafkaLog(pipeline.kafka)) as log:
+        codes = DroppedList(log, pipeline.dropped_topic).fates((pipeline.first_topic, 0), np.arange(sent)).codes
+    return [number for number, code in enumerate(codes) if code in (DUPLICATE, DIFFERING)]
 
 
 def _read(pipeline: Pipeline, topic: str) -> list[Message]:

@@ -60,6 +60,7 @@ def streams(environment: StreamExecutionEnvironment) -> dict[str, tuple[DataStre
 
     spelled = [(str(ts), customer, str(amount or "")) for ts, customer, amount in EVENTS]  # tuples have no nulls
     of_tuples = {"event_time": {"field": "f0"}, "lenient": True}
+    each_once = {"event_id": {"field": "ts", "type": "int"}, "deduplicate": "inline"}
     first_line = {"path": ["lines", 0], **cents}
 
     def to_nested(event: Any) -> Row:
@@ -69,7 +70,7 @@ def streams(environment: StreamExecutionEnvironment) -> dict[str, tuple[DataStre
         return Order(datetime.fromtimestamp(event[0] / 1000, UTC), event[1], event[2] and Decimal(event[2]))
 
     return {
-        "strings": (of(texts, Types.STRING()), pipeline()),
+        "strings": (of(texts + texts[:3], Types.STRING()), pipeline(**each_once)),
         "rows": (of(EVENTS, Types.ROW_NAMED(NAMES, TYPES)), pipeline()),
         "tuples": (of(spelled, Types.TUPLE([Types.STRING()] * 3)), pipeline("f1", "f2", **of_tuples)),
         "bytes": (of(EVENTS).map(lambda e: f"{e[0]},{e[2]},{e[1]}".encode(), raw), pipeline(decode=from_csv)),

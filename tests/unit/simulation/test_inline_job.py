@@ -136,3 +136,27 @@ def test_a_change_of_mode_is_refused(simulate, was, now):
     run.file.write_text(run.file.read_text().replace(was, now))
     assert "the other mode" in " ".join(run.command("start", expect=1).split())
     assert run.cluster.running == []
+
+
+SPLIT = """
+import pyarrow as pa
+
+def twice(table):
+    customer = table.schema.get_field_index("customer")
+    return pa.concat_tables([table, table.set_column(customer, "customer", table["id"])])
+"""
+
+
+def test_all_events_of_a_copy_are_dropped(simulate, tmp_path):
+    (tmp_path / "split.py").write_text(SPLIT)
+    fields = '["id", "customer", { field = "ts", type = "int" }, { field = "amount", type = "int" }]'
+    run = simulate(PIPELINE.replace("[source]", f'[source]\ntransform = "split:twice"\nfields = {fields}'))
+    for number in [*range(50), *range(0, 50, 3)]:
+        run.produce(
+            "shop.in", json.dumps({"id": f"e{number}", "ts": run.world.now_ms, "customer": "ada", "amount": number})
+        )
+    run.submit()
+    assert run.cluster.settle()
+
+    assert totals(run) == {"ada": sum(range(50)), **{f"e{number}": number for number in range(50)}}
+    run.command("audit")
