@@ -16,7 +16,7 @@ from surecount.doctor.checks import BEFORE_START, CHECKS
 from surecount.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, Unknown
 from surecount.doctor.findings import Row, examine, is_blind
 from surecount.doctor.hiccups import confirmed
-from surecount.doctor.schema_rules import ask_misfits, ask_registry
+from surecount.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.doctor.storage_rules import ask_checkpoints
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
@@ -92,6 +92,7 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
         checkpoints=away or ask_checkpoints(pipeline, flink) if costly else NOT_ASKED,
         registry=(problem := ask_registry(pipeline)),
         misfits=ask_misfits(pipeline) if costly and not problem else (),
+        sampled=ask_records(pipeline) if costly and not problem and isinstance(own, KafkaFacts) else NOT_ASKED,
         journal=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: ask_journal.journal(pipeline)),
     )
 

@@ -291,6 +291,14 @@ CHECKS: tuple[Check, ...] = (
         before_start=True,
     ),
     Check(
+        "records",
+        "in some records of the raw topics: event times that count in 1970, and Kafka keys that keep their schema's id",
+        "such records count in wrong windows or groups, and the audit reads them in the same way",
+        "correct the pipeline file, upgrade, and recount",
+        schema_rules.records,
+        costly=True,
+    ),
+    Check(
         "restarts",
         "restarts of running jobs, with their cause: a failure for 10 minutes, and until a checkpoint completes",
         "a restarted job repeats work, and its results come late; one that keeps restarting never completes a "

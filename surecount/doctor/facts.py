@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from surecount.config import Job, Pipeline
+from surecount.engine.samples import LikelyUnit
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Lost, Run
 from surecount.flink.transactions import Transaction
@@ -223,6 +224,19 @@ class JournalFacts:
 
 
 @dataclass(frozen=True)
+class Sampled:
+    """What the first and last records of the raw topics show.
+
+    - ``unit``: a better unit for event times that count in 1970.
+    - ``key_schemas``: the schema ids of one Kafka key that keeps its framing in results.
+    """
+
+    unit: LikelyUnit | None = None
+    key_schemas: tuple[int, ...] = ()
+    records: int = 0
+
+
+@dataclass(frozen=True)
 class Facts:
     """All facts for the rules. Facts about jobs are keyed by the job's short name.
 
@@ -260,6 +274,7 @@ class Facts:
     registry: SurecountError | None = None
     journal: JournalFacts | Unknown = NOT_ASKED
     misfits: tuple[str, ...] = ()
+    sampled: Sampled | Unknown = NOT_ASKED
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

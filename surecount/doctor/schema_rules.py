@@ -1,15 +1,24 @@
-"""The check of a pipeline's schemas: its registry or schema file, and jobs that wait."""
+"""The check of how a pipeline reads records: its registry or schema file, some records, and jobs that wait."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 
+from surecount import clock
 from surecount.config import Pipeline
-from surecount.doctor.facts import Facts, Unknown
+from surecount.doctor.facts import Facts, Sampled, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.doctor.job_rules import check_waits
+from surecount.engine import samples
 from surecount.errors import SurecountError
+from surecount.flink.accepted import TIMES_IN_1970
+from surecount.history.log import KafkaLog
+from surecount.kafka import topics
 from surecount.registry.client import Client
+
+_PARTITIONS, _RECORDS, _PATIENCE_S = 8, 10, 3.0
+"""So many records are read at each end of the largest partitions."""
 
 
 def ask_registry(pipeline: Pipeline) -> SurecountError | None:
@@ -39,6 +48,51 @@ def ask_misfits(pipeline: Pipeline) -> tuple[str, ...]:
         return tuple(misfits(pipeline.spec(), [one for one in schemas if one and one.kind == of.kind], name))
     except SurecountError as error:
         return (f"the fields were not compared with their schema: {error.message}",)
+
+
+def ask_records(pipeline: Pipeline) -> Sampled | Unknown:
+    """Look at the first and the last records of the raw topics on the pipeline's own cluster."""
+    spec = pipeline.spec()
+    names = [topic for pathway in pipeline.pathways if not pipeline.is_relayed(pathway) for topic in pathway.topics]
+    if not names or not (samples.has_unit(spec) or samples.groups_by_key(spec)):
+        return Sampled()
+    try:
+        first, last = _ends(pipeline, names)
+        # Not the last ones alone: a trace that starts at 0 passes through the range of each unit.
+        unit = samples.likely_unit(spec, first, names[0], clock.now_ms())
+    except SurecountError as error:
+        return Unknown(error.message)
+    return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}))
+
+
+def _ends(pipeline: Pipeline, names: list[str]) -> list[list[samples.Sample]]:
+    with closing(KafkaLog(pipeline.kafka, timeout_s=_PATIENCE_S, settings={"auto.offset.reset": "earliest"})) as log:
+        bounds = log.bounds(topics.offsets(pipeline.kafka, names))
+        largest = sorted(bounds.items(), key=lambda pair: pair[1][0] - pair[1][1])[:_PARTITIONS]
+        first = {partition: (begin, min(end, begin + _RECORDS)) for partition, (begin, end) in largest}
+        last = {partition: (max(begin, end - _RECORDS), end) for partition, (begin, end) in largest}
+        return [
+            [samples.sample_of(one) for run in log.read(ranges) for one in run.messages] for ranges in (first, last)
+        ]
+
+
+def records(facts: Facts) -> Iterator[Finding]:
+    """The sampled records show no wrong unit and no split key."""
+    sampled = require(facts.sampled)
+    yield Finding(
+        "ok", f"times and keys of {sampled.records:,} records are plausible" if sampled.records else "no records to try"
+    )
+    if sampled.unit is not None and not facts.accepts(TIMES_IN_1970):
+        yield Finding(
+            "fail" if sampled.unit.is_evident else "warn",
+            "records count in 1970, and another unit makes them recent",
+            f"{sampled.unit.fix}; if 1970 is right, start with --accept {TIMES_IN_1970}",
+        )
+    fix = "group by a field of the value, and recount"
+    if len(ids := sampled.key_schemas) > 1:
+        yield Finding("fail", f"one Kafka key counts as several, by its schema ids {', '.join(map(str, ids))}", fix)
+    elif ids:
+        yield Finding("warn", "Kafka's keys keep their schema's id in results, so a new key schema splits them", fix)
 
 
 def decoding(facts: Facts) -> Iterator[Finding]:

@@ -111,9 +111,25 @@ def readings(column: Column, zone: str, time_format: str | None = None) -> list[
             if best and best[0].valid == len(column.values) and style.format is None:
                 break
         if best:
-            # 28/03/25 may have its year first, but an export does not reach years into the future.
-            return [one for one in best if max(one.ms.values()) < clock.now_ms() + 365 * DAY_MS] or best
+            return _plausible(best)
     return []
+
+
+def _plausible(ways: list[Times]) -> list[Times]:
+    """Leave out the readings of dates such as 28/03/25 that the data speaks against."""
+
+    def span(way: Times) -> int:
+        return max(way.ms.values()) - min(way.ms.values())
+
+    def is_scattered(way: Times) -> bool:
+        """Whether a leading year spreads close days over years. Monthly and yearly rows do have one day."""
+        days = {re.findall(r"\d+", text_of(value))[2].lstrip("0") for value in way.ms}
+        return days != {"1"} and any(span(way) > max(2 * span(other), 300 * DAY_MS) for other in year_last)
+
+    year_last = [way for way in ways if not (way.style.format or "").startswith("%y")]
+    ways = [way for way in ways if way in year_last or not year_last or not is_scattered(way)]
+    # An export does not reach years into the future.
+    return [way for way in ways if max(way.ms.values()) < clock.now_ms() + 365 * DAY_MS] or ways
 
 
 def candidates(columns: Sequence[Column], zone: str, time_format: str | None) -> list[list[Times]]:

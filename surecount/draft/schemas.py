@@ -18,6 +18,7 @@ from surecount.draft.columns import Column, columns_of
 from surecount.encoders import avro, json_schema
 from surecount.encoders.protobuf import Messages
 from surecount.encoders.types import Declared, Member, Type
+from surecount.encoders.well_known import COMPUTED
 from surecount.engine.spec import SCHEMA_MEMBER, Format
 from surecount.errors import SurecountError
 from surecount.registry.client import Client
@@ -65,6 +66,7 @@ def read(name: str, values: list[bytes], registry: Registry | None, envelopes: S
     kinds = Counter(schemas[schema_id].kind for schema_id in ids.elements() if schema_id in schemas)
     kind = kinds.most_common(1)[0][0]
     names = frozenset({SCHEMA_MEMBER, *_former_names([*schemas.values()])})
+    names = names.union(*COMPUTED.values()) if kind == "protobuf" else names
     documents = [
         *shown_documents(Format(kind, registry=registry.spec(), names=names, time_names=None), values, envelopes)
     ]
@@ -119,10 +121,19 @@ def _declared(columns: list[Column], roots: list[Declared], total: int) -> list[
         column.default = _default(column, owners)
         # A record that is always null in the sample is no field, but its members are.
         is_record = not column.values and column.declared_kind == "object"
-        is_part_of_a_number = column.declared_kind == "int" and any(one and one.type.computed for one in owners)
-        if not (is_record or is_part_of_a_number or (column.is_type_name and len(column.counts) < 2)):
+        is_part = any(_is_part_of_a_value(root, column.parts) for root in roots)
+        if not (is_record or is_part or (column.is_type_name and len(column.counts) < 2)):
             kept.append(column)
     return kept
+
+
+def _is_part_of_a_value(root: Declared, parts: Sequence[str]) -> bool:
+    """Whether a path leads into a well-known message, to a field that its computed member stands for."""
+    owners = ((root.find(parts[:length]), part) for length, part in enumerate(parts))
+    return any(
+        owner and owner.type.computed and part in owner.type.members and part != "currency_code"
+        for owner, part in owners
+    )
 
 
 def _default(column: Column, owners: list[Declared | None]) -> Any:

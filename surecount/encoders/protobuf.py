@@ -11,6 +11,7 @@ from google.protobuf.message import EncodeError
 
 from surecount.encoders.types import INT32, INT64, NS, Member, Parts, Type
 from surecount.encoders.values import Leaves, MisfitError, items_of, members_of, twos_complement, zigzag
+from surecount.encoders.well_known import COMPUTED, with_fields
 from surecount.errors import SurecountError
 from surecount.registry import protoc
 from surecount.registry.schemas import InvalidSchemaError, Schema
@@ -31,11 +32,6 @@ _SCALARS = {
     Field.CPPTYPE_STRING: Type("string"),
 }
 _TIME = Type("time", bounds=range(-(10**21), 10**21), unit="ns")
-_COMPUTED = {
-    "google.type.Money": {"amount": Type("decimal", scale=9)},
-    "google.protobuf.Duration": {"total_seconds": Type("decimal", scale=9)},
-    "google.type.Date": {"date": Type("time", unit="day")},
-}
 
 
 class Messages:
@@ -65,7 +61,7 @@ class Messages:
         """The type of a message's descriptor."""
         if message.full_name not in self._types:
             record = self._types[message.full_name] = Type("record", name=message.full_name)
-            record.computed = _COMPUTED.get(message.full_name, {})
+            record.computed = COMPUTED.get(message.full_name, {})
             record.members |= {field.name: Member(self._field(field), field.has_presence) for field in message.fields}
         return self._types[message.full_name]
 
@@ -112,7 +108,7 @@ class ProtobufWriter:
             raise MisfitError((), f"cannot be written: {error}") from error
 
     def _set_members(self, message: Any, type_: Type, value: object, path: Parts) -> None:
-        for name, member in members_of(type_, value, path).items():
+        for name, member in members_of(type_, with_fields(type_, value, path, self._leaves), path).items():
             if member is not None:
                 field = message.DESCRIPTOR.fields_by_name[name]
                 if field.containing_oneof and (other := message.WhichOneof(field.containing_oneof.name)):

@@ -29,7 +29,7 @@ class Type:
     - ``members`` of a record; ``inner``: the branches of a union, or the type of an array's items or a map's values
     - ``bounds`` of an int, or of a time in its ``unit``; ``size`` in bytes of a float or of a fixed
     - ``scale`` and ``precision`` of a decimal, if the schema fixes them
-    - ``name``: the full name of a record; ``computed``: its members that are read, and never written
+    - ``name``: the full name of a record; ``computed``: its members that stand for its fields together
     """
 
     kind: Kind

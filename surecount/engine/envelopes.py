@@ -13,13 +13,10 @@ import pyarrow.compute as pc
 from surecount.engine.arrow_columns import to_list, to_mask
 from surecount.engine.spec import Place
 from surecount.engine.tokens import MISSING, NULL, STRING, UNREAD, TokenColumn
-from surecount.registry.schemas import PREFIX_BYTES
+from surecount.registry.schemas import IDS, PREFIX_BYTES, RAW_TOPIC_HEADER
 
 Bools = npt.NDArray[np.bool_]
 Int64s = npt.NDArray[np.int64]
-
-UNREADABLE_KEY = b"\xff a key in the wire format"
-"""In the place of a key that has a schema, and no text."""
 
 
 @dataclass(frozen=True)
@@ -78,7 +75,10 @@ class Envelopes:
         if place.kind == "topic":
             topics = [*dict.fromkeys(self.topics)]
             return topics, np.array([*map(topics.index, self.topics)], np.int64)[self.topic_number]
-        coded = self.at(place).contents.fill_null(b"").dictionary_encode()
+        names = self.at(place).contents
+        if (of_replayed := self.rare_header(RAW_TOPIC_HEADER)) is not None:
+            names = pc.coalesce(of_replayed.cast(names.type), names)
+        coded = names.fill_null(b"").dictionary_encode()
         return [name.decode(errors="replace") for name in coded.dictionary.to_pylist()], coded.indices.to_numpy()
 
     def rare_header(self, name: str) -> pa.Array | None:
@@ -90,7 +90,7 @@ class Envelopes:
         if not pc.any(pc.starts_with(self.keys, "\0")).as_py():
             return self
         coded = self.keys.dictionary_encode()
-        texts = pa.array([*map(_text_of_key, coded.dictionary.to_pylist())], pa.binary())
+        texts = pa.array([*map(text_of_key, coded.dictionary.to_pylist())], pa.binary())
         return replace(self, keys=texts.take(coded.indices))
 
     def _header(self, name: str) -> Contents:
@@ -102,14 +102,19 @@ class Envelopes:
         return Contents(self.headers.items.take(pa.array(last, mask=is_missing)), is_missing)
 
 
-def _text_of_key(key: bytes) -> bytes:
-    """An Avro string is its length and its bytes. A record with only a string is the same."""
-    if len(key) <= PREFIX_BYTES or key[0]:
+def is_framed(key: bytes) -> bool:
+    """Whether a key begins with the id of a schema."""
+    return len(key) > PREFIX_BYTES and int.from_bytes(key[:PREFIX_BYTES]) in IDS
+
+
+def text_of_key(key: bytes) -> bytes:
+    """An Avro string is its length and its bytes. A record with only a string is the same. Other keys stay."""
+    if not is_framed(key):
         return key
     doubled = 0
     for size, byte in enumerate(key[PREFIX_BYTES : PREFIX_BYTES + 4], 1):
         doubled |= (byte & 127) << 7 * (size - 1)
         if byte < 128:
             text = key[PREFIX_BYTES + size :]
-            return text if text and doubled == 2 * len(text) else UNREADABLE_KEY
-    return UNREADABLE_KEY
+            return text if text and doubled == 2 * len(text) else key
+    return key

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import document_columns, strict_json, tokens, verdicts
+from surecount.engine import connect_scales, document_columns, strict_json, tokens, verdicts
 from surecount.engine.arrow_columns import to_mask
 from surecount.engine.column_rules import ColumnSource
 from surecount.engine.encodings import logical
@@ -69,16 +69,20 @@ class _Json:
 
     def __init__(self, spec: Spec) -> None:
         self._spec, self._nodes = spec, tokens.nodes_of(spec)
-        self._needs_whole = spec.transform is not None and spec.transform.reads_arrays
+        self._needs_whole, self._decimals = tokens.needs_whole(spec), connect_scales.payload_decimals(spec)
 
     def parts(self, batch: Values, is_wanted: Bools) -> Iterator[Part]:
         if (scanned := batch.tokens) is not None:
-            every = np.arange(len(is_wanted))
-            yield Part(
-                lambda field: scanned.column(self._nodes, field.place.parts), every, is_wanted & scanned.are_read
-            )
+            every, are_read = np.arange(len(is_wanted)), is_wanted & scanned.are_read
+            if self._decimals:
+                has_no_schema = scanned.kinds[self._nodes["schema",]] != tokens.OBJECT
+                are_read &= has_no_schema | connect_scales.are_as_stated(batch.values, self._decimals)
+            yield Part(lambda field: scanned.column(self._nodes, field.place.parts), every, are_read)
 
     def document(self, batch: Values, row: int, value: bytes) -> Mapping[str, Any]:
+        return connect_scales.add_scales(self._parsed(batch, row, value), self._decimals)
+
+    def _parsed(self, batch: Values, row: int, value: bytes) -> dict[str, Any]:
         if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT:
             if self._needs_whole:
                 return document_columns.parse_scanned(value, self._spec)
@@ -122,7 +126,7 @@ class _WithSchemas:
         # Pipelines of other formats need not load these modules.
         from surecount.engine.wire_format import Schemas
 
-        self._spec, self._schemas_of = spec, cache(partial(Schemas, spec.format))
+        self._spec, self._schemas_of = spec, cache(partial(Schemas, spec.format, spec=spec))
         # Of the last batch: the names of topics, and each record's number of one, and its header with a schema's id.
         self._topics: Sequence[str] = ()
         self._numbers = np.zeros(0, np.int64)

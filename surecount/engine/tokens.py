@@ -14,7 +14,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine import values
+from surecount.engine import connect_scales, values
 from surecount.engine.spec import Spec
 from surecount.registry.schemas import PREFIX_BYTES
 
@@ -32,8 +32,14 @@ def nodes_of(spec: Spec) -> Nodes:
     paths = [field.place.parts for field in spec.used if field.place.kind == "value"]
     with_scales = (field.place.parts for field in spec.used if field.is_base64 and field.place.kind == "value")
     paths += [(*parts, name) for parts in with_scales for name in ("scale", "value")]
+    paths += [("schema",)] if connect_scales.payload_decimals(spec) else []
     prefixes = dict.fromkeys([(), *(parts[:length] for parts in paths for length in range(1, len(parts) + 1))])
     return {parts: number for number, parts in enumerate(prefixes)}
+
+
+def needs_whole(spec: Spec) -> bool:
+    """Whether decoding needs more of a value than the tokens of its nodes."""
+    return (spec.transform is not None and spec.transform.reads_arrays) or bool(connect_scales.payload_decimals(spec))
 
 
 def scanner_properties(spec: Spec, *, sends_values: bool) -> dict[str, str]:
@@ -50,9 +56,7 @@ def scanner_properties(spec: Spec, *, sends_values: bool) -> dict[str, str]:
     return prefix | {
         "surecount.record.batch.paths": ",".join(["root", *paths]),
         "surecount.record.batch.lenient": str(spec.lenient).lower(),
-        "surecount.record.batch.values": str(
-            sends_values or (spec.transform is not None and spec.transform.reads_arrays)
-        ).lower(),
+        "surecount.record.batch.values": str(sends_values or needs_whole(spec)).lower(),
     }
 
 

@@ -30,6 +30,14 @@ class HugeInteger(HugeNumber):
     """A huge number without fraction and exponent."""
 
 
+class Sealed(dict[str, Any]):
+    """An object whose content is not in its members. A path to other ``names`` is wrong, for a ``cause``."""
+
+    def __init__(self, members: Mapping[str, Any], names: frozenset[str], cause: str) -> None:
+        super().__init__(members)
+        self.names, self.cause = names, cause
+
+
 def parse_integer(text: str) -> int | HugeInteger:
     """Return the value of a JSON integer."""
     return int(text) if len(text) <= 4000 else HugeInteger()
@@ -60,6 +68,10 @@ def find(document: Mapping[str, Any], field: Field) -> Any:
         else:
             if not isinstance(value, Mapping):
                 _raise_mistyped(_dotted(parts[:position]), "an object", value)
+            if type(value) is Sealed and part not in value.names:
+                raise RejectedError(
+                    reasons.MISTYPED_FIELD, f"{_dotted(parts[:position]) or 'the record'} {value.cause}"
+                )
             is_there = part in value
         if not is_there:
             raise RejectedError(reasons.MISSING_FIELD, f"{label(field)} is missing")

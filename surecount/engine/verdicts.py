@@ -12,7 +12,6 @@ from decimal import Decimal
 from typing import Any
 
 from surecount.engine import checks, reasons, time_texts, times, values
-from surecount.engine.envelopes import UNREADABLE_KEY
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Aggregate, Condition, Field, Place, Spec
 
@@ -129,9 +128,6 @@ class FieldReader:
         content = self._record.envelope[field.place]
         if content is None:
             raise RejectedError(reasons.NULL_FIELD, f"{values.label(field)} is null")
-        if content == UNREADABLE_KEY:
-            detail = "Kafka's key has a schema's id, but is not a single Avro string; use a field of the value"
-            raise RejectedError(reasons.INVALID_UTF8, detail)
         try:
             return content.decode()
         except UnicodeDecodeError as error:

@@ -12,12 +12,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.engine import reasons
+from surecount.engine import connect_scales, reasons
 from surecount.engine.encodings.paths import Node
 from surecount.engine.encodings.readers import Reader, compile_reader
 from surecount.engine.encodings.walk import Bools, Cursor, Walk, groups
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import Format
+from surecount.engine.spec import Format, Spec
 from surecount.registry.client import Client
 from surecount.registry.schemas import GUID_PREFIX_BYTES, GUIDS, HEADER, PREFIX_BYTES, InvalidSchemaError, Schema
 
@@ -28,8 +28,8 @@ _FILE = 0
 class Schemas:
     """The schemas of a format, for the records of one topic. Each is fetched and compiled once."""
 
-    def __init__(self, of: Format, topic: str = "") -> None:
-        self._format = of
+    def __init__(self, of: Format, topic: str = "", spec: Spec | None = None) -> None:
+        self._format, self._spec = of, spec
         self._client = None if of.registry is None else Client(of.registry, topic=topic)
         self._readers: dict[int, Reader | None] = {}
         self._invalid: dict[int, str] = {}
@@ -93,11 +93,18 @@ class Schemas:
                 if isinstance(schema, InvalidSchemaError):
                     raise schema
                 assert isinstance(schema, Schema)
-                self._readers[schema_id] = compile_reader(schema, self._format)
+                self._readers[schema_id] = self._compiled(schema)
             except InvalidSchemaError as error:
                 self._invalid[schema_id] = error.message
                 if error is schema:
                     self._incomplete.add(schema_id)
+
+    def _compiled(self, schema: Schema) -> Reader | None:
+        if self._spec is None:
+            return compile_reader(schema, self._format)
+        connect_scales.check_json_schema(schema, self._spec)
+        versions = None if self._client is None else self._client.versions_of
+        return compile_reader(schema, self._format, Node.root(self._spec), versions)
 
 
 def _by_id(walk: Walk, cursor: Cursor, headers: pa.Array | None) -> dict[int, Cursor]:

@@ -7,16 +7,17 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
-from typing import Any
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.engine.reasons import DECODE_FAILED
+from surecount.engine.samples import likely_unit, sample_of
 from surecount.errors import SurecountError
 from surecount.flink.accepted import TIMES_IN_1970
 from surecount.flink.code import check_decode
 from surecount.history.log import first_records
 from surecount.kafka.patterns import resolved
-from surecount.ops.trial import Sample, TrialError, likely_unit, rejects_of
+from surecount.ops.trial import Sample, TrialError, rejects_of
 from surecount.registry.schemas import UnavailableError
 from surecount.rejects.reading import Reject
 
@@ -77,22 +78,22 @@ def of_rejects_topic(pipeline: Pipeline, count: int, total: int) -> Rejected:
 def warning(pipeline: Pipeline, samples: Sequence[Sample], accepted: Collection[str] = (TIMES_IN_1970,)) -> str:
     """A warning if most of the first records are rejected, or if they cannot be tried; otherwise empty.
 
-    Raises SurecountError if they count in 1970 by a wrong unit, unless that is ``accepted``.
+    Raises SurecountError if they count in 1970 by a unit that is evidently wrong, unless that is ``accepted``.
     """
     try:
         rejected = tried(pipeline, samples)
-        unit = None if TIMES_IN_1970 in accepted else likely_unit(pipeline, samples)
+        likely = likely_unit(pipeline.spec(), samples, pipeline.first_topic, clock.now_ms())
     except TrialError as error:
         return str(error)
     except UnavailableError as error:
         return f"the first records were not tried: {error}"
-    if unit is not None:
-        raise SurecountError(
-            "the first records would count in 1970, and another unit makes them recent",
-            f'set unit = "{unit}" in source.event_time, or give --accept {TIMES_IN_1970}',
-            exit_code=1,
-        )
-    return str(rejected) if rejected.are_most else ""
+    warnings = [str(rejected)] if rejected.are_most else []
+    if likely is not None and TIMES_IN_1970 not in accepted:
+        problem = "the first records would count in 1970, and another unit makes them recent"
+        if likely.is_evident:
+            raise SurecountError(problem, f"{likely.fix}, or give --accept {TIMES_IN_1970}", exit_code=1)
+        warnings.append(f"{problem}\n  → unless their time starts at 0, {likely.fix}")
+    return "\n".join(warnings)
 
 
 def warning_of_topics(pipeline: Pipeline, file: Path, accepted: Collection[str] = (TIMES_IN_1970,)) -> str:
@@ -104,12 +105,7 @@ def warning_of_topics(pipeline: Pipeline, file: Path, accepted: Collection[str] 
     check_decode(file, pipeline)
     try:
         messages = first_records(pipeline.kafka, names, most_bytes=MOST_BYTES, patience_s=_PATIENCE_S)
-        samples = [_sample(message) for message in islice(messages, TRIED)]
+        samples = [sample_of(message) for message in islice(messages, TRIED)]
     except SurecountError as error:
         return f"the first records were not tried: {error.message}"
     return warning(pipeline, samples, accepted)
-
-
-def _sample(message: Any) -> Sample:
-    headers = tuple(message.headers() or ())
-    return Sample(message.value(), message.timestamp()[1], message.key(), headers, message.topic(), message.partition())

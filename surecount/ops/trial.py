@@ -12,41 +12,23 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
-from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
-from typing import NamedTuple
-
-import numpy as np
-import pyarrow as pa
 
 from surecount import clock
 from surecount.config import Pipeline
 from surecount.engine import failures
 from surecount.engine.decode import Batch, Decoder
-from surecount.engine.envelopes import Envelopes
-from surecount.engine.headers import PREFIX
 from surecount.engine.memory import LIMIT
-from surecount.engine.spec import DAY_MS, MIN_KAFKA_MS, Aggregate, Field, Spec, TimeUnit
-from surecount.engine.times import to_ms
+from surecount.engine.samples import Sample as Sample
+from surecount.engine.samples import batch_of
+from surecount.engine.spec import Spec
 from surecount.errors import Retry, SurecountError
 from surecount.released_names import PACKAGES
 
 PATIENCE_S = 30.0
-_YEAR_2000_MS = 946_684_800_000
 _MEMORY_BYTES = 2 << 30
 """The limit for a pipeline without ``performance.worker_memory``."""
-
-
-class Sample(NamedTuple):
-    """A record of a raw topic. By default it is sent now, to the pipeline's first topic."""
-
-    value: bytes | None
-    timestamp_ms: int | None = None
-    key: bytes | None = None
-    headers: tuple[tuple[str, bytes | None], ...] = ()
-    topic: str | None = None
-    partition: int = 0
 
 
 class TrialError(SurecountError):
@@ -60,7 +42,7 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
     """
     if not samples:
         return []
-    batch = _batch(samples, pipeline.first_topic)
+    batch = batch_of(samples, pipeline.first_topic, clock.now_ms())
     if not pipeline.source.functions:
         return _decode(pipeline.spec(), batch)
     memory_bytes = pipeline.performance.worker_memory or _MEMORY_BYTES
@@ -84,38 +66,6 @@ def rejects_of(pipeline: Pipeline, samples: Sequence[Sample]) -> list[tuple[str,
     if code is None:
         raise TrialError(f"{failure} takes more than {PATIENCE_S:g} s for {len(samples):,} records")
     raise TrialError(f"{failure} ends its process, with code {code}", "the job will restart if its workers end, too")
-
-
-def likely_unit(pipeline: Pipeline, samples: Sequence[Sample]) -> TimeUnit | None:
-    """If all accepted samples count in 1970, the unit that would put them all between 2000 and today.
-
-    No function of the user is called. Raises Retry while a registry is down.
-    """
-    time = pipeline.spec().event_time
-    if pipeline.source.functions or time.is_text or time.field is None or not samples:
-        return None
-    written = Field(time.field.name, "float", at=time.field.place)
-    spec = replace(pipeline.spec(), aggregates=(Aggregate("times", (), (written,), 1),), event_id=())
-    columns, _ = Decoder(spec)(_batch(samples, pipeline.first_topic))
-    if not len(columns.rows) or columns.time_ms.max() >= MIN_KAFKA_MS:
-        return None
-    numbers, usual = columns.fields[written.column].to_pylist(), range(_YEAR_2000_MS, clock.now_ms() + DAY_MS)
-    units: tuple[TimeUnit, ...] = ("d", "s", "ms", "us")
-    return next((unit for unit in units if all(to_ms(int(one), unit) in usual for one in numbers)), None)
-
-
-def _batch(samples: Sequence[Sample], first_topic: str) -> Batch:
-    now_ms = clock.now_ms()
-    headers = [[header for header in sample.headers if not header[0].startswith(PREFIX)] for sample in samples]
-    envelopes = Envelopes(
-        pa.array([sample.key for sample in samples], pa.binary()),
-        pa.array(headers, pa.map_(pa.string(), pa.binary())),
-        [sample.topic or first_topic for sample in samples],
-        np.arange(len(samples)),
-        np.array([sample.partition for sample in samples]),
-    )
-    kafka_ms = np.array([now_ms if sample.timestamp_ms is None else sample.timestamp_ms for sample in samples])
-    return Batch(pa.array([sample.value for sample in samples], pa.binary()), kafka_ms, envelopes=envelopes)
 
 
 def _decode(spec: Spec, batch: Batch) -> list[tuple[str, str]]:

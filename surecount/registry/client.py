@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 from uuid import UUID
@@ -35,6 +36,9 @@ class Client:
         self._subject = topic and f"{topic}-value"
         self._transport = Transport(registry, timeout_s)
         self._known: dict[int, Schema] = {}
+        self._contexts: dict[int, str] = {}
+        """The prefix of the subjects in the context of each known id."""
+        self._versions: dict[str, Schema] = {}
         self._pending: set[int] = set()
         """The ids of a call that has failed. Another call for the same ones continues it."""
         self._denials: dict[int, Answer] = {}
@@ -77,10 +81,21 @@ class Client:
             probe = self._ask(self._path_of(IDS[-1]))
             if probe.status != denial.status or not (_is_unknown(probe) or (probe.status == 403 and self._subjects())):
                 return denial
-        if self._denials and self._has_login and self._subject and self._subjects() == []:
+        if self._denials and self._has_login and self._subject and self._may_hide():
             own = self._ask(f"{_versions(self._subject)}/latest")
             return own if own.status == 403 else None
         return None
+
+    def _may_hide(self) -> bool:
+        """Whether this user may read nothing, or has got no schema of the topic and is denied an id that was given."""
+        subjects = self._subjects()
+        if not subjects or self._known:
+            return subjects == []
+        content = self._ask(f"{_versions(str(subjects[0]))}/latest").content
+        if isinstance(content, dict) and isinstance(content.get("id"), int):
+            content = self._ask(f"/schemas/ids/{content['id']}?fetchMaxId=true").content
+        highest = content.get("maxId") if isinstance(content, dict) else None
+        return isinstance(highest, int) and min(self._denials) <= highest
 
     def _subjects(self) -> list[Any] | None:
         """The subjects that this user may see; None if the registry does not tell."""
@@ -91,6 +106,33 @@ class Client:
         """Return the latest version of a subject; None if there is none. Raises InvalidSchemaError."""
         content = self._get(f"{_versions(subject)}/latest")
         return None if content is None else self._schema(content, content.get("id"))
+
+    def versions_of(self, schema: Schema, record: str) -> list[Schema]:
+        """Return all versions of a schema that this client got by id, as far as the user may read them.
+
+        They are in the subjects that serializers name by the topic, by the full name of the ``record``, or by both.
+        """
+        if schema.id not in self._contexts or not self._subject:
+            return []
+        versions = []
+        for subject in (self._subject, *((record, self._subject.removesuffix("value") + record) if record else ())):
+            path = _versions(self._contexts[schema.id] + subject)
+            numbers = self._if_allowed(f"{path}?deleted=true")
+            if isinstance(numbers, list):
+                versions += [self._version(f"{path}/{one}?deleted=true") for one in numbers if isinstance(one, int)]
+        return [version for version in versions if version is not None and version.kind == schema.kind]
+
+    def _version(self, path: str) -> Schema | None:
+        if path not in self._versions and _is_schema(content := self._if_allowed(path)):
+            with suppress(InvalidSchemaError):
+                self._versions[path] = self._schema(content, None)
+        return self._versions.get(path)
+
+    def _if_allowed(self, path: str) -> Any:
+        answer = self._ask(path)
+        if answer.status >= 500 or answer.status in (401, 408):
+            raise self._transport.unexpected(answer)
+        return answer.content if answer.status == 200 else None
 
     def register(
         self, subject: str, kind: SchemaKind, text: str, references: Iterable[tuple[str, str, int]] = ()
@@ -133,6 +175,8 @@ class Client:
             self._known[schema_id] = self._schema(self._content(answer), schema_id)
         except InvalidSchemaError as error:
             return error
+        context = _CONTEXT.match(str(answer.content.get("subject")))
+        self._contexts[schema_id] = context[0] if context else ""
         return self._known[schema_id]
 
     def _path_of(self, schema_id: int) -> str:

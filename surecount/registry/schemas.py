@@ -15,6 +15,8 @@ PREFIX_BYTES = 5
 """In Confluent's wire format, a value begins with a zero byte and the id of its schema, 4 bytes big-endian."""
 HEADER = "__value_schema_id"
 """A header that has these bytes in the value's place, or else a byte 1 and the schema's GUID."""
+RAW_TOPIC_HEADER = "surecount.raw_topic"
+"""On a record that was replayed to the clean topic: the topic that it was produced to, which gives its subject."""
 GUID_PREFIX_BYTES = 17
 GUIDS = range(1 << 128, 2 << 128)
 """Those 17 bytes as a number, which serves as an id."""

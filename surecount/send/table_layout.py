@@ -20,6 +20,8 @@ _TITLE_ROWS = 50
 # A number, a date or a time: no column is named so.
 _VALUE = re.compile(r"[-+]?[.,]?\d[\d.,]*([eE][-+]?\d+)?|\d+[-/.:]\w+[-/.:]\d.*")
 _DATE = re.compile(r"\d+[-/.]\w+[-/.]\d\d.*|\d{10,}")
+_LABEL = re.compile(r"(?i)^#|:$|balance|saldo|solde|kontostand|\btotal\b|\bperiod\b")
+_DATED_IN_TITLE = 4
 _NO_TEXT = re.compile(r"|[-+.]?\d.*|(?i:true|false)")
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?\s*')
 
@@ -150,15 +152,20 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
 
 
 def _refuse_rows_in_title(layout: Layout, rows: list[_Row]) -> None:
-    """A title may have a date and a number, but not again and again."""
+    """A title may have a few dated amounts, such as balances. Those below a header or of its width are a table."""
+    title = [row for row in rows if row.end <= layout.title and row.width]
     dated = [
         row
-        for row in rows
-        if row.end <= layout.title
-        and any(map(_DATE.fullmatch, row.cells))
+        for row in title
+        if any(map(_DATE.fullmatch, row.cells))
         and len([*filter(_VALUE.fullmatch, row.cells)]) > 1
+        and not _LABEL.search(row.cells[0])
     ]
-    if len(dated) > 1:
+    if len(dated) < 2:
+        return
+    widths = {row.width for row in title[: title.index(dated[0])][-1:] if not row.has_values}
+    has_header = any(row.fits(width) for row in dated for width in widths)
+    if has_header or len(dated) > _DATED_IN_TITLE or all(row.width == len(layout.names) for row in dated):
         raise UnreadableError(
             f"line {layout.title + 1:,} looks like the header, but line {dated[0].start + 1:,} looks like a row",
             f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before",

@@ -5,10 +5,11 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from itertools import islice
+from itertools import islice, zip_longest
+from shlex import quote
 
 import orjson
 
@@ -23,6 +24,11 @@ COMMA_NUMBER = re.compile(
 """A number as ``--decimal-comma`` reads it: 1,5 or 1.234,5 or 1.234."""
 _TOTAL = re.compile(r"(?i)(grand )?(totals?|sum|summe|gesamt):?")
 _NUMBER = re.compile(r"[-+]?[\d.,]+")
+_DIGITS = r"""[\s"(+\-−$€£.]{0,8}\d"""
+_NO_NAME = re.compile(
+    r"(?i)\W*|#?n/?a|na[nt]|null|none|nil|\\N|#.*[!?]|(unknown|undefined|missing|invalid|bad|not)\b.*"
+)
+_RECENT_ROWS = 50
 _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
@@ -57,12 +63,14 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
     before: list[str] = []
     last: list[str] = []
     last_number = 0
+    other_tables = _OtherTables(layout.delimiter, nulls)
     for number, written, cells in _rows(texts, layout):
         kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
         if kind == "record" and not known.isdisjoint(cells) and are_alike(known, names_of(cells)):
             kind, layout = "header", _with_header(layout, number, cells)
             names, known, width = list(layout.names), {*layout.names}, len(layout.names)
         tally[kind] += len(written)
+        other_tables.check(kind, number, written[0], cells, names)
         if kind != "record":
             if kind == "header":
                 _refuse_totals(last_number, last, before, layout)
@@ -89,6 +97,58 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
 
 def _with_point(cell: str | None) -> str | None:
     return cell.translate(_TO_POINT) if cell and COMMA_NUMBER.fullmatch(cell) else cell
+
+
+class _OtherTables:
+    """Refuses the header of another table: a row of new names where the rows before it have numbers or dates.
+
+    A single text in the place of a number is a bad record. So is any such row that no values follow.
+    """
+
+    def __init__(self, delimiter: str, nulls: set[str]) -> None:
+        self._begins_with_value, self._has_later_value = (
+            re.compile(_DIGITS).match,
+            re.compile(re.escape(delimiter) + _DIGITS).search,
+        )
+        self._nulls = nulls - {""}
+        self._recent = deque[list[str]](maxlen=_RECENT_ROWS)
+        self._follows_blank = False
+        self._refusal: UnreadableError | None = None
+
+    def check(self, kind: str, number: int, line: str, cells: list[str], names: list[str]) -> None:
+        """Take the next row, with its first line. Raises UnreadableError."""
+        if kind == "header":
+            self._recent.clear()
+            self._refusal = None
+        elif kind == "blank":
+            self._follows_blank = True
+        elif self._begins_with_value(line) or self._has_later_value(line):
+            if self._refusal is not None:
+                raise self._refusal
+            self._recent.append(cells)
+            self._follows_blank = False
+        elif self._recent and self._refusal is None and (text := self._name_for_a_value(cells, names)):
+            self._refusal = UnreadableError(
+                f"line {number:,} looks like the header of another table: {line.strip()[:80]!r}",
+                f"split the file there, or give both tables one header; if it is a row, give --null {quote(text[:80])}",
+            )
+
+    def _name_for_a_value(self, cells: list[str], names: list[str]) -> str | None:
+        filled = [cell for cell in cells if cell.strip()]
+        if len({*filled}) < max(2, len(filled)) or any(
+            cell in self._nulls or _NO_NAME.fullmatch(cell) for cell in filled
+        ):
+            return None
+        for_values = []
+        for cell, above in zip(cells, zip_longest(*self._recent, fillvalue=""), strict=False):
+            if cell.strip() and (earlier := {*above} - {"", *self._nulls}):
+                if cell in earlier or self._begins_with_value(cell):
+                    return None
+                if all(map(self._begins_with_value, earlier)):
+                    for_values.append(cell)
+        shares_a_name = not {*map(str.casefold, names)}.isdisjoint(map(str.casefold, names_of(filled)))
+        is_set_apart = self._follows_blank or shares_a_name or cells[0].startswith("\ufeff")
+        return for_values[0] if len(for_values) >= (1 if is_set_apart else 2) else None
 
 
 class _SpecialColumns:

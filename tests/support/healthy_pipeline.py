@@ -19,6 +19,7 @@ from surecount.doctor.facts import (
     KafkaFacts,
     Offsets,
     PartitionState,
+    Sampled,
     Slots,
     Split,
     Versions,
@@ -128,6 +129,7 @@ FACTS = Facts(
     journal=JournalFacts(),
     views={"primary": STORE},
     checkpoints={"shop.aggregate": f"file:///c/{RUN.job_id}/chk-7"},
+    sampled=Sampled(records=20),
     spools=(
         SpoolPosition("00aa", "r", 90, 95, 1, 0, NOW - 1_000, "running", dismissed=1),
         SpoolPosition("00bb", "r", 7, 7, 0, 0, NOW - 10**9, "stopped"),

@@ -150,10 +150,10 @@ def test_wrong_settings_are_explained(settings, said):
         of("json", **settings)
 
 
-def test_a_key_loses_its_framing_or_is_rejected(avro):
-    keys = [framed(8, b"\x08mill"), framed(9, b"\x08mill"), b"mill", framed(8, b"\x0e"), framed(8, b"\0"), None]
+def test_a_key_loses_its_framing_if_it_is_a_string(avro):
+    keys = [framed(8, b"\x08mill"), framed(9, b"\x08mill"), b"mill", framed(8, b"\x0e"), framed(0, b"\4ab"), None]
     found = read(of("avro", [{"kafka": "key"}]), [avro(record())] * 6, [*map(Envelope, keys)])
-    assert found == [*[("mill",)] * 3, "invalid_utf8", "invalid_utf8", "null_field"]
+    assert found == [*[("mill",)] * 3, (keys[3].decode(),), (keys[4].decode(),), "null_field"]
     assert read(of("avro", event_id={"kafka": "key"}), [avro(record())], key=keys[0]) == [(keys[0].decode(),)]
 
 
@@ -179,16 +179,48 @@ def test_the_decimals_of_connect_in_json():
     assert read(drafted(values[4:6]), values[4:6]) == [(123_400,), (1_234,)]
 
 
+def with_schema(scale, *, is_first=True, n="BNI="):
+    members = [("schema", {"fields": [7, {"field": "n", "parameters": {"scale": scale}}]}), ("payload", {"n": n})]
+    return json.dumps(dict(members if is_first else members[::-1])).encode()
+
+
+STATED_SCALES = [
+    (with_schema("2"), (1234,)), (with_schema("1"), (12340,)), (with_schema("0", is_first=False), (123400,)),
+    (with_schema("3"), "too_many_decimals"), (with_schema("5000"), "mistyped_field"), (with_schema("1", n=5), (500,)),
+    (with_schema(1), (1234,)), (b'{"schema":null,"payload":{"n":"BNI="}}', (1234,)),
+    (with_schema("2")[:-1] + b',"schema":{"values":{"parameters":{"scale":"1"}}}}', (12340,)),
+]  # fmt: skip
+
+
+def test_the_scale_that_a_record_states_counts():
+    values, expected = zip(*STATED_SCALES, strict=True)
+    assert read(of("json", sums=[{"field": "payload.n", "base64": True, **CENTS}]), values) == [*expected]
+
+
+def test_a_json_schema_with_another_scale_is_refused(monkeypatch):
+    types = [{"oneOf": [{"type": "null"}, {"type": "number", "connect.parameters": {"scale": one}}]} for one in "24"]
+    texts = (json.dumps({"properties": {"n": one}}) for one in types)
+    know(monkeypatch, *(Schema("json-schema", one, id=number) for number, one in enumerate(texts, 1)))
+    cents = of("json-schema", sums=[{"field": "n", "base64": True, **CENTS}])
+    values = [framed(number, b'{"n":"BNI="}') for number in (1, 2)]
+    assert read(cents, values) == [(1234,), "invalid_schema"]
+    assert "set scale = 4" in rejected.warning(cents, [Sample(values[1])])
+
+
 @pytest.mark.skipif(not CLASSES.exists(), reason="needs the jars: run `make setup`")
 def test_the_same_with_the_tokens_of_the_jvm():
-    spec = of("json", sums=[{"field": "n", "base64": True, "default": 7, **CENTS}]).spec()
-    records = [KafkaRecord(json.dumps({"n": one}).encode(), NOW) for one in (*(one for one, _ in CONNECT_JSON), None)]
+    plain = [(json.dumps({"n": one}).encode(), right) for one, right in (*CONNECT_JSON, (None, (700,)))]
     with Scanner() as scanner:
-        batch = read_records(*read_batch(scanner.batch(spec, records)[0]).columns)
-    columns, refused = Decoder(spec)(Batch(batch.values, batch.kafka_ms, batch.size, batch.tokens))
-    [numbers] = columns.fields.values()
-    by_row = dict(zip(columns.rows, zip(numbers.to_pylist()), strict=True)) | {one.row: one.reason for one in refused}
-    assert [by_row[row] for row in range(len(records))] == [*(one for _, one in CONNECT_JSON), (700,)]
+        for path, cases in (("n", plain), ("payload.n", STATED_SCALES)):
+            spec = of("json", sums=[{"field": path, "base64": True, "default": 7, **CENTS}]).spec()
+            batch = read_records(
+                *read_batch(scanner.batch(spec, [KafkaRecord(one, NOW) for one, _ in cases])[0]).columns
+            )
+            columns, refused = Decoder(spec)(Batch(batch.values, batch.kafka_ms, batch.size, batch.tokens))
+            [numbers] = columns.fields.values()
+            by_row = dict(zip(columns.rows, zip(numbers.to_pylist()), strict=True))
+            by_row |= {one.row: one.reason for one in refused}
+            assert [by_row[row] for row in range(len(cases))] == [right for _, right in cases]
 
 
 @pytest.mark.parametrize(
@@ -212,13 +244,24 @@ def test_a_draft_counts_each_row_of_debeziums_json_once():
     assert read(drafted(values), values[:1], times=True) == [19_000 * DAY]
 
 
-@pytest.mark.parametrize(("stated", "number", "right"), [("ms", 19_000, "d"), ("ms", 10**9, "s"), ("ns", 10**9, "s")])
+@pytest.mark.parametrize(("stated", "number", "right"), [("ms", 19_000, "d"), ("ms", 10**9, "s"), ("ns", 10**15, "us")])
 def test_first_records_that_a_wrong_unit_puts_into_1970_are_refused(stated, number, right):
-    dated, samples = of("json", event_time={"field": "at", "unit": stated}), [Sample(b'{"at":%d}' % number)]
+    dated, samples = of("json", event_time={"field": "date", "unit": stated}), [Sample(b'{"date":%d}' % number)]
     with pytest.raises(SurecountError, match=f'set unit = "{right}"'):
         rejected.warning(dated, samples, ())
     assert rejected.warning(dated, samples, ["times_in_1970"]) == ""
-    assert rejected.warning(dated, [Sample(b'{"at":0}'), *samples], ()) == ""
+    assert rejected.warning(dated, [Sample(b'{"date":0}'), *samples], ()) == ""
+
+
+@pytest.mark.parametrize(("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12)])
+def test_a_trace_whose_time_starts_at_0_gets_only_a_warning(stated, number):
+    trace = of("json", event_time={"field": "updated", "unit": stated})
+    assert "unless their time starts at 0" in rejected.warning(trace, [Sample(b'{"updated":%d}' % number)], ())
+
+
+def test_days_that_agree_with_kafkas_timestamps_are_refused():
+    with pytest.raises(SurecountError, match='set unit = "d"'):
+        rejected.warning(of("json", event_time={"field": "at"}), [Sample(b'{"at":19000}', 19_000 * DAY + 5)], ())
 
 
 @pytest.mark.parametrize(

@@ -117,3 +117,47 @@ def test_a_client_certificate(tmp_path):
         with pytest.raises(UnavailableError, match="cert_file and key_file cannot be used"):
             Client(Registry(registry.url, ca_file=authority, cert_file=certificate, key_file=authority)).check()
         assert Client(Registry(registry.url, ca_file=authority, cert_file=certificate, key_file=key)).by_id(1) is None
+
+
+@pytest.mark.parametrize("subject", ["orders-value", "R", "orders-R"])
+def test_a_renamed_field_is_found_by_each_of_its_names_in_all_versions(registry, subject):
+    versions = [("a", []), ("b", ["a"]), ("c", ["b"]), ("c", [])]
+    for number, (name, aliases) in enumerate(versions, 1):
+        inner = {"type": "record", "name": "Use", "fields": [{"name": name, "type": "long", "aliases": aliases}]}
+        registry.add(number, "AVRO", longs("use").replace('"long"', json.dumps(["null", inner])))
+        registry.routes[f"/subjects/{subject}/versions/{number}"] = 200, registry.schemas[number]
+    registry.routes |= {f"/subjects/{subject}/versions?": (200, [1, 2, 3, 4]), "/subjects/": FORBIDDEN}
+    values = [framed(number, b"\2\x0e") for number in range(1, 5)]
+
+    def sums(names, values):
+        fields = [{"field": f"use.{name}", "optional": True} for name in names]
+        uses = pipeline("avro", key=[], sums=fields, event_time="kafka", registry={"url": registry.url})
+        return read(uses, values, topic="orders")
+
+    assert sums("a", values[:1]) == [(7,)]
+    assert not any("/subjects/" in target for target in registry.asked)
+    assert [sums(name, values) for name in "abc"] == [[(7,)] * 4] * 3
+    assert sums("ab", values[:2]) == [(7, None), (None, 7)]
+    assert sums("d", values) == [(None,)] * 4
+
+
+def test_versions_that_fail_are_not_taken_for_none(registry):
+    client = Client(Registry(registry.url), topic="orders")
+    registry.routes = {"/subjects/": (500, {})}
+    with pytest.raises(UnavailableError):
+        client.versions_of(client.by_id(1), "R")
+
+
+def test_an_id_that_karapace_hides_from_the_reader_of_another_subject_is_not_unknown(registry, monkeypatch):
+    monkeypatch.setenv("TOKEN", "t0ken")
+    registry.routes = {
+        "/subjects/orders-value": FORBIDDEN,
+        "/subjects/other-value": (200, {"id": 1}),
+        "/subjects": (200, ["other-value"]),
+        "/schemas/ids/1?fetchMaxId=true": (200, {"maxId": 9}),
+    }
+    client = Client(Registry(registry.url, token_env="TOKEN"), topic="orders")
+    with pytest.raises(UnavailableError, match="refuses the token"):
+        client.by_id(9)
+    assert client.by_id(10) is None
+    assert [*client.by_ids([1, 9])] == [1]  # the topic's schemas are in another subject

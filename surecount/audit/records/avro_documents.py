@@ -6,7 +6,9 @@ Its DatumReader has no limit on depth, and matches schemas again for each value.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property
 from io import BytesIO
 from typing import Any
 from uuid import UUID
@@ -31,6 +33,7 @@ from surecount.audit.records.wanted import (
 from surecount.engine.spec import SCHEMA_MEMBER, Format
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
+_PARSER_ERRORS = (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError)
 _FREE_VALUES = 10_000
 _INT = range(-(1 << 31), 1 << 31)
 _TIMESTAMPS = {"timestamp-millis": NS["ms"], "timestamp-micros": NS["us"], "timestamp-nanos": NS["ns"]}
@@ -103,14 +106,25 @@ _PLAIN: dict[str, _Read] = {
 
 
 class AvroDocuments:
-    """Reads the values of one schema. Raises InvalidSchemaError."""
+    """Reads the values of one schema. Raises InvalidSchemaError.
 
-    def __init__(self, schema: Schema, wanted: Wanted, format_: Format | None = None) -> None:
+    ``versions`` gives its other versions, by the name of its record. It is called if a wanted field is not there.
+    """
+
+    def __init__(
+        self,
+        schema: Schema,
+        wanted: Wanted,
+        format_: Format | None = None,
+        versions: Callable[[Schema, str], Sequence[Schema]] | None = None,
+    ) -> None:
+        self._schema, self._versions = schema, versions
         self._format = format_ or Format("avro")
         self._records: dict[tuple[int, Wanted], _Read] = {}
         try:
-            self._read = self._compile(_parsed(schema), wanted)
-        except (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError) as error:
+            self._root: Any = _parsed(schema, _Names(validate_names=False))
+            self._read = self._compile(self._root, wanted)
+        except _PARSER_ERRORS as error:
             raise InvalidSchemaError(f"it is not an Avro schema: {error}") from error
 
     def __call__(self, body: bytes) -> object:
@@ -158,11 +172,35 @@ class AvroDocuments:
 
         self._records[id(schema), wanted] = read  # before its fields, which may refer to it
         used, times, taken = self._format.names, self._format.time_names, {field.name for field in schema.fields}
+        absent = {*(used if wanted.is_whole else wanted.children)} - {*taken, SCHEMA_MEMBER}
+        synonyms = self._synonyms(schema) if absent else {}
         for field in schema.fields:
-            aliases = [alias for alias in field.get_prop(_ALIASES) or () if alias in used and alias not in taken]
+            own = field.get_prop(_ALIASES) or ()
+            linked = sorted({other for name in (field.name, *own) for other in synonyms.get(name, ())})
+            aliases = [alias for alias in (*own, *linked) if alias in used and alias not in taken]
             taken.add(name := aliases[0] if aliases and field.name not in used else field.name)
             fields.append((name, self._compile(field.type, wanted.at(name), is_time=times is None or name in times)))
         return read
+
+    @cached_property
+    def _records_of_versions(self) -> list[Any]:
+        records: list[Any] = []
+        name = self._root.fullname if isinstance(self._root, avro.schema.RecordSchema) else ""
+        for version in self._versions(self._schema, name or "") if self._versions else ():
+            with suppress(*_PARSER_ERRORS):
+                _parsed(version, names := _Names(validate_names=False))
+                records += [one for one in names.names.values() if isinstance(one, avro.schema.RecordSchema)]
+        return records
+
+    def _synonyms(self, record: Any) -> dict[str, set[str]]:
+        """For each name of a field in any version of a record, all names of that field."""
+        synonyms: dict[str, set[str]] = {}
+        for version in self._records_of_versions:
+            for field in version.fields if _unqualified(version) & _unqualified(record) else ():
+                names = (field.name, *(field.get_prop(_ALIASES) or ()))
+                merged = {*names}.union(*(synonyms.get(name, ()) for name in names))
+                synonyms |= dict.fromkeys(merged, merged)
+        return synonyms
 
     def _parts(self, schema: Any, wanted: Wanted) -> tuple[dict[str | int, _Read], _Read]:
         """The functions for single entries of an array or a map, and that for all others."""
@@ -195,6 +233,10 @@ class AvroDocuments:
             return members
 
         return read
+
+
+def _unqualified(record: Any) -> set[str]:
+    return {name.split(".")[-1] for name in (record.fullname, *(record.get_prop(_ALIASES) or ()))}
 
 
 def _has_own_scale(schema: Any) -> bool:
@@ -262,8 +304,7 @@ class _Names(avro.name.Names):
         return super().add_name(name_attr, space_attr, new_schema)
 
 
-def _parsed(schema: Schema) -> avro.schema.Schema:
-    names = _Names(validate_names=False)
+def _parsed(schema: Schema, names: _Names) -> avro.schema.Schema:
     for text in (*(text for _, text in schema.references), schema.text):
         content = json.loads(text, object_hook=_plainer)
         referenced = names.get_name(content) if isinstance(content, str) else None

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from datetime import date
+from collections.abc import Callable, Collection
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
+from functools import cache
 from typing import Any
+from zoneinfo import ZoneInfo, available_timezones
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 
+from surecount.audit.records.values import MISTYPED
 from surecount.audit.records.wanted import (
     MAX_DECIMAL_BYTES,
     MAX_DEPTH,
@@ -35,10 +38,11 @@ class ProtobufDocuments:
     """Reads the values of one schema. Raises InvalidSchemaError, and UnavailableError if protoc cannot run.
 
     With a registry, each value names its message by indexes. Otherwise it is ``message``, or the file's first.
+    A well-known message that is wanted whole has its computed member only if that is among the ``names``.
     """
 
-    def __init__(self, schema: Schema, wanted: Wanted, message: str | None = None) -> None:
-        files = protoc.descriptors(schema)
+    def __init__(self, schema: Schema, wanted: Wanted, message: str | None = None, names: Collection[str] = ()) -> None:
+        files, self._names = protoc.descriptors(schema), names
         self._pool, self._file, self._wanted = descriptor_pool.DescriptorPool(), files[-1], wanted
         self._has_proto2 = any(file.syntax != "proto3" and "google/protobuf/" not in file.name for file in files)
         self._objects: dict[tuple[str, Wanted], _Convert] = {}
@@ -88,7 +92,10 @@ class ProtobufDocuments:
                 raise MalformedError from error
             if self._has_proto2:
                 _check_strings(message)
-            return convert(message) | {SCHEMA_MEMBER: name} if is_named else convert(message)
+            document = convert(message)
+            if is_named:
+                document[SCHEMA_MEMBER] = name
+            return document
 
         return read
 
@@ -105,12 +112,20 @@ class ProtobufDocuments:
                 if not may_lack or has(message, name)
             }
 
-        self._objects[descriptor.full_name, wanted] = convert  # before its fields, which may refer to it
+        # Before its fields, which may refer to it.
+        self._objects[descriptor.full_name, wanted] = self._with_meaning(convert, descriptor, wanted)
         needed = [field for field in descriptor.fields if wanted.at(field.name) is not NOTHING]
         fields += [(field.name, field.has_presence, self._field(field, wanted.at(field.name))) for field in needed]
-        if (computed := _computed(descriptor, wanted)) is not None:
-            self._objects[descriptor.full_name, wanted] = lambda message: convert(message) | computed(message)
         return self._objects[descriptor.full_name, wanted]
+
+    def _with_meaning(self, convert: _Convert, descriptor: Any, wanted: Wanted) -> _Convert:
+        name, compute = _computed(descriptor, wanted) or ("", _as_is)
+        is_computed = name and (name in wanted.children or (wanted.is_whole and name in self._names))
+        whole = (lambda message: convert(message) | {name: compute(message)}) if is_computed else convert
+        if name == "json" or descriptor.full_name == "google.protobuf.Any":
+            known = {name, SCHEMA_MEMBER, *descriptor.fields_by_name}
+            return lambda message: _Container(whole(message), known)
+        return whole
 
     def _field(self, field: Any, wanted: Wanted) -> _Convert:
         if field.label != FieldDescriptor.LABEL_REPEATED:
@@ -151,18 +166,68 @@ class ProtobufDocuments:
         return as_object
 
 
-def _computed(descriptor: Any, wanted: Wanted) -> _Convert | None:
-    """The function for the member that a well-known type has besides its fields."""
+class _Container(dict[str, Any]):
+    """An Any or a Struct. A path that leads straight into its content is mistyped."""
+
+    def __init__(self, members: dict[str, Any], known: set[str]) -> None:
+        super().__init__(members)
+        self._known = known
+
+    def get(self, name: str, default: Any = None) -> Any:
+        return super().get(name, default) if name in self._known else MISTYPED
+
+
+def _computed(descriptor: Any, wanted: Wanted) -> tuple[str, _Convert] | None:
+    """The name of and the function for the member that a well-known type has besides its fields."""
     shape = {one.name: one.type if one.label != one.LABEL_REPEATED else None for one in descriptor.fields}
     name, int32, int64 = descriptor.full_name, FieldDescriptor.TYPE_INT32, FieldDescriptor.TYPE_INT64
     of_money = {"currency_code": FieldDescriptor.TYPE_STRING, "units": int64, "nanos": int32}
     if (name, shape) == ("google.type.Money", of_money):
-        return lambda money: {"amount": Decimal(f"{money.units * NS['s'] + money.nanos}e-9")}
+        return "amount", lambda money: Decimal(f"{money.units * NS['s'] + money.nanos}e-9")
     if (name, shape) == ("google.protobuf.Duration", {"seconds": int64, "nanos": int32}):
-        return lambda time: {"total_seconds": Decimal(f"{time.seconds * NS['s'] + time.nanos}e-9")}
+        return "total_seconds", lambda time: Decimal(f"{time.seconds * NS['s'] + time.nanos}e-9")
     if (name, shape) == ("google.type.Date", {"year": int32, "month": int32, "day": int32}):
-        return lambda day: {"date": _date(day, wanted.at("date"))}
+        return "date", lambda day: _date(day, wanted.at("date"))
+    clock = dict.fromkeys(["year", "month", "day", "hours", "minutes", "seconds", "nanos"], int32)
+    offsets = dict.fromkeys(["utc_offset", "time_zone"], FieldDescriptor.TYPE_MESSAGE)
+    if (name, shape) == ("google.type.DateTime", clock | offsets):
+        return "time", lambda time: _date_time(time, wanted.at("time"))
+    if descriptor.file.name == "google/protobuf/struct.proto" and descriptor.containing_type is None:
+        return "json", _json
     return None
+
+
+def _json(content: Any) -> object:
+    """Google's own conversion refuses NaN, also where no field reads it."""
+    if not isinstance(content, Message):
+        return int(content) if type(content) is float and abs(content) <= 1 << 53 and not content % 1 else content
+    message: Any = content
+    if message.DESCRIPTOR.name == "Value":
+        kind = message.WhichOneof("kind")
+        return None if kind in (None, "null_value") else _json(getattr(message, kind))
+    if message.DESCRIPTOR.name == "Struct":
+        return {name: _json(value) for name, value in message.fields.items()}
+    return [*map(_json, message.values)]
+
+
+@cache
+def _zone_names() -> set[str]:
+    return available_timezones() - {"localtime"}
+
+
+def _date_time(time: Any, wanted: Wanted) -> object:
+    offset, is_zoned = time.utc_offset, time.HasField("time_zone")
+    if time.nanos not in range(NS["s"]) or offset.nanos or not -64_800 <= offset.seconds <= 64_800:
+        return None
+    if is_zoned and time.time_zone.id not in _zone_names():
+        return None
+    zone: tzinfo = ZoneInfo(time.time_zone.id) if is_zoned else timezone(timedelta(seconds=offset.seconds))
+    try:
+        instant = datetime(time.year, time.month, time.day, time.hours, time.minutes, time.seconds, tzinfo=zone)
+    except ValueError:
+        return None
+    seconds = int((instant - datetime(1970, 1, 1, tzinfo=UTC)).total_seconds())
+    return wanted.moment("utc" if is_zoned or time.HasField("utc_offset") else "local")(seconds * NS["s"] + time.nanos)
 
 
 def _date(day: Any, wanted: Wanted) -> object:

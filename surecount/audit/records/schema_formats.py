@@ -13,13 +13,20 @@ from typing import Any
 
 import numpy as np
 
-from surecount.audit.records import reasons, rules
+from surecount.audit.records import reasons, rules, stated_scales
 from surecount.audit.records.rules import MISSING, Envelope, Parts
 from surecount.audit.records.wanted import EVERYTHING, MalformedError, Wanted
 from surecount.audit.records.wide_ints import Mask
-from surecount.engine.spec import SCHEMA_MEMBER, Format
+from surecount.engine.spec import SCHEMA_MEMBER, Field, Format
 from surecount.registry.client import Client
-from surecount.registry.schemas import GUID_PREFIX_BYTES, HEADER, PREFIX_BYTES, InvalidSchemaError, Schema
+from surecount.registry.schemas import (
+    GUID_PREFIX_BYTES,
+    HEADER,
+    PREFIX_BYTES,
+    RAW_TOPIC_HEADER,
+    InvalidSchemaError,
+    Schema,
+)
 
 Content = dict[str, Any] | bytes | str
 """The document of an Avro or Protobuf value, the JSON text of a JSON Schema value, or the reason of a reject."""
@@ -32,10 +39,10 @@ _MALFORMED = {"avro": reasons.NOT_AVRO, "protobuf": reasons.NOT_PROTOBUF}
 class SchemaFormat:
     """Reads the ``wanted`` parts of values. Timestamps are texts unless these say otherwise."""
 
-    def __init__(self, format_: Format, wanted: Wanted = EVERYTHING) -> None:
-        self._format, self._wanted = format_, wanted
+    def __init__(self, format_: Format, wanted: Wanted = EVERYTHING, in_base64: Sequence[Field] = ()) -> None:
+        self._format, self._wanted, self._in_base64 = format_, wanted, in_base64
         self._clients: dict[str, Client] = {}
-        self._readers: dict[Schema, _Read | str] = {}
+        self._readers: dict[tuple[Schema, Client | None], _Read | str] = {}
         self.is_json = format_.kind == "json-schema"
 
     def contents(self, values: Sequence[bytes], envelopes: Sequence[Envelope] = ()) -> list[Content]:
@@ -55,7 +62,8 @@ class SchemaFormat:
         """The topic that a value was produced to, the bytes that name its schema, and the rest."""
         place, size, topic = self._format.topic_at, PREFIX_BYTES, envelope.topic
         if place.kind == "header":
-            topic = _bytes(envelope.headers.get(str(place.parts[0]))).decode(errors="replace")
+            named = envelope.headers.get(RAW_TOPIC_HEADER) or envelope.headers.get(str(place.parts[0]))
+            topic = _bytes(named).decode(errors="replace")
         if HEADER in envelope.headers and envelope.size <= rules.MAX_ENVELOPE_BYTES:
             header = _bytes(envelope.headers[HEADER])
             size = GUID_PREFIX_BYTES if len(header) >= GUID_PREFIX_BYTES and header[0] == 1 else size
@@ -74,30 +82,30 @@ class SchemaFormat:
             elif (schema := schemas.get(ids[head])) is None:
                 readers[head] = reasons.UNKNOWN_SCHEMA
             else:
-                readers[head] = self._reader(schema) if isinstance(schema, Schema) else reasons.INVALID_SCHEMA
+                readers[head] = self._reader(schema, client) if isinstance(schema, Schema) else reasons.INVALID_SCHEMA
         return readers
 
-    def _reader(self, schema: Schema) -> _Read | str:
-        if schema not in self._readers:
+    def _reader(self, schema: Schema, client: Client | None = None) -> _Read | str:
+        if (schema, client) not in self._readers:
             try:
-                self._readers[schema] = self._compiled(schema)
+                self._readers[schema, client] = self._compiled(schema, client)
             except InvalidSchemaError:
-                self._readers[schema] = reasons.INVALID_SCHEMA
-        return self._readers[schema]
+                self._readers[schema, client] = reasons.INVALID_SCHEMA
+        return self._readers[schema, client]
 
-    def _compiled(self, schema: Schema) -> _Read | str:
+    def _compiled(self, schema: Schema, client: Client | None) -> _Read | str:
         if schema.kind != self._format.kind:
             return reasons.INVALID_SCHEMA
         # Their libraries are slow to import, and few pipelines need them.
         if schema.kind == "avro":
             from surecount.audit.records.avro_documents import AvroDocuments
 
-            return AvroDocuments(schema, self._wanted, self._format)
+            return AvroDocuments(schema, self._wanted, self._format, client.versions_of if client else None)
         if schema.kind == "protobuf":
             from surecount.audit.records.protobuf_documents import ProtobufDocuments
 
-            return ProtobufDocuments(schema, self._wanted, self._format.message)
-        return bytes
+            return ProtobufDocuments(schema, self._wanted, self._format.message, self._format.names)
+        return reasons.INVALID_SCHEMA if stated_scales.contradicts(schema, self._in_base64) else bytes
 
     def _content(self, read: _Read | str, body: bytes) -> Content:
         if isinstance(read, str):
@@ -114,14 +122,14 @@ def _bytes(header: str | bytes | None) -> bytes:
 
 
 def with_decoded_key(envelope: Envelope) -> Envelope:
-    """A key in the wire format stands for its Avro string. With any other content, it is no text."""
+    """A key in the wire format stands for its Avro string. With any other content, it keeps its bytes."""
     key = envelope.key or b""
-    if not key.startswith(b"\0") or len(key) <= PREFIX_BYTES:
+    if not b"\0\0\0\0\1" <= key[:PREFIX_BYTES] < b"\0\x80":
         return envelope
     match = _AVRO_STRING.fullmatch(key, PREFIX_BYTES)
     if match and sum(byte % 128 * 128**place for place, byte in enumerate(match[1])) == 2 * len(match[2]):
         return envelope._replace(key=match[2])
-    return envelope._replace(key=b"\xff")
+    return envelope
 
 
 def shown_documents(format_: Format, values: Sequence[bytes], envelopes: Sequence[Envelope] = ()) -> Iterator[object]:

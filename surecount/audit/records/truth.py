@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.audit.records import fast_json, reasons, sizes
+from surecount.audit.records import fast_json, reasons, sizes, stated_scales
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged, Verdict
 from surecount.audit.records.plans import AggregatePlan, Key, plan  # noqa: F401  # programs import them from here
@@ -47,12 +47,16 @@ class Truth:
         self._reader = Reader(spec, dotted=self._by_batch)
         transform = spec.transform
         wanted = Wanted.of(spec, spec.used, whole=transform is not None and transform.reads_arrays)
-        self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, wanted)
+        in_base64 = [field for field in spec.used if field.is_base64 and field.place.kind == "value"]
+        self._in_payload = [one for one in in_base64 if one.place.parts[0] == "payload" and spec.format.kind == "json"]
+        self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, wanted, in_base64)
         self._transformer = Transformer(transform, self._reader, dotted=self._by_batch) if transform else None
         self._parser: fast_json.Parser = DocumentPaths(self._reader.paths)
         if self._schemas is None or self._schemas.is_json:
             members = self._transformer.members if self._transformer else ()
-            self._parser = JsonPaths(self._reader.paths, spec.max_value_bytes, lenient=spec.lenient, members=members)
+            paths = {*self._reader.paths, stated_scales.SCHEMA} if self._in_payload else self._reader.paths
+            parser = JsonPaths(paths, spec.max_value_bytes, lenient=spec.lenient, members=members)
+            self._parser = stated_scales.WithScales(parser, self._in_payload) if self._in_payload else parser
         self.fields = self._reader.kept
         """The fields whose values a verdict has."""
         self.reads_envelopes = spec.reads_envelopes
@@ -155,7 +159,8 @@ class Truth:
 
     def _document(self, content: Any) -> Document:
         try:
-            return self._reader.parse(content) if isinstance(content, bytes) else content
+            is_json = isinstance(content, bytes)
+            return stated_scales.with_scales(self._reader.parse(content), self._in_payload) if is_json else content
         except RejectedError as rejected:
             return rejected.reason
 

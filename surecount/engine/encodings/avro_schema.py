@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 from surecount.engine import failures
 from surecount.engine.encodings import logical
-from surecount.engine.spec import Format
+from surecount.engine.encodings.paths import Node
+from surecount.engine.spec import SCHEMA_MEMBER, Format
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
 MAX_DEPTH = 100
@@ -41,6 +44,7 @@ class Type:
     - ``weight``: at most how many values it stands for, without those inside unions, arrays and maps.
     - ``name``: the full name of a record, or Kafka Connect's name for another type; ``aliases``: those of each field.
     - ``is_number``: whether a record is a decimal, with its ``scale`` and its ``value``.
+    - ``short_names``: a record's name and aliases, without namespaces. Its versions share one.
     """
 
     kind: str
@@ -55,25 +59,60 @@ class Type:
     name: str = ""
     aliases: dict[str, list[str]] = field(default_factory=dict)
     is_number: bool = False
+    short_names: frozenset[str] = frozenset()
+
+    def lacks(self, node: Node) -> bool:
+        """Whether a record in it lacks a member of the paths below a node."""
+        if self.kind == "record":
+            wanted = ((str(name), child) for name, child in node.children.items() if name != SCHEMA_MEMBER)
+            return any(name not in self.fields or self.fields[name].lacks(child) for name, child in wanted)
+        below = [node] if self.kind == "union" else [*node.children.values(), node.items]
+        return any(inner.lacks(child) for inner in self.inner for child in below if child is not None)
 
 
-def compile_schema(schema: Schema, of: Format = _AS_WRITTEN) -> Type:
-    """Return the type of a schema, as a pipeline reads it; raises InvalidSchemaError."""
+def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Sequence[Schema] = ()) -> Type:
+    """Return the type of a schema, as a pipeline reads it; raises InvalidSchemaError.
+
+    The aliases of its other ``versions`` apply, too.
+    """
+    root, others = _parsed(schema), list[Type]()
+    for version in versions:
+        with suppress(InvalidSchemaError):
+            others += _records(_parsed(version))
+    for record in _records(root):
+        _add_aliases(record, [other for other in others if other.short_names & record.short_names])
+        _fit(record, of)
+    return root
+
+
+def _parsed(schema: Schema) -> Type:
     named: dict[str, Type] = {}
     try:
         for _, text in schema.references:
             _type(json.loads(text), "", named)
-        root = _type(json.loads(schema.text), "", named)
+        return _type(json.loads(schema.text), "", named)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise InvalidSchemaError(f"it is not an Avro schema: {failures.text_of(error)}") from error
+
+
+def _records(root: Type) -> Iterator[Type]:
     waiting, seen = [root], {root}
     while waiting:
         one = waiting.pop()
         if one.kind == "record":
-            _fit(one, of)
+            yield one
         waiting += (new := {*one.fields.values(), *one.inner} - seen)
         seen |= new
-    return root
+
+
+def _add_aliases(record: Type, versions: Sequence[Type]) -> None:
+    """Give each field the names that aliases link it to, also over several renames."""
+    links = {frozenset((name, *aliases)) for one in versions for name, aliases in one.aliases.items() if aliases}
+    for own, aliases in record.aliases.items():
+        names = {own, *aliases}
+        while more := {name for link in links if link & names for name in link} - names:
+            names |= more
+        aliases.extend(sorted(names - {own, *aliases}))
 
 
 def _fit(record: Type, of: Format) -> None:
@@ -127,6 +166,8 @@ def _named(node: dict[str, Any], namespace: str, named: dict[str, Type]) -> Type
     else:
         # A record that contains itself gets this weight from itself.
         named[name] = record = Type("record", weight=FREE_VALUES, name=name)
+        former = node["aliases"] if isinstance(node.get("aliases"), list) else ()
+        record.short_names = frozenset(str(one).rpartition(".")[2] for one in (name, *former))
         for member in node["fields"]:
             if str.__str__(member["name"]) in record.fields:
                 raise ValueError(f"{name} has the field {member['name']!r} twice")

@@ -58,7 +58,7 @@ class _Messages:
 
     def read(self) -> None:
         walk, members = self._walk, self._message.members.values()
-        if self._depth >= MAX_DEPTH:
+        if self._depth >= MAX_DEPTH or (self._message.sealed and not self._message.names.issuperset(self._wanted)):
             walk.give_up(self._cursor)
             return
         by_tag = [(member.number << 3 | member.wire_type, member) for member in members]

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from google.protobuf import descriptor_pb2, descriptor_pool
 
+from surecount.engine.spec import SCHEMA_MEMBER
 from surecount.registry import protoc
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
@@ -33,7 +35,13 @@ _COMPUTED = {
     "google.type.Money": ("amount", {"currency_code": "string", "units": "int64", "nanos": "int32"}),
     "google.protobuf.Duration": ("total_seconds", {"seconds": "int64", "nanos": "int32"}),
     "google.type.Date": ("date", {"year": "int32", "month": "int32", "day": "int32"}),
+    "google.type.DateTime": (
+        "time",
+        dict.fromkeys(("year", "month", "day", "hours", "minutes", "seconds", "nanos"), "int32")
+        | {"utc_offset": "message", "time_zone": "message"},
+    ),
 }
+_STRUCT_FILE = "google/protobuf/struct.proto"
 WHOLE_PARTS = {"amount": "units", "total_seconds": "seconds"}
 """Each computed decimal, and the field to which it adds ``nanos``."""
 
@@ -84,6 +92,18 @@ class Message:
     members: dict[int, Member] = field(default_factory=dict)
     nested: list[Message] = field(default_factory=list)
     computed: str = ""
+
+    @cached_property
+    def names(self) -> frozenset[str]:
+        """The members that its object may have."""
+        return frozenset((self.computed, SCHEMA_MEMBER, *(member.name for member in self.members.values())))
+
+    @cached_property
+    def sealed(self) -> str:
+        """Why a path to another name is wrong, and not just missing; empty for most messages."""
+        if self.name == "google.protobuf.Any":
+            return f"is a {self.name}, which is not unpacked; source.transform can decode its type_url and value"
+        return f"is a {self.name}; its content is in the member json" if self.computed == "json" else ""
 
     def at(self, indexes: Sequence[int]) -> Message | None:
         """Return the nested message with these message indexes."""
@@ -174,6 +194,8 @@ def _meaning(descriptor: Any) -> str:
 
 
 def _computed(descriptor: Any) -> str:
+    if descriptor.file.name == _STRUCT_FILE and descriptor.name in ("Struct", "Value", "ListValue"):
+        return "json"
     name, shape = _COMPUTED.get(descriptor.full_name, ("", None))
     return name if _shape(descriptor) == shape else ""
 

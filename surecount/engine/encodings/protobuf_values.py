@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import struct
-from datetime import date
-from decimal import Decimal
 from typing import Any
 
 from surecount.engine import reasons
-from surecount.engine.encodings import logical
+from surecount.engine.encodings import logical, well_known
 from surecount.engine.encodings.paths import Node
 from surecount.engine.encodings.protobuf_schema import (
     END_GROUP,
@@ -19,12 +17,12 @@ from surecount.engine.encodings.protobuf_schema import (
     LENGTH,
     MAX_DEPTH,
     VARINT,
-    WHOLE_PARTS,
     Member,
     Message,
 )
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import SCHEMA_MEMBER
+from surecount.engine.values import Sealed
 
 Fields = dict[Member, Any]
 """The fields that a message has on the wire. A string that is not UTF-8 is bytes, and a map has Fields by key."""
@@ -54,8 +52,10 @@ def document(message: Message, data: bytes, wanted: Node | None) -> dict[str, An
     reader.message(message, fields, len(data), 0)
     if reader.has_invalid_text and _has_invalid_text(fields):
         raise reader.fault("a string is not UTF-8")
-    is_named = wanted is not None and SCHEMA_MEMBER in wanted.children
-    return _object(message, fields, wanted) | ({SCHEMA_MEMBER: message.name} if is_named else {})
+    members = _object(message, fields, wanted)
+    if wanted is not None and SCHEMA_MEMBER in wanted.children:
+        members[SCHEMA_MEMBER] = message.name
+    return members
 
 
 class _Reader:
@@ -213,18 +213,8 @@ def _object(message: Message, fields: Fields, wanted: Node | None) -> dict[str, 
         else:
             members[member.name] = _value(member, fields.get(member, _default(member)), below)
     if message.computed and _below(wanted, message.computed)[0]:
-        parts = {member.name: fields.get(member, 0) for member in message.members.values()}
-        members[message.computed] = _computed(message.computed, parts)
-    return members
-
-
-def _computed(name: str, parts: dict[str, int]) -> Any:
-    if name in WHOLE_PARTS:
-        return Decimal(f"{parts[WHOLE_PARTS[name]] * 10**9 + parts['nanos']}E-9")
-    try:
-        return logical.time((date(**parts) - date(1970, 1, 1)).days * logical.NS["d"], "date")
-    except ValueError:  # such as a birthday without a year
-        return None
+        members[message.computed] = well_known.computed(message, fields)
+    return Sealed(members, message.names, message.sealed) if message.sealed else members
 
 
 def _map(member: Member, entries: dict[Any, Fields], wanted: Node | None) -> dict[str, Any]:

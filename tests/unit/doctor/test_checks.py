@@ -63,7 +63,7 @@ def test_costly_checks_are_those_that_need_a_costly_fact() -> None:
     full = replace(FACTS, **blocked_by())
     without = replace(KAFKA, offsets={("in", 0): Offsets(0, 100, 88)}, transactions=NOT_ASKED, features=NOT_ASKED)
     light = replace(full, versions=NOT_ASKED, lacking=NOT_ASKED, spools=NOT_ASKED, checkpoints=NOT_ASKED, kafka=without)
-    rows = zip(examine(CHECKS, full), examine(CHECKS, light), strict=True)
+    rows = zip(examine(CHECKS, full), examine(CHECKS, replace(light, sampled=NOT_ASKED)), strict=True)
     assert {one.check.id for one, other in rows if one != other} == {check.id for check in CHECKS if check.costly}
 
 

@@ -85,3 +85,15 @@ def test_a_year_that_may_come_first_is_a_question(totals):
     with pytest.raises(SurecountError, match=r"'%d/%m/%y' or --time-format '%y/%m/%d'"):
         totals("date,amount\n17/06/09,1\n")
     assert totals("date,amount\n17/06/09,1\n", time_format="%y/%m/%d") == {"2017-06-09T00:00:00Z": 1}
+
+
+@pytest.mark.parametrize("dates", [("13/03/24", "14/03/24"), ("13.03.24", "14.03.24"), ("03/13/24", "03/14/24")])
+def test_close_days_show_that_the_year_is_last(totals, dates):
+    found = totals("date,amount\n{},1\n{},2\n".format(*dates), window="1 d")
+    assert found == {"2024-03-13T00:00:00Z": 1, "2024-03-14T00:00:00Z": 2}
+
+
+@pytest.mark.parametrize("dates", [("17/06/09", "17/06/10"), ("17/01/01", "18/01/01")])
+def test_days_and_years_with_the_year_first_stay_a_question(totals, dates):
+    with pytest.raises(SurecountError, match="'%y/%m/%d'"):
+        totals("date,amount\n{},1\n{},2\n".format(*dates))

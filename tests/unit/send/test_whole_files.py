@@ -136,3 +136,39 @@ def test_a_deep_pipeline_file_gets_an_error(tmp_path, name, start):
     (tmp_path / name).write_text(start + "[" * 20_000 + "]" * 20_000)
     with pytest.raises(SurecountError, match="nested too deeply"):
         config.load(tmp_path / name)
+
+
+ROWS = "day,k,n\n" + "2024-03-01,a,1\n" * 60
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        ROWS + "when,product,stock\n2024-03-01,b,500\n",
+        ROWS + "\nproduct,stock,\nb,500,\n",
+        "k,n\na,1\nK,stock\nb,500\n",
+        "k,n\na,1\n\nproduct,stock\nb,500\n",
+    ],
+    ids=["as wide", "narrower", "one shared name", "after a blank line"],
+)
+def test_the_header_of_another_table_is_refused(content):
+    with pytest.raises(SurecountError, match="looks like the header of another table") as refusal:
+        read(content)
+    assert read(content, nulls=(refusal.value.hint.split("--null ")[1],))[1]["header"] == 1
+
+
+@pytest.mark.parametrize("row", ["soon,a,many", "n/a,b,none", "soon,b,1", ",b,many", "x,b,x", "not a date,b,oops"])
+def test_a_bad_row_is_no_header(row):
+    assert read(f"{ROWS}{row}\n2024-03-01,b,1\n")[1]["record"] == 62
+
+
+@pytest.mark.parametrize(
+    "title",
+    [
+        "Account,Checking,EUR\nOpening balance,2024-03-01,100\nClosing balance,2024-03-31,107\n\n",
+        "Meter\nFirst reading,2024-03-01,100\nLast reading,2024-03-31,107\n",
+        "From,2024-03-01,00:00:00,\nTo,2024-03-31,23:59:59,\n\n",
+    ],
+)
+def test_a_title_may_have_dated_amounts(title):
+    assert [row["n"] for row in read(f"{title}day,k,note,n\n2024-03-02,a,,7\n")[0]] == ["7"]

@@ -1,0 +1,80 @@
+"""Wrong readings that the audit would share: times in 1970, framed keys, and a schema of another context."""
+
+import json
+
+import pytest
+
+from surecount.history.log import first_records
+from tests.simulation.meter import PIPELINE
+from tests.support.small_registry import framed, small_registry
+
+WITH_SCHEMAS = """
+[source]
+topics = ["NAME.in", "NAME.linked"]
+format = "avro"
+registry = { url = "URL" }
+event_time = "kafka"
+event_id = { header = "id" }
+
+[[aggregate]]
+name = "a"
+key = [{ kafka = "key" }]
+sum = ["n"]
+window = "1 min"
+"""
+
+
+def longs(*names):
+    return json.dumps({"type": "record", "name": "R", "fields": [{"name": name, "type": "long"} for name in names]})
+
+
+@pytest.fixture
+def registry():
+    """Name it before ``simulate``: it must end after the simulated jobs."""
+    with small_registry() as running:
+        running.add(1, "AVRO", longs("n", "other"))
+        yield running
+
+
+def state_of_records(run):
+    done = run.attempt("doctor", "--json")
+    return next(row["state"] for row in json.loads(done.out) if row["id"] == "records")
+
+
+@pytest.mark.parametrize(("options", "state"), [((), "fail"), (("--accept", "times_in_1970"), "ok")])
+def test_the_doctor_finds_times_in_1970_that_came_after_the_start(simulate, options, state):
+    run = simulate(PIPELINE)
+    run.command("submit", *options)
+    assert state_of_records(run) == "ok"
+    run.produce(run.pipeline.first_topic, '{"id":"a","ts":1600000000,"customer":"ada","env":"live","amount":1}')
+    assert state_of_records(run) == state
+
+
+def test_the_doctor_finds_a_key_that_its_schema_ids_split(registry, simulate):
+    run = simulate(WITH_SCHEMAS.replace("URL", registry.url))
+    run.command("submit")
+    for key, state in ((framed(8, b"\2a"), "ok"), (framed(8, b"\x0e"), "warn"), (framed(9, b"\x0e"), "fail")):
+        run.produce("shop.in", framed(1, b"\2\2"), key=key, headers=[("id", state.encode())])
+        assert state_of_records(run) == state
+
+
+def test_a_reject_behind_ingest_is_replayed_with_the_context_of_its_topic(registry, simulate):
+    answer, linked = registry.answer, (200, {"schema": longs("other", "n")})
+    # Ingest gets the schema, and the aggregate job does not, also at the first replay.
+    answers = iter([linked, *[(404, {"error_code": 40403})] * 2])
+    registry.answer = lambda target, login: (
+        next(answers, linked) if "/1?subject=shop.linked" in target else answer(target, login)
+    )
+    run = simulate(WITH_SCHEMAS.replace("URL", registry.url))
+    run.command("submit")
+    run.produce("shop.linked", framed(1, b"\x0e\x12"), key=b"ada", headers=[("id", b"1")])
+    for _ in range(2):
+        assert run.cluster.settle()
+        assert "1 unknown_schema to shop.clean" in run.command("rejects replay")
+    assert run.cluster.settle()
+    run.world.advance(600_000)
+    assert run.cluster.settle()
+    outputs = run.pipeline.topics.results, run.pipeline.topics.corrections
+    messages = first_records(run.pipeline.kafka, outputs, most_bytes=1 << 20, patience_s=3)
+    assert [json.loads(message.value())["sum"] for message in messages] == [{"n": 9}]
+    run.command("audit")
