@@ -15,7 +15,7 @@ PROJECT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(PROJECT))
 
 from surecount.errors import SurecountError  # noqa: E402
-from surecount.local.prerequisites import check_prerequisites  # noqa: E402
+from surecount.local.prerequisites import check_path, check_prerequisites, check_system  # noqa: E402
 
 FOLDERS = ("broker", "flink")
 """The folders of ``java/target`` that surecount needs to run."""
@@ -24,9 +24,13 @@ _PRIVATE_PARTS = PROJECT / "surecount" / "private_parts.txt"
 """The jar has a copy of this list."""
 
 
-def check_tools() -> None:
-    """Exit with one sentence if Java or Maven is missing."""
+def check_tools(*, in_place: bool = False) -> None:
+    """Exit with one sentence if the system, Java or Maven does not fit, or the path of a checkout that is to run."""
     try:
+        if warning := check_system():
+            print(f"warning: {warning}", file=sys.stderr)
+        if in_place:
+            check_path(PROJECT, "move this folder")
         check_prerequisites(fetching=True)
     except SurecountError as error:
         sys.exit(f"surecount cannot build its jars, because {error.message}: {error.hint}.")
@@ -68,4 +72,4 @@ def build_in_place() -> None:
 
 
 if __name__ == "__main__":
-    check_tools()
+    check_tools(in_place=True)

@@ -1,4 +1,4 @@
-"""Check the machine for what a stack needs: Java 17, the jars, disk space, and Prometheus with --monitoring.
+"""Check the machine for what a stack needs: Linux, Java, the jars, disk space, and Prometheus with --monitoring.
 
 The build backend imports this module before any package is installed.
 """
@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from functools import cache
 from pathlib import Path
 
@@ -17,6 +18,8 @@ from surecount.local.layout import BROKER_JARS, FLINK_JARS, NEEDED_JARS, how_to_
 from surecount.local.spec import ALERTMANAGER, PROMETHEUS
 
 JAVA_VERSION = 17
+"""The version that the jars are compiled for, and that the image has."""
+_JAVA_VERSIONS = (JAVA_VERSION, 21)
 MIN_FREE_BYTES = 1024**3
 
 _INSTALL_JAVA = f"install a JDK {JAVA_VERSION} (Debian: openjdk-{JAVA_VERSION}-jdk) and point JAVA_HOME at it"
@@ -39,8 +42,23 @@ def check_prerequisites(*, fetching: bool = False) -> Path:
     return java
 
 
+def check_system() -> str | None:
+    """Raise SurecountError for an operating system that cannot work. Returns a warning for an untested one."""
+    hint = "use Linux, also in WSL 2 or in a container (docs/containers.md)"
+    if sys.platform in ("win32", "cygwin"):
+        raise SurecountError("Windows is not supported", hint)
+    return None if sys.platform == "linux" else f"surecount is not tested on {sys.platform}; {hint}"
+
+
+def check_path(path: Path, hint: str) -> None:
+    """Raise SurecountError for a path that Flink cannot use."""
+    # Flink's scripts split paths at blanks, Java's class paths and Flink's io.tmp.dirs at colons and commas.
+    if any(character in str(path) for character in " \t\n:,"):
+        raise SurecountError(f"{path} has a blank, a colon or a comma, which Flink's scripts cannot handle", hint)
+
+
 def find_java() -> Path:
-    """Find ``java`` in JAVA_HOME, or else in PATH. Raises SurecountError if it is not Java 17."""
+    """Find ``java`` in JAVA_HOME, or else in PATH. Raises SurecountError if its version is not supported."""
     home = os.environ.get("JAVA_HOME")
     if home:
         java = Path(home) / "bin" / "java"
@@ -52,9 +70,11 @@ def find_java() -> Path:
             raise SurecountError("Java is not installed", _INSTALL_JAVA)
         java = Path(found)
     version = _version_of(java)
-    if version != JAVA_VERSION:
+    if version not in _JAVA_VERSIONS:
         is_now = "of an unknown version" if version is None else f"Java {version}"
-        raise SurecountError(f"{java} is {is_now}; Java {JAVA_VERSION} is needed", _INSTALL_JAVA)
+        raise SurecountError(
+            f"{java} is {is_now}; Java {' or '.join(map(str, _JAVA_VERSIONS))} is needed", _INSTALL_JAVA
+        )
     return java
 
 

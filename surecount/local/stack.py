@@ -25,7 +25,7 @@ from surecount.local import processes, python_workers
 from surecount.local.flink import client_env
 from surecount.local.layout import PROJECT, Layout
 from surecount.local.prepare import Request, prepare
-from surecount.local.prerequisites import check_disk, check_prerequisites, find_java, find_monitoring
+from surecount.local.prerequisites import check_disk, check_path, check_prerequisites, find_java, find_monitoring
 from surecount.local.processes import StackProcess
 from surecount.local.secure import ADMIN, USER, as_user, client_file
 from surecount.local.secure import check as check_secure
@@ -248,13 +248,8 @@ class Stack:
         return all(entry == self._layout.lock_file for entry in root.iterdir())
 
     def _check_directory(self) -> None:
-        # Flink's scripts split paths at blanks, Java's class paths and Flink's io.tmp.dirs at colons and commas.
         for path in (self.directory, PROJECT, Path(sys.executable)):
-            if any(c in str(path) for c in " \t\n:,"):
-                raise SurecountError(
-                    f"{path} has a blank, a colon or a comma, which Flink's scripts cannot handle",
-                    "choose another folder (--dir for the stack)",
-                )
+            check_path(path, "choose another folder (--dir for the stack)")
         if not self._is_own():
             raise SurecountError(
                 f"{self.directory} is neither empty nor the folder of a stack",

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -35,7 +38,7 @@ def _fake_java(home: Path, version: str) -> Path:
 
 
 def test_java_home_comes_before_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    java = _fake_java(tmp_path, "17.0.1")
+    java = _fake_java(tmp_path, "21.0.1")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     assert prerequisites.find_java() == java
 
@@ -50,7 +53,7 @@ def test_java_is_looked_up_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPat
 def test_another_java_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _fake_java(tmp_path, "25.0.1")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
-    with pytest.raises(SurecountError, match="is Java 25; Java 17 is needed"):
+    with pytest.raises(SurecountError, match="is Java 25; Java 17 or 21 is needed"):
         prerequisites.find_java()
 
 
@@ -108,3 +111,20 @@ def test_a_full_disk_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(prerequisites, "MIN_FREE_BYTES", 2**62)
     with pytest.raises(SurecountError, match="MiB are free"):
         prerequisites.check_disk(tmp_path)
+
+
+def test_windows_is_refused_and_other_systems_get_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert prerequisites.check_system() is None
+    monkeypatch.setattr(sys, "platform", "darwin")
+    assert "not tested on darwin" in prerequisites.check_system()
+    monkeypatch.setattr(sys, "platform", "win32")
+    with pytest.raises(SurecountError, match="WSL"):
+        prerequisites.check_system()
+
+
+def test_the_path_of_a_checkout_is_checked_without_any_package(tmp_path: Path) -> None:
+    checkout = tmp_path / "my projects"
+    folder = shutil.copytree(layout.PROJECT / "deploy" / "wheel", checkout / "deploy" / "wheel")
+    (checkout / "surecount").symlink_to(layout.PROJECT / "surecount")
+    done = subprocess.run([sys.executable, "-S", folder / "jars.py"], capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and f"{checkout} has a blank" in done.stderr
