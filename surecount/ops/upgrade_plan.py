@@ -84,7 +84,7 @@ def plan(
         *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
         *(_running(was, pipeline) if job.kind == "aggregate" else ()),
         *_settings(was, pipeline),
-        *(_remembered(was, pipeline) if job.kind == "ingest" else ()),
+        *(_remembered(was, pipeline) if pipeline.deduplicates and job.kind == pipeline.reading_job.kind else ()),
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
     )
