@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
 import time
 import uuid
 from collections.abc import Iterator
@@ -28,7 +29,6 @@ from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.kafka import clients, consumer_groups, topics
 from surecount.waiting import wait_until
-from tests.support.commands import COMMAND
 
 _RATE, _AGGREGATES, _USERS = 1_000, 12, 100
 _STEP_S = 0.05
@@ -84,14 +84,14 @@ def latency(on: Stage, seconds: int) -> None:
         wait_until(lambda: http.get(asked, timeout=15).json().get("as_of", {}).get("complete_until"), 60, "the view")
 
         def has_all() -> bool:
-            count = sum(row["count"] for row in http.get(asked, timeout=15).json()["rows"])
+            count: int = sum(row["count"] for row in http.get(asked, timeout=15).json()["rows"])
             if not len(seen) <= count <= probes:
                 raise SurecountError(f"the count of {probes} probes went from {len(seen)} to {count}", exit_code=1)
             seen.extend([time.monotonic()] * (count - len(seen)))
             return count == probes
 
         sending = thread.submit(_send_live, pipeline, probes)
-        wait_until(has_all, _WARM_UP_S + seconds + 120, "all probes in the answer", _STEP_S)
+        wait_until(has_all, _WARM_UP_S + seconds + 120, f"{probes} probes in the answer", _STEP_S, seen=seen.__len__)
         delays = np.subtract(seen, sending.result())[round(_WARM_UP_S / _STEP_S) :]
     table = MarkdownTable("events/s", "probes", "p50 s", "p99 s", "max s", title="from acknowledgement to HTTP")
     table.add_row(f"{_RATE:,}", f"{len(delays):,}", *(f"{delay:.2f}" for delay in np.percentile(delays, [50, 99, 100])))
@@ -197,7 +197,8 @@ def _job(on: Stage, pipeline: Pipeline, file: Path) -> Iterator[None]:
 @contextmanager
 def _view(on: Stage, file: Path) -> Iterator[str]:
     """Run ``surecount view`` with SQLite, and return its address."""
-    command = [*COMMAND, "view", file.name, "--listen", "127.0.0.1:0", "--flink", on.flink.url]
+    command = [sys.executable, "-m", "surecount.cli.main", "view", file.name]
+    command += ["--listen", "127.0.0.1:0", "--flink", on.flink.url]
     with subprocess.Popen(command, cwd=file.parent, stdout=subprocess.PIPE, text=True) as view:
         try:
             assert view.stdout is not None

@@ -227,11 +227,13 @@ class Client:
 
         ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed.
         """
+        from surecount.ops.clusters import replay_history
         from surecount.rejects.replay import replay
 
         if forgotten not in ("skip", "send", None):
             raise SurecountError(f"forgotten = {forgotten!r}: no such choice", 'choose "skip" or "send"')
-        summary = replay(self._pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten)
+        past = replay_history(self._pipeline, self._directory, self._flink, self._on_note)
+        summary = replay(self._pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten, history=past)
         for warning in summary.warnings:
             self._on_note(warning)
         return summary.to_dict()

@@ -139,8 +139,9 @@ class BucketWindows:
     def merge_small(self, family: Family) -> None:
         """Prepare a family's trees for being read again and again."""
         trees = self._trees_of(state := self._read(), family)
-        for tree in (trees.rows, *trees.sets):
-            tree.merge_small()
+        trees.rows.merge_small()
+        for sets in trees.sets:
+            sets.merge_small()
         self._write(state)
 
     def open_rows(

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Any
 
-from sqlalchemy import ColumnElement, case, func, literal_column, type_coerce
+from sqlalchemy import ColumnElement, case, func, literal, literal_column, type_coerce
 from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.sql.functions import FunctionElement
 
@@ -28,6 +29,11 @@ _STEP = (
 """The start of the step that has the time {0}, if steps of {2} seconds begin {1} seconds after 1970."""
 _QUOTIENT = "exact_quotient({0}, {1})", f"{{0}} * 1.{'0' * 40} / nullif({{1}}, 0)"
 """With 40 more digits than the sum, two different averages never get the same quotient."""
+_REACHES = (
+    "CAST({0} AS REAL) >= CAST({1} AS REAL) - abs(CAST({1} AS REAL)) / 1e9 AND exact_order({0}) >= exact_order({1})",
+    "{0} >= {1}",
+)
+"""In SQLite, the exact comparison calls Python. A rough one spares most rows that."""
 __getattr__ = _released.names(view_merging="merged_pair")
 
 
@@ -47,6 +53,11 @@ def is_any(flag: ColumnElement[Any]) -> ColumnElement[Any]:
 def average(total: ColumnElement[Any], count: ColumnElement[Any]) -> ColumnElement[Any]:
     """A number that is sorted like the exact average. NULL over no values."""
     return type_coerce(_Sql(_QUOTIENT, total, count), Exact())
+
+
+def reaches(column: ColumnElement[Any], least: Decimal) -> ColumnElement[Any]:
+    """Whether a number is at least another, exactly. NULL is not."""
+    return _Sql(_REACHES, column, literal(least, Exact()))
 
 
 def span_start(runs: Sequence[Run], time: ColumnElement[Any]) -> ColumnElement[Any]:

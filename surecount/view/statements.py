@@ -34,7 +34,7 @@ from surecount.engine.reasons import RejectedError
 from surecount.outputs.measures import KINDS, PARTIAL_MEASURES
 from surecount.outputs.values import number, shown_text
 from surecount.view.entries import ADJUSTMENT, AS_OF, OPEN, REASON
-from surecount.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, span_start
+from surecount.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, reaches, span_start
 from surecount.view.measure_columns import Columns, marks_in, members, selected
 from surecount.view.queries import BadQueryError, Query, not_mergeable
 from surecount.view.records import UnreadableError, amount, int64, moment, shown_key
@@ -141,7 +141,7 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
     sorting = [part for at, name in enumerate(order) for part in _ranks(by_name[name], nullable.get(at))]
     statement = select(found).order_by(*(one.desc() if query.descending else one for one in sorting))
     for name, least in query.at_least:
-        has_reached = by_name[name].is_not(None) & (Sortable(by_name[name]) >= Sortable(literal(least, Exact())))
+        has_reached = reaches(by_name[name], least)
         # A row has to come for the question to be refused.
         statement = statement.where(has_reached | (by_name[_MOST_MERGED] > 1 if _MOST_MERGED in by_name else false()))
     if cursor:
