@@ -80,7 +80,9 @@ def search(
     void_ids, void_origins = {*new_ids, *journal.void_ids}, {*origins, *late_origins}
     records = [one for one in found.records if one.counted and (one.event_id in void_ids or one.origin in void_origins)]
     records.sort(key=lambda record: record.position)
-    counting = {record.event_id for record in records}
+    # A recount tells of its own windows only.
+    in_doubt = {one.event_id for one in found.records if any(event.account == "unknown" for event in one.events)}
+    counting = {record.event_id for record in records} - in_doubt
     if deleted and (uncounted := [id_text(one) for one in new_ids if one not in counting]):
         on_note(
             f"Kafka has deleted early records of {deleted}: if {_listed(uncounted)} was counted by one of these, it"

@@ -15,6 +15,7 @@ from surecount.kafka.partition import TopicPartition
 
 Outcome = tuple[Account, str]
 
+_NOT_CLEAN: Outcome = "unknown", "no clean record of its event was found"
 _UNNAMED: Outcome = "duplicate", "of a record that was not found"
 _FATES: dict[int | None, Outcome] = {
     dropped.TOO_OLD: ("rejected", "beyond_horizon"),
@@ -87,7 +88,7 @@ class Accountant:
             if is_wanted and not (events := [*filter(is_wanted, events)]):
                 continue
             event_id = first.verdict.event_id
-            if event_id is not None and any(map(_lacks_original, events)):
+            if event_id is not None and any(one.account == "unknown" or _lacks_original(one) for one in events):
                 found.unexplained.add(event_id)
             position = story.inputs[-1].position if story.inputs else self._raw_position(story) or first.position
             time = max((event.time for event in events), default=None)
@@ -133,7 +134,7 @@ class Accountant:
             return _UNNAMED
         if offset >= self._ingested.get((topic, partition), 0):
             return "pending", "ingest has not committed it yet"
-        return "unknown", "no clean record of its event was found"
+        return _NOT_CLEAN
 
     def _is_read(self, entry: Recount, story: Story) -> bool:
         cut, position = entry.cut, self._raw_position(story)
@@ -225,6 +226,8 @@ class Accountant:
         void = taker or self._void_of(first.origin, first.verdict)
         for event in events if void else ():
             assert void is not None
+            if (event.account, event.detail) == _FATES[dropped.UNKNOWN]:  # it may still count
+                continue
             if (taker and event.counts) or event.account in ("duplicate", "unknown"):
                 event.book(*_voided(void))
             elif event.counts:
@@ -232,7 +235,7 @@ class Accountant:
 
 
 def _lacks_original(event: Event) -> bool:
-    return event.account == "unknown" or (event.account, event.detail) == _UNNAMED
+    return (event.account, event.detail) in (_NOT_CLEAN, _UNNAMED)
 
 
 def _window(event: Event) -> tuple[object, ...]:

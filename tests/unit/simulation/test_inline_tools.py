@@ -1,6 +1,7 @@
 """The commands, for a pipeline with `deduplicate = "inline"`."""
 
 import json
+import shutil
 
 import pytest
 
@@ -11,7 +12,9 @@ from surecount.history.cuts.progress import Sample
 from surecount.history.ledger import history
 from surecount.history.partitions import Partitions
 from surecount.journal.reading import read_journal
+from surecount.kafka import clients, topics
 from surecount.rejects.duplicates import COUNTED, REPEATED
+from tests.simulation import commands
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY, PIPELINE, Meter
 from tests.unit.simulation import test_bills, test_dead_ends, test_remember
@@ -58,6 +61,7 @@ def lose_the_list(meter):
     [
         test_bills.test_events_that_were_too_old_are_refused_until_a_recount_has_them,
         test_bills.test_a_copy_of_an_event_that_a_recount_took_in_counts_once,
+        test_bills.test_what_is_not_in_the_numbers_is_told_with_its_causes,
         test_dead_ends.test_a_bounded_run_is_voided_and_closed_after_flink_has_forgotten_it,
         test_remember.test_a_day_that_is_sent_again_counts_its_missed_events_once,
     ],
@@ -96,6 +100,8 @@ def test_the_copy_that_has_counted_wins_a_recount_although_others_are_older(mete
 
 def test_a_replay_judges_copies_by_the_rules_of_their_time(meter):
     run = meter.run
+    for number in range(40):  # ids are read in parts, of which one needs the decoder
+        run.produce("shop.in", "no JSON" if number == 20 else json.dumps({"id": f"n{number}", "env": "test"}))
     send(run, "counted", 1)
     send(run, "filtered", 2, env="eu")
     meter.live_until("2025-01-10")
@@ -104,7 +110,8 @@ def test_a_replay_judges_copies_by_the_rules_of_their_time(meter):
     send(run, "counted", 10, env="eu")
     send(run, "filtered", 20, env="eu")
 
-    assert meter.ask(*TOO_OLD)["warnings"] == []
+    replay = meter.ask(*TOO_OLD)
+    assert (replay["duplicates"], replay["warnings"]) == (1, [])
     assert accounts(run) == {1: "correction", 2: "filtered", 10: "rejected", 20: "correction"}
 
 
@@ -198,3 +205,47 @@ def test_running_totals_are_no_part_of_a_recount_or_a_backup(meter):
 
     assert {one["topic"] for one in written} == {*meter.run.pipeline.topics.all, "shop.dropped"}
     assert "shop.running" not in history(meter.run.pipeline, meter.run.flink)["aggregate"].output_ids
+
+
+def test_a_replay_with_a_new_timestamp_keeps_counting_in_a_recount(simulate):
+    meter = Meter(lambda toml: simulate(toml.replace('{ field = "ts", unit = "ms" }', '"kafka"')), KEPT)
+    send(meter.run, "a", 1, timestamp=5)
+    meter.command("rejects replay", "--reason", "kafka_timestamp")
+    meter.live_until("2025-01-03")
+
+    assert meter.ask(*RECOUNT)["adjustments"] == 0
+    assert accounts(meter.run) == {1: "result"}
+    assert meter.ask("audit")["balanced"]
+
+
+def test_a_recovery_with_moved_offsets_does_not_believe_the_old_list(meter):
+    run, admin = meter.run, clients.admin(clients.properties(meter.kafka))
+    for name, amount in (("a", 1), ("a", 2), ("b", 10)):
+        send(run, name, amount)
+    meter.command("stop")
+    meter.command("backup", "backup")
+    for folder in (run.stack.savepoints_dir, run.stack.checkpoints_dir):
+        shutil.rmtree(folder)
+        folder.mkdir()
+    records = run.read("shop.in")
+    admin.delete_topics(["shop.in"])["shop.in"].result()
+    topics.ensure_source(run.pipeline, 1)
+    for message in (records[0], *records):
+        run.produce("shop.in", message.value(), timestamp=message.timestamp()[1])
+
+    def recover():
+        return commands.run(run.world, run.cluster, "recover", "backup", run.file.name)
+
+    assert "shop.dropped lists offsets of shop.in, which have moved" in recover().err
+    admin.delete_topics(["shop.dropped"])["shop.dropped"].result()
+    assert (done := recover()).code == 0, done.err
+    assert meter.ask("audit")["balanced"]
+    meter.live_until("2025-01-03")
+    send(run, "b", 20)
+    send(run, "c", 100)
+
+    assert "shop.dropped" in meter.refusal("explain", *OF_ADA)
+    assert meter.ask(*RECOUNT)["adjustments"] == 0
+    assert {amount for amount, account in accounts(run).items() if account == "duplicate"} == {2, 20}
+    assert "stays in the numbers" in meter.command("void", "--id", "b", "--reason", "a test", "--yes")  # of the month
+    assert meter.ask("audit")["balanced"]
