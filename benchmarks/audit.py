@@ -12,7 +12,7 @@ from statistics import median
 from typing import NamedTuple
 
 from benchmarks.events import Events, fill
-from benchmarks.stage import PARTITIONS, stage
+from benchmarks.stage import PARTITIONS, Stage, stage
 from benchmarks.tables import MarkdownTable
 from surecount import config
 from surecount.audit import audit
@@ -25,13 +25,14 @@ from surecount.history.cuts.stages import aggregate_stage
 
 CASES = {
     "usage": [Events(count, keys=1_000, per_window=1_000, shape="usage") for count in (1_000_000, 10_000_000)],
-    "ids": [Events(count, keys=1_000, per_window=1_000, shape="usage") for count in (1_000_000, 10_000_000)],
+    "ids": [Events(n, keys=1_000, per_window=100, shape="usage", duplicates=0.05) for n in (200_000, 2_000_000)],
     "many": [Events(3 * keys, keys=keys, per_window=1, shape="usage") for keys in (100_000, 1_000_000)],
 }
 """Each case at two sizes: ten times the records of 1,000 keys, and ten times the keys, each once in three windows.
 
-``ids`` is ``usage`` with event ids: the audit also proves ingest, from the raw and the clean topic.
+``ids`` counts the same records, of which 5 % come twice, in each of the ``MODES``.
 """
+MODES = {"no ids": "", "inline": 'event_id = "id"\ndeduplicate = "inline"', "ingest": 'event_id = "id"'}
 PROGRAMS = ("audit", "audit --follow")
 _PIPELINE = """
 [source]
@@ -57,36 +58,52 @@ class Measured(NamedTuple):
 
 
 def run(rounds: int, cases: list[str], limit: int) -> None:
-    """Print a row for each case, size and program. Raises SurecountError if an audit finds a difference."""
-    table = MarkdownTable("case", "records", "keys", "program", "s", "CPU s", "records/s", "× time", "peak MiB")
+    """Print a row for each case, size, mode and program. Raises SurecountError if an audit finds a difference.
+
+    "× CPU" compares with the first row of the size. "× time" and "× memory" compare with the smaller size.
+    """
+    table = MarkdownTable(
+        "case", "records", "keys", "mode", "program", "s", "CPU s", "× CPU", "records/s", "× time", "peak MiB",
+        "× memory",
+    )  # fmt: skip
     with stage() as on:
         for case in cases:
-            smallest: dict[str, float] = {}
+            smallest: dict[tuple[str, str], Measured] = {}
             for events in CASES[case]:
-                name = f"{case}{events.count}"
-                with err.status(f"{case}: generating {events.count:,} events"):
-                    topic = fill(
-                        on.stack.bootstrap_servers, f"events-{name}", PARTITIONS, events, sentinels=False
-                    ).topic
-                event_id = 'event_id = "id"' if case == "ids" else ""
-                pipeline, file = on.pipeline(name, _PIPELINE.format(topic=topic, event_id=event_id))
-                for job in pipeline.jobs:
-                    with err.status(f"{case}: running {job.name}"):
-                        on.elapsed(on.start(pipeline, file, job, bounded=True), limit)
-                runs: dict[str, list[Measured]] = {program: [] for program in PROGRAMS[: 1 if event_id else None]}
-                for program in [*runs] * rounds:
-                    with err.status(f"{case}: {program}"):
-                        runs[program].append(_in_new_process(file, program))
-                for program, measured in runs.items():
-                    seconds = median(one.seconds for one in measured)
+                records, measured = _measure_all(on, case, events, rounds, limit)
+                for row, one in measured.items():
+                    first, small = next(iter(measured.values())), smallest.setdefault(row, one)
                     table.add_row(
-                        case, f"{events.count:,}", f"{events.keys:,}", program, f"{seconds:.1f}",
-                        f"{median(one.cpu_s for one in measured):.1f}", f"{events.count / seconds:,.0f}",
-                        f"{seconds / smallest.setdefault(program, seconds):.1f}",
-                        f"{max(one.peak_bytes for one in measured) >> 20:,}",
+                        case, f"{records:,}", f"{events.keys:,}", *row, f"{one.seconds:.1f}", f"{one.cpu_s:.1f}",
+                        f"{one.cpu_s / first.cpu_s:.2f}", f"{records / one.seconds:,.0f}",
+                        f"{one.seconds / small.seconds:.1f}", f"{one.peak_bytes >> 20:,}",
+                        f"{one.peak_bytes / small.peak_bytes:.2f}",
                     )  # fmt: skip
-                on.delete([topic, *pipeline.topics.all])
     out.print(table)
+
+
+def _measure_all(
+    on: Stage, case: str, events: Events, rounds: int, limit: int
+) -> tuple[int, dict[tuple[str, str], Measured]]:
+    """Return the number of records, and by mode and program the median times and the highest peak."""
+    modes, programs = ([*MODES], PROGRAMS[:1]) if case == "ids" else (["no ids"], PROGRAMS)
+    with err.status(f"{case}: generating {events.count:,} events"):
+        filled = fill(on.stack.bootstrap_servers, f"events-{case}{events.count}", PARTITIONS, events, sentinels=False)
+    files, topics = dict[str, Path](), {filled.topic}
+    for number, mode in enumerate(modes):
+        toml = _PIPELINE.format(topic=filled.topic, event_id=MODES[mode])
+        pipeline, files[mode] = on.pipeline(f"{case}{events.count}-{number}", toml)
+        topics |= pipeline.written
+        for job in pipeline.jobs:
+            with err.status(f"{case}: running {job.name}"):
+                on.elapsed(on.start(pipeline, files[mode], job, bounded=True), limit)
+    runs = {(mode, program): list[Measured]() for mode in modes for program in programs}
+    for mode, program in [*runs] * rounds:
+        with err.status(f"{case}: {program}, {mode}"):
+            runs[mode, program].append(_in_new_process(files[mode], program))
+    on.delete(topics)
+    columns = {row: zip(*measured, strict=True) for row, measured in runs.items()}
+    return filled.records, {row: Measured(median(s), median(cpu), max(peak)) for row, (s, cpu, peak) in columns.items()}
 
 
 def _in_new_process(file: Path, program: str) -> Measured:
@@ -101,7 +118,7 @@ def measure(file: Path, program: str) -> Measured:
     began, began_cpu = time.monotonic(), time.process_time()
     if program == "audit":
         report = audit(pipeline, bounded=True)
-        differences, judged = report.difference_count, report.books[0].results
+        differences, judged = report.difference_count or int(not report.balanced), report.books[0].results
     else:
         progress: list[Progress] = []
         with tempfile.TemporaryDirectory() as folder:

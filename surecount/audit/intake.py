@@ -164,7 +164,10 @@ def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
         return rows_of(ID, len(origins), id=origins)
     first, *others = (judged.columns[field] for field in fields)
     accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
-    ids[accepted] = id_digests([*compress(zip(first, *others, strict=True) if others else first, accepted.tolist())])
+    values = [*zip(first, *others, strict=True)] if others else first
+    if accepted.all():
+        return id_digests(values)
+    ids[accepted] = id_digests([*compress(values, accepted.tolist())])
     return ids
 
 

@@ -23,7 +23,6 @@ from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
 from surecount.history.ledger import history
-from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
@@ -96,15 +95,9 @@ def audit(
 
 def _views(pipeline: Pipeline, file: Path, between: tuple[int, int] | None) -> list[Open]:
     """The databases of a view."""
-    from surecount.view.contents import read_contents  # other audits need no database
-    from surecount.view.places import located
+    from surecount.view.contents import databases_of  # other audits need no database
 
-    pipeline = located(pipeline, file)
-    settings = {"primary": pipeline.view, "alternate": pipeline.view.alternate}
-    scope = between and Scope(*between)
-    return [
-        partial(read_contents, pipeline.name, store, one, scope) for store, one in settings.items() if one is not None
-    ]
+    return databases_of(pipeline, file, between)
 
 
 def _history(pipeline: Pipeline, directory: Path, flink: str | None) -> History:
@@ -139,6 +132,8 @@ def _follow(
             f"note: a sample leaves ingest out; `surecount audit` compares {pipeline.topics.clean} with the raw topics"
         )
         err.print(note, style="yellow")
+    elif pipeline.is_inline and share.sample < 1:
+        err.print(f"note: a sample believes {pipeline.dropped_topic}; `surecount audit` proves it", style="yellow")
 
     with err.status("looking for a checkpoint") as line:
         show = _print_line if as_json else _printer(line.update)

@@ -85,9 +85,9 @@ class PathwayPartitions:
     def by_pathway(self, origins: Origins) -> Counter[str]:
         """Count origins by pathway."""
         found: Counter[str] = Counter()
-        numbers, counts = np.unique(origins >> np.uint64(OFFSET_BITS), return_counts=True)
-        for number, count in zip(numbers.tolist(), counts.tolist(), strict=True):
-            found[self._names[number][0]] += count
+        counts = np.bincount((origins >> np.uint64(OFFSET_BITS)).astype(np.intp))
+        for number in np.flatnonzero(counts).tolist():
+            found[self._names[number][0]] += int(counts[number])
         return found
 
 
