@@ -53,7 +53,7 @@ def new(
         typer.Option("--bootstrap-servers", metavar="HOST:PORT", help="Use these brokers; default: the local stack's."),
     ] = None,
     directory: Directory = DEFAULT_DIRECTORY,
-    time: Annotated[str | None, _choice("--time", "FIELD", "Take the event time from this field.")] = None,
+    time: Annotated[str | None, _choice("--time", "FIELD", "Take the event time from this field, or kafka.")] = None,
     time_format: Annotated[str | None, _choice("--time-format", "CODES", "Read times so, such as %d/%m/%Y.")] = None,
     zone: Annotated[
         str | None, _choice("--zone", "ZONE", "Use this zone for windows, and times without offset.")

@@ -36,6 +36,7 @@ _FORMATS = (
     "%a %b %d %Y %H:%M:%S GMT%z",
 )
 _MAY_BE_A_DATE = re.compile(r"\d{1,4}[-/. ]\w{1,9}[-/. ]\d{2}|\d{8}(\d{6}|T\d|$)|\w{3,9},? +(\w{3,9} +)?\d{1,2},? \w")
+_SERIAL_OF_1970, _SERIAL_OF_2000 = 25_569, 36_526
 _PER_SECOND: dict[TimeUnit, int] = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 # From 1990 to 2100. No two units share a number in this range.
 _EPOCH_S = (631_152_000, 4_102_444_800)
@@ -80,6 +81,12 @@ def _ms(column: Column, value: Value, style: EventTime) -> int | None:
     if number is None or not _EPOCH_S[0] * per_second <= number < _EPOCH_S[1] * per_second:
         return None
     return int(number * 1000 / per_second)
+
+
+def has_serial_dates(column: Column) -> bool:
+    """Whether a field has only numbers that, as a spreadsheet's days since 1900, are from 2000 to next year."""
+    last = _SERIAL_OF_1970 + clock.now_ms() // DAY_MS + 365
+    return column.is_numeric and all(_SERIAL_OF_2000 <= number <= last for number in column.numbers.values())
 
 
 def has_time_name(column: Column) -> bool:

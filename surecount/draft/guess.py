@@ -92,6 +92,8 @@ class _Guess:
         self._sums()
         window_ms = self._window(times)
         if ids:
+            self._source.settings["deduplicate"] = "inline"
+            self._source.remark("deduplicate", 'One job. "ingest" adds another, which writes a topic without copies.')
             self._horizon(window_ms, behind_ms, has_times=times is not None)
         if (largest := max(map(len, sample.records))) > _DEFAULT_MAX_VALUE:
             self._source.settings["max_value"] = f"{min(31, 2 * (largest >> 20) + 2)} MiB"
@@ -146,6 +148,9 @@ class _Guess:
         if not found and self._columns is not self._sample.columns:
             found = event_time.candidates(self._sample.columns, zone, wishes.time_format)
         self.draft.times = {ways[0].column for ways in found}
+        if wishes.time == "kafka" and "kafka" not in self._by_name:
+            source.settings["event_time"] = "kafka"
+            return None
         if wishes.time is not None:
             found = [event_time.readings(self._column("--time", wishes.time), zone, wishes.time_format)]
         if not (found and found[0]):
@@ -175,6 +180,11 @@ class _Guess:
         named = [one for one in self._sample.columns if one.values and event_time.has_time_name(one)]
         suspect = self._by_name[wishes.time] if wishes.time else named[0] if named else None
         example = f"{suspect.name} has {''.join(map(text_of, suspect.values[:1]))[:40]!r}" if suspect else ""
+        if suspect and self._sample.is_table and event_time.has_serial_dates(suspect):
+            raise SurecountError(
+                f"{example}, which looks like a spreadsheet's number for a date",
+                "format the column as a date, and export it again; --time kafka counts rows at the time of sending",
+            )
         if wishes.time or wishes.time_format:
             raise SurecountError(
                 f"no times were found in {self._sample.name}{example and ': '}{example}",

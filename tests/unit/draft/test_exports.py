@@ -97,3 +97,10 @@ def test_close_days_show_that_the_year_is_last(totals, dates):
 def test_days_and_years_with_the_year_first_stay_a_question(totals, dates):
     with pytest.raises(SurecountError, match="'%y/%m/%d'"):
         totals("date,amount\n{},1\n{},2\n".format(*dates))
+
+
+def test_a_spreadsheets_numbers_for_dates_do_not_count_as_today(totals):
+    content = "date,amount\n45364.34375,1\n45365,2\n"
+    with pytest.raises(SurecountError, match=r"(?s)spreadsheet's number.*--time kafka"):
+        totals(content)
+    assert totals(content, time="kafka").total() == 3

@@ -76,7 +76,7 @@ def test_a_date_that_may_have_the_day_or_the_month_first_needs_a_format(drafted)
 def test_remember_covers_the_window_and_the_disorder(drafted):
     records = [{"event_id": f"e{number}", "ts": 1709287200000 - number * DAY} for number in range(4)]
     source, _, _ = drafted(records, window="7 d")
-    assert source["event_id"] == ["event_id"]
+    assert (source["event_id"], source["deduplicate"]) == (["event_id"], "inline")
     assert (source["horizon"], source["remember"]) == ("1 d", "30 d")
     source, _, _ = drafted(records[:1], window="1 h")
     assert (source["horizon"], source.get("remember")) == ("1 d", None)
