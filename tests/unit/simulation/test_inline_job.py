@@ -3,6 +3,7 @@
 import json
 import random
 from collections import Counter
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -160,3 +161,27 @@ def test_all_events_of_a_copy_are_dropped(simulate, tmp_path):
 
     assert totals(run) == {"ada": sum(range(50)), **{f"e{number}": number for number in range(50)}}
     run.command("audit")
+
+
+def test_a_second_pipeline_takes_over_at_the_end_of_a_period(simulate):
+    old = simulate(PIPELINE.replace("inline", "ingest"))
+    old.command("submit")
+    began = old.world.now_ms
+    send(old, "a", began, 1)
+    old.world.advance(HOUR)
+    send(old, "b", began + HOUR, 10)
+    file = old.file.with_name("next.toml")
+    file.write_text(old.file.read_text().replace("ingest", "inline").replace('name = "shop"', 'name = "next"'))
+    new = replace(old, file=file)
+    new.command("submit")
+    for name, hour, amount in (("a", 0, 1), ("b", 1, 10), ("late", 0, 100), ("c", 1, 1_000)):
+        send(old, name, began + hour * HOUR, amount)
+    old.world.advance(3 * HOUR)
+    old.world.sleep(30)
+
+    billed = []
+    for hour, run in enumerate((old, new)):
+        run.command("audit")
+        run.command("view", "--once")
+        billed.append(json.loads(run.attempt("query", "hourly", "--json").out)["rows"][hour]["sum"]["amount"])
+    assert billed == [101, 1_010]
