@@ -201,7 +201,7 @@ class Amended:
 
 def _held(pipeline: Pipeline, names: Iterable[str]) -> Held:
     existing = topics.existing(pipeline.kafka, [*names])
-    ids = topics.ids_of(pipeline.kafka, [*existing, *pipeline.copies])
+    ids = topics.ids_of(pipeline.kafka, sorted({*existing, *pipeline.copies}))
     return Held(topics.offsets(pipeline.kafka, existing), ids)
 
 
