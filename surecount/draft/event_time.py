@@ -128,13 +128,15 @@ def _plausible(ways: list[Times]) -> list[Times]:
     def span(way: Times) -> int:
         return max(way.ms.values()) - min(way.ms.values())
 
-    def is_scattered(way: Times) -> bool:
+    def is_unlikely(way: Times) -> bool:
         """Whether a leading year spreads close days over years. Monthly and yearly rows do have one day."""
         days = {re.findall(r"\d+", text_of(value))[2].lstrip("0") for value in way.ms}
+        if (way.style.format or "").startswith("%y."):  # so rare that the data must speak for it
+            return days != {"1"} and any(span(way) >= span(other) for other in year_last)
         return days != {"1"} and any(span(way) > max(2 * span(other), 300 * DAY_MS) for other in year_last)
 
     year_last = [way for way in ways if not (way.style.format or "").startswith("%y")]
-    ways = [way for way in ways if way in year_last or not year_last or not is_scattered(way)]
+    ways = [way for way in ways if way in year_last or not year_last or not is_unlikely(way)]
     # An export does not reach years into the future.
     return [way for way in ways if max(way.ms.values()) < clock.now_ms() + 365 * DAY_MS] or ways
 

@@ -169,6 +169,8 @@ class _Guess:
             source.remark("event_time", f"{pair[1].name} has the time of day, and is not read: records count at 00:00.")
         if style.zone and wishes.zone is None:
             source.remark("event_time", "Assumed: times without an offset are in UTC. If not, change zone.")
+        if "%y" in (style.format or "") and wishes.time_format is None:
+            source.remark("event_time", f"Assumed: times are written as {style.format}. If not, give --time-format.")
         if not style.is_text:
             source.remark("event_time", f"Assumed: {column.name} counts {style.unit} since 1970.")
         if lacking := column.total - times.valid:

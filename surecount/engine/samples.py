@@ -103,4 +103,4 @@ def key_schemas(spec: Spec, samples: Sequence[Sample]) -> tuple[int, ...]:
     for key in (sample.key or b"" for sample in samples) if groups_by_key(spec) else ():
         if is_framed(key) and (not spec.format.reads_keys or text_of_key(key) == key):
             ids.setdefault(key[PREFIX_BYTES:], set()).add(int.from_bytes(key[:PREFIX_BYTES]))
-    return tuple(sorted(max(ids.values(), key=len))) if ids else ()
+    return tuple(sorted(ids[max(ids, key=lambda body: len(ids[body]))])) if ids else ()

@@ -121,7 +121,7 @@ class ProtobufDocuments:
     def _with_meaning(self, convert: _Convert, descriptor: Any, wanted: Wanted) -> _Convert:
         name, compute = _computed(descriptor, wanted) or ("", _as_is)
         is_computed = name and (name in wanted.children or (wanted.is_whole and name in self._names))
-        whole = (lambda message: convert(message) | {name: compute(message)}) if is_computed else convert
+        whole: _Convert = (lambda message: convert(message) | {name: compute(message)}) if is_computed else convert
         if name == "json" or descriptor.full_name == "google.protobuf.Any":
             known = {name, SCHEMA_MEMBER, *descriptor.fields_by_name}
             return lambda message: _Container(whole(message), known)

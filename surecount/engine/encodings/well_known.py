@@ -56,7 +56,8 @@ def _json(kind: str, fields: dict[Member, Any]) -> Any:
         return {key: _json("Value", _by_name(entry).get("value", {})) for key, entry in entries.items()}
     if kind == "ListValue":
         return [_json("Value", item) for item in parts.get("values", ())]
-    name, value = next(iter(parts.items()), ("null_value", 0))
+    name = next(iter(parts), "null_value")
+    value: Any = parts.get(name)
     if name in ("struct_value", "list_value"):
         return _json("Struct" if name == "struct_value" else "ListValue", value)
     if name == "number_value" and value.is_integer() and abs(value) <= 2**53:

@@ -93,9 +93,9 @@ def test_close_days_show_that_the_year_is_last(totals, dates):
     assert found == {"2024-03-13T00:00:00Z": 1, "2024-03-14T00:00:00Z": 2}
 
 
-@pytest.mark.parametrize("dates", [("17/06/09", "17/06/10"), ("17/01/01", "18/01/01")])
+@pytest.mark.parametrize("dates", [("17/06/09", "17/06/10"), ("17/01/01", "18/01/01"), ("17.06.09", "17.06.10")])
 def test_days_and_years_with_the_year_first_stay_a_question(totals, dates):
-    with pytest.raises(SurecountError, match="'%y/%m/%d'"):
+    with pytest.raises(SurecountError, match=r"'%y.%m.%d'"):
         totals("date,amount\n{},1\n{},2\n".format(*dates))
 
 
@@ -104,3 +104,7 @@ def test_a_spreadsheets_numbers_for_dates_do_not_count_as_today(totals):
     with pytest.raises(SurecountError, match=r"(?s)spreadsheet's number.*--time kafka"):
         totals(content)
     assert totals(content, time="kafka").total() == 3
+
+
+def test_one_date_with_dots_has_its_day_first(totals):
+    assert totals("date,amount\n22.02.18,1\n") == {"2018-02-22T00:00:00Z": 1}
