@@ -387,9 +387,9 @@ def test_the_month_so_far_is_live_and_leads_to_days_and_hours(browser: Browser, 
             expect(so_far.get_by_role("definition")).to_have_text(["2", "54,325"])
 
             so_far.get_by_role("button", name="ada").click()
-            history.get_by_role("button", name="2025-10-01 00:00 (so far)").click()
+            history.get_by_role("button", name="2025-10 (so far)").click()
             expect(history).to_contain_text("From the aggregate hourly. It has no running totals")
-            assert cells(page, "One key") == [["2025-10-27 00:00", "1", "4,000"], ["2025-10-26 00:00", "2", "320"]]
+            assert cells(page, "One key") == [["2025-10-27", "1", "4,000"], ["2025-10-26", "2", "320"]]
             history.get_by_role("button", name="2025-10-26").click()
             expect(history).to_contain_text("window (Europe/Berlin)")
             assert cells(page, "One key") == [["2025-10-26 23:00", "1", "300"], ["2025-10-26 00:00", "1", "20"]]
@@ -574,7 +574,7 @@ def test_measures_are_shown_with_their_marks_in_a_zone(browser: Browser, tmp_pat
         page.get_by_label("First day").fill("2026-02-01")
         expect(series).to_contain_text("Covers the time from 2026-02-01 00:00 Europe/Berlin")
         expect(history).to_contain_text("day (Europe/Berlin)")
-        history.get_by_role("button", name="2026-02-02 00:00").click()
+        history.get_by_role("button", name="2026-02-02").click()
         expect(history).to_contain_text("2026-02-02 23:00")
         page.get_by_text("As a table").click()
         expect(series.get_by_role("table").last.get_by_role("row")).to_have_count(3)

@@ -43,6 +43,7 @@ export function choose(key) {
 export function goTo(steps) {
   trail = steps;
   hideRecords();
+  find("history").scrollTop = 0;
   const last = steps.at(-1);
   const titles = ["All", ...steps.map(({ title }) => title)];
   const back = titles.slice(0, -1).flatMap((title, at) => [link(title, () => move(steps.slice(0, at))).node, " › "]);
@@ -63,6 +64,13 @@ function finest(one) {
     .reduce((best, other) => (other.window_ms < best.window_ms ? other : best), one);
 }
 
+// A month is 2026-01, and a day 2026-01-31.
+function titleOf(row, lengthMs) {
+  const start = localTime(row.start);
+  const day = lengthMs >= DAY_MS ? start.replace(/ 00:00$/, "") : start;
+  return lengthMs >= 28 * DAY_MS ? day.replace(/-01$/, "") : day;
+}
+
 // The step that divides a row, or null if only its records do.
 function stepInto({ one: parent, span }, row, covers) {
   const lengthMs = SPANS_MS[span] ?? parent.window_ms;
@@ -73,7 +81,7 @@ function stepInto({ one: parent, span }, row, covers) {
   const end = row.end ?? spanEnd(span, Date.parse(row.start));
   const isCut = covers.to && (end.endsWith("Z") ? covers.to : local(Date.parse(covers.to))) < end;
   const bounds = [["from", covers.from > row.start ? covers.from : row.start], ["to", isCut ? covers.to : end], ["zone", zone()]];
-  return { one, span: ["month", "day", "hour"].find(divides) ?? "window", bounds, parent, row, title: localTime(row.start) };
+  return { one, span: ["month", "day", "hour"].find(divides) ?? "window", bounds, parent, row, title: titleOf(row, lengthMs) };
 }
 
 export async function showKey() {
@@ -94,7 +102,7 @@ export async function showKey() {
   if (windows.error ?? corrections.error) return say(windows.error ?? corrections.error);
   const startCell = (window) => {
     const step = stepInto(level, window, windows.covers);
-    return step ? link(marked(window), () => move([...steps, step]), [one.name, span, step.bounds], `Show each ${step.span}`) : windowCell(one, chosen, window);
+    return step ? link(marked(window, step.title), () => move([...steps, step]), [one.name, span, step.bounds], `Show each ${step.span}`) : windowCell(one, chosen, window);
   };
   const row = (text, from, className) => ({ className, cells: [text, ...measureCells(one, from)] });
   const isOf = (window) => (other) => other.start === window.start && other.end === window.end;
