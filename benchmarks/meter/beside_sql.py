@@ -23,8 +23,6 @@ ROWS = {
 }
 PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "without-ids", "ingest")
 """The last two are surecount's: it counts the copies, too, or removes them in a second job."""
-_WARM_UP_EVENTS = 300_000
-"""Of the warm-up with ids. The other one has all events of its row: the JVM compiles for as long as that takes."""
 
 
 @dataclass(frozen=True)
@@ -72,8 +70,8 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
     for name in names:
         # Removing copies runs other code of the JVM than counting does.
         if plan.warm_up and (kind := f"meter, {name}, ids: {work.with_ids}") not in session.warm:
-            small = Records(min(work.records.events, _WARM_UP_EVENTS) if work.with_ids else work.records.events)
-            _once(session, plan, "warm-up", name, Workload("hourly", small, with_ids=work.with_ids))
+            # With all events of its row: the JVM compiles for as long as that takes.
+            _once(session, plan, "warm-up", name, Workload("hourly", work.records, with_ids=work.with_ids))
             session.warm.add(kind)
     for number in range(plan.rounds):
         for name in list(names):

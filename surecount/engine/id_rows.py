@@ -74,7 +74,7 @@ class IdRows:
 
     def sorted(self) -> IdRows:
         """Sort by the first word."""
-        return self[np.argsort(self.first)]
+        return self[_order(self.first)]
 
     def untimed_slices(self) -> set[tuple[int, int]]:
         """Return start and end of each slice that has untimed rows."""
@@ -101,7 +101,7 @@ class IdRows:
 
     def earliest_equal(self, *, by_time: bool) -> Int64s:
         """Return for each row the first row with its id, and ``by_time`` also with its event time."""
-        earliest, order = np.arange(len(self)), np.argsort(self.first)
+        earliest, order = np.arange(len(self)), _order(self.first)
         first = self.first[order]
         shared = np.flatnonzero(first[1:] == first[:-1])
         if len(shared):
@@ -138,6 +138,17 @@ class IdRows:
     def _column(self, number: int) -> Words:
         column: Words = self.words[number]
         return column
+
+
+def _order(words: Words) -> Int64s:
+    """Like ``argsort``, but faster for hashes: sort them with their positions in place of the last bits."""
+    last_bits = np.uint64((1 << len(words).bit_length()) - 1)
+    packed = words & ~last_bits
+    packed |= np.arange(len(words), dtype=np.uint64)
+    packed.sort()
+    order: Int64s = (packed & last_bits).view(np.int64)
+    ordered = words.take(order)
+    return np.argsort(words) if (ordered[1:] < ordered[:-1]).any() else order
 
 
 def _narrowed(values: Int64s) -> tuple[int, int, bytes]:

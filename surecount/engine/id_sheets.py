@@ -71,6 +71,8 @@ class IdSheets:
         self._tail = {number: IdRows.decode(self._read(f"t{number}")) for number in state["tail"]}
         self._filters = [self._read_filter(*listed) for listed in state["filters"]]
         self._retired_through: int | None = None
+        self._newest: tuple[int, IdRows] = -1, IdRows.joined([])
+        """The sheet that was sealed last, and its number. Most copies come within seconds, and read no page."""
 
     def state(self) -> dict[str, Any]:
         """Return what the manifest has to keep."""
@@ -91,8 +93,11 @@ class IdSheets:
             if not len(asked):
                 continue
             is_live = held.is_live[indexes]
-            wanted = first[asked[is_live]]
-            pages = held.sheets["number"][indexes[is_live]] << _PAGE_BITS | _page_of(wanted)
+            wanted, sheets = first[asked[is_live]], held.sheets["number"][indexes[is_live]]
+            if (is_newest := sheets == self._newest[0]).any():
+                rows.append(self._newest[1].with_first(np.sort(wanted[is_newest])))
+                wanted, sheets = wanted[~is_newest], sheets[~is_newest]
+            pages = sheets << _PAGE_BITS | _page_of(wanted)
             order = np.lexsort((wanted, pages))
             pages, starts = np.unique(pages[order], return_index=True)
             for page, of_page in zip(pages.tolist(), np.split(wanted[order], starts)[1:], strict=True):
@@ -161,6 +166,7 @@ class IdSheets:
 
     def _seal(self, rows: IdRows) -> None:
         number = self._number()
+        self._newest = number, rows
         bounds = np.searchsorted(_page_of(rows.first), np.arange((1 << _PAGE_BITS) + 1)).tolist()
         for page, (start, stop) in enumerate(pairwise(bounds)):
             self._write(f"p{number}.{page}", rows[start:stop].encode())

@@ -38,7 +38,7 @@ def _of_one_width(texts: Sequence[pa.Array]) -> Iterable[bytes] | None:
     """Return the bytes of the ids if each field has one length, as UUIDs do. That takes a third of the time."""
     parts = []
     for text in texts:
-        lengths = np.diff(offsets(text)) if isinstance(text, pa.Array) else ()
+        lengths = np.diff(offsets(text)) if isinstance(text, pa.Array) else np.zeros(0)
         if not len(lengths) or not 0 < lengths[0] == np.min(lengths) == np.max(lengths):
             return None
         parts += [np.frombuffer(prefix := b"%d:" % lengths[0], f"V{len(prefix)}")] if len(texts) > 1 else []

@@ -37,7 +37,7 @@ DISTINCT_S = 0.22e-6
 """For each distinct count, in the same way, with a new value in each record."""
 INGEST_S = 8.2e-6
 """In the ingest job: 5,500,000 records, of which 10 % are duplicates."""
-INLINE_S = 1.5e-6
+INLINE_S = 2.4e-6
 """What inline deduplication adds to the aggregate job: the benchmark `meter`, with ids and without."""
 _MEASURED_BYTES = 60
 

@@ -88,7 +88,8 @@ def test_the_rows_have_their_records_aggregates_and_jobs():
     pipelines = [config.parse({"name": "m", **tomllib.loads(work.toml())}, "m.toml") for work in ROWS.values()]
     assert [work.records.count for work in ROWS.values()] == [3_150_000, 3_150_000, 315_000, 105_000, 3_150_000]
     assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1]
-    assert [len(pipeline.jobs) for pipeline in pipelines] == [1, 1, 1, 1, 2]
+    assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 5
+    assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True]
 
 
 @pytest.mark.parametrize("factor", tenfold.FACTORS)
