@@ -77,13 +77,16 @@ def latency(on: Stage, seconds: int) -> None:
     """Print the times from Kafka's acknowledgement of a probe until an HTTP answer counts it, under a meter's load."""
     name = f"live{uuid.uuid4().hex[:8]}"
     aggregates = (_OF_TYPE.format(number=number, type=TYPE) + _WINDOWS[number % 2] for number in range(_AGGREGATES))
-    pipeline, file = on.pipeline(name, _LIVE.format(name=name) + "".join(aggregates))
+    with producing(on.stack.bootstrap_servers, f"{name}.events", PARTITIONS):
+        pipeline, file = on.pipeline(name, _LIVE.format(name=name) + "".join(aggregates))
     probes, seen = round((_WARM_UP_S + seconds) / _STEP_S), list[float]()
     with _job(on, pipeline, file), _view(on, file) as url, ThreadPoolExecutor(1) as thread, requests.Session() as http:
         asked = f"{url}/v1/tokens_0?open=true&key=subject=probe"
         wait_until(lambda: http.get(asked, timeout=15).json().get("as_of", {}).get("complete_until"), 60, "the view")
 
         def has_all() -> bool:
+            if sending.done():
+                sending.result()
             count: int = sum(row["count"] for row in http.get(asked, timeout=15).json()["rows"])
             if not len(seen) <= count <= probes:
                 raise SurecountError(f"the count of {probes} probes went from {len(seen)} to {count}", exit_code=1)

@@ -69,6 +69,9 @@ def read_batches(
     source.uid(with_recovery_number(uid, arguments))
     # A partition must not count as idle while its records wait in a batch.
     catch_up_ms = min(_CATCH_UP_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
+    if pipeline.is_inline:
+        # Each batch visits each bucket twice. Ten small ones a second would keep a worker busy.
+        batch_time_ms = max(batch_time_ms, catch_up_ms)
     gather = batcher(pipeline, batch_time_ms).catchingUp(catch_up_ms)
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")

@@ -267,7 +267,7 @@ class _Reader:
 
     def read(self, record: Record) -> Window | None:
         """Return the parsed window; None for unreadable records, and for rejects, which may have any value."""
-        if record.output == "rejects":
+        if record.output == "rejects" or record.output == "running":
             return None
         try:
             return self._windows.read(record.output, record.value)

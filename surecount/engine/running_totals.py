@@ -23,7 +23,7 @@ from surecount.engine.window_pages import MEMBER, WindowPage, decode_labels
 _MOST_CHANGED = 1 << 20
 """So many changed keys of a family are told apart, in all buckets together."""
 _LAST_HASH = (1 << 64) - 1
-_SHARE = 4
+_SHARE = 2
 """Rounds get at most one part in so many of the time."""
 _BURST_MS = 1_600
 """They may use their share of this time at once."""

@@ -126,7 +126,7 @@ def test_windows_of_history_that_close_between_two_rounds_write_nothing():
     assert (len(operator.texts), operator.written) == (100, 0)
 
 
-def test_slow_steps_get_a_quarter_of_the_time_and_no_bucket_starves():
+def test_slow_steps_get_half_of_the_time_and_no_bucket_starves():
     pace, now_ms, timers, steps = Pace(), 0, dict.fromkeys(range(16), 0), [0] * 16
     while now_ms < 100_000:
         bucket = min(timers, key=timers.get)
@@ -135,5 +135,5 @@ def test_slow_steps_get_a_quarter_of_the_time_and_no_bucket_starves():
             pace.spent(bucket, now_ms, now_ms := now_ms + 100)
             steps[bucket] += 1
         timers[bucket] = pace.turn(bucket, now_ms)
-    assert 240 <= sum(steps) <= 260
+    assert 490 <= sum(steps) <= 520
     assert max(steps) - min(steps) <= 1
