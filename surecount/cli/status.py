@@ -11,7 +11,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from surecount import clock
-from surecount.cli.console import AsJson, Directory, err, indented, out, print_json, table
+from surecount.cli.console import AsJson, Directory, FlinkUrl, err, indented, out, print_json, table
 from surecount.doctor import health
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Broken, Unknown
@@ -31,6 +31,7 @@ def status(
     directory: Directory = DEFAULT_DIRECTORY,
     as_json: AsJson = False,
     show_all: Annotated[bool, typer.Option("--all", help="List ended jobs, too.")] = False,
+    flink: FlinkUrl = None,
 ) -> None:
     """Show the health of processes, jobs and views; exit 1 on a problem.
 
@@ -39,11 +40,11 @@ def status(
     Failed or overdue checkpoints are problems, and so are failed commits that were not accepted. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.
+    So is a broker that is not in sync. With --flink, JobManagers and jobs are checked, but no processes or views.
     """
     stack = Stack(directory)
-    found = stack.status()
-    jobs = health.of_jobs(Flink(found.flink_url)) if found.ok and found.flink_url else []
-    views, blind = _views(stack) if found.ok else ([], [])
+    found, jobs = _remote(Flink(flink)) if flink else _local(stack)
+    views, blind = _views(stack) if found.ok and not flink else ([], [])
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
     problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind]
     if as_json:
@@ -55,6 +56,16 @@ def status(
         out.print(view(found, jobs, views, clock.now_ms(), show_all=show_all))
     if problems:
         raise typer.Exit(1)
+
+
+def _local(stack: Stack) -> tuple[StackStatus, list[JobHealth]]:
+    found = stack.status()
+    return found, health.of_jobs(Flink(found.flink_url)) if found.ok and found.flink_url else []
+
+
+def _remote(flink: Flink) -> tuple[StackStatus, list[JobHealth]]:
+    problems, jobs = health.of_cluster(flink)
+    return StackStatus("", bool(jobs) or not problems, not problems, None, flink.url, None, (), tuple(problems)), jobs
 
 
 def _views(stack: Stack) -> tuple[list[ViewHealth], list[str]]:
@@ -90,7 +101,7 @@ def view(
         processes.add_row(
             one.name, state, str(one.pid or ""), uptime, str(one.restarts), f"{one.rss_bytes >> 20:,} MiB"
         )
-    shown: list[RenderableType] = [processes]
+    shown: list[RenderableType] = [processes if stack.directory else Text(f"Flink at {stack.flink_url}")]
     ended = [job for job in jobs if job.state in _ENDED and not job.problems and not job.notes]
     hidden = [] if show_all else ended[_ENDED_LISTED:]
     jobs = [job for job in jobs if job not in hidden]

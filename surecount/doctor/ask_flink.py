@@ -10,6 +10,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
+from surecount import clock
 from surecount.config import Job, Pipeline
 from surecount.doctor.ask_flows import flow
 from surecount.doctor.ask_kafka import or_unknown
@@ -34,6 +35,8 @@ _CONNECTOR = re.compile(r"(?:flink-(?:sql-)?connector-kafka|flink-python|surecou
 _LOGGER = re.compile(r"log4j-core-[^/:]*\.jar")
 # A process logs its versions at its start. A log that was rolled no longer has them.
 _LOG_HEAD_BYTES = 256 << 10
+# Flink caches its answers, and a request takes time.
+_ANSWER_AGE_MS = 15_000
 _NO_CHECKPOINTS: dict[str, Any] = {"latest": {"completed": None, "failed": None}, "history": []}
 
 
@@ -41,6 +44,7 @@ def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: 
     """Gather facts about a running job that reads ``topics``. ``stale`` is the reason if its metrics are out of
     date."""
     details = flink.get(f"/jobs/{job.id}")
+    shift_ms = _shift_ms(details["now"])
     config = flink.checkpoint_config(job.id)
     found = flink.checkpoints(job.id) if config else _NO_CHECKPOINTS
     restarted = details["timestamps"].get("RESTARTING") or None
@@ -61,13 +65,13 @@ def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: 
         name=job.name,
         id=job.id,
         state=str(details["state"]),
-        started_ms=job.started_ms,
+        started_ms=job.started_ms + shift_ms,
         interval_ms=config["interval"] if config else None,
         timeout_ms=config["timeout"] if config else None,
         restarts=restarts,
-        restarted_ms=restarted,
+        restarted_ms=restarted and restarted + shift_ms,
         cause=flink.cause(job.id) if restarts or restarted or details["state"] != "RUNNING" else "",
-        completed_ms=completed["latest_ack_timestamp"] if completed else None,
+        completed_ms=completed["latest_ack_timestamp"] + shift_ms if completed else None,
         # Not Flink's counts, which include checkpoints that could not begin while tasks were starting.
         failed_lately=sum(checkpoint["status"] == "FAILED" for checkpoint in found["history"]),
         failed_in_a_row=in_a_row,
@@ -77,6 +81,12 @@ def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: 
         waits=metrics.waits(flink, job.id, names),
         flow=Unknown(flow_now.why) if isinstance(flow_now, Unknown) and details["state"] != "RUNNING" else flow_now,
     )
+
+
+def _shift_ms(jobmanager_ms: int) -> int:
+    """What turns the JobManager's times into those of this machine, so that ages are right if their clocks differ."""
+    difference_ms = clock.now_ms() - jobmanager_ms
+    return difference_ms if abs(difference_ms) > _ANSWER_AGE_MS else 0
 
 
 def _workers(names: Iterable[str]) -> set[tuple[str, str]]:

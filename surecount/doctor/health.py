@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from surecount import clock
 from surecount.config import Kafka
-from surecount.doctor import flow_rules, topic_ids
+from surecount.doctor import flow_rules, replicas, topic_ids
 from surecount.doctor.ask_flink import job_facts, with_lost_commits
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import NOT_ASKED, JobFacts, Unknown
@@ -51,6 +51,13 @@ def of_jobs(flink: Flink) -> list[JobHealth]:
     """
     checked = confirmed(lambda: _check_all(flink), lambda jobs: any(is_blind(findings) for _, findings in jobs))
     return [_health(job, findings) for job, findings in checked]
+
+
+def of_cluster(flink: Flink) -> tuple[list[str], list[JobHealth]]:
+    """Check a cluster on other hosts. Returns the problems of its JobManagers, and its jobs if they can be checked."""
+    problems = [f"the JobManager at {url} is not in service: {why}" for url, why in flink.out_of_service().items()]
+    jobs = or_unknown(lambda: of_jobs(flink))
+    return ([*problems, jobs.why], []) if isinstance(jobs, Unknown) else (problems, jobs)
 
 
 def _check_all(flink: Flink) -> list[tuple[FlinkJob, list[Finding]]]:
@@ -134,7 +141,9 @@ def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: b
         findings.append(Finding("fail", f"{job.name} is {job.state}{f': {cause}' if cause else ''}"))
     ledger = cluster.ledger(job)
     if job.state in _CHECKED:
-        findings += [*_check_running(cluster, job, ledger), *topic_ids.check_listed_job(cluster.flink, job)]
+        of_topics = topic_ids.check_listed_job(cluster.flink, job)
+        reaches_kafka = all(finding.state != "unknown" for finding in of_topics)
+        findings += [*_check_running(cluster, job, ledger, reaches_kafka=reaches_kafka), *of_topics]
     elif not replaced and not isinstance(ledger, Unknown):
         lost = or_unknown(ledger.lost)
         findings.append(unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost))
@@ -148,7 +157,7 @@ def _check_recount(cluster: _Cluster, job: FlinkJob, *, replaced: bool) -> Itera
         yield Finding("warn", f"{job.name} is {job.state}, and has changed nothing{f': {cause}' if cause else ''}")
 
 
-def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -> list[Finding]:
+def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown, *, reaches_kafka: bool) -> list[Finding]:
     """Check a running job. A fact that is unknown is a finding.
 
     A job that the ledger does not know is another program's, so only the general rules apply.
@@ -163,7 +172,8 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
         return [*check_job(cluster.facts(job), now_ms), unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}")]
     ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
     facts = with_lost_commits(ledger, cluster.facts(job, ours.inputs))
-    return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
+    of_brokers = replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs}) if reaches_kafka else []
+    return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms), *of_brokers]
 
 
 def _run(ledger: Ledger, job: FlinkJob) -> Run | None:

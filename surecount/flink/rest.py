@@ -191,6 +191,17 @@ class Flink:
                 return answers[0]
             clock.sleep(_POLL_S)
 
+    def out_of_service(self) -> dict[str, str]:
+        """The JobManagers that do not answer or do not reach the leader, by URL, each with the reason."""
+        reasons = {}
+        for url in self._urls:
+            answer = self._send("GET", url, "/overview")
+            if isinstance(answer, requests.RequestException):
+                reasons[url] = type(answer).__name__
+            elif answer.status_code >= _SERVER_ERROR:
+                reasons[url] = f"{answer.status_code} {answer.reason}"
+        return reasons
+
     def jobs(self) -> list[FlinkJob]:
         """All jobs that the cluster lists, ended ones included, the newest first."""
         rows = self.get("/jobs/overview")["jobs"]
