@@ -49,8 +49,8 @@ test-all: setup ## all groups of tests, or some: make test-all ARGS="upgrade vie
 test-long: setup ## of those, only the tests that take minutes each: failover, two operators, pathways, tutorials
 	@$(BIN)/python -m pytest tests/cluster tests/job -m long -n 2 --dist loadfile --no-loadscope-reorder --durations 25 $(ARGS)
 
-soak: setup ## hundreds of kills of spools, views and their servers; before a release
-	@$(BIN)/python -m pytest tests/cluster tests/job -m soak $(ARGS)
+soak: setup ## hundreds of kills of spools, views and their servers, and network faults; before a release
+	@$(BIN)/python -m pytest tests/cluster tests/job tests/hosts -m soak $(ARGS)
 
 test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: about 40 s on 2 cores
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)

@@ -151,13 +151,13 @@ class _Run:
         self._life = Life(pipeline, file, self._flink, stack.flink_env(), code=request.code)
         self._doctor_findings: list[str] = []
 
-    def run(self) -> Account:
+    def run(self, parallelism: int = 1) -> Account:
         """Start the jobs, run the load and the faults, audit and judge."""
         pipeline = self._pipeline
         topics.ensure_source(pipeline, self._request.partitions)
         topics.ensure_outputs(pipeline)
         self._listener.step("starting the jobs")
-        self._life.start(pipeline.jobs, parallelism=1)
+        self._life.start(pipeline.jobs, parallelism=parallelism)
         began_ms = clock.now_ms()
         options = load_options(pipeline, self._request, began_ms)
         planned = plan_of(of_load(pipeline, self._request), options, began_ms)

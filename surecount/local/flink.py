@@ -44,15 +44,15 @@ class Resources:
     dynamic: tuple[str, ...]
 
 
-def stack_settings(layout: Layout, *, slots: int) -> dict[str, str]:
+def stack_settings(layout: Layout, *, slots: int, host: str = HOST) -> dict[str, str]:
     """The settings of this stack that flink-conf/ leaves out: addresses, folders and the Python interpreter."""
     return {
-        "jobmanager.rpc.address": HOST,
-        "jobmanager.bind-host": HOST,
-        "rest.address": HOST,
-        "rest.bind-address": HOST,
-        "taskmanager.host": HOST,
-        "taskmanager.bind-host": HOST,
+        "jobmanager.rpc.address": host,
+        "jobmanager.bind-host": host,
+        "rest.address": host,
+        "rest.bind-address": host,
+        "taskmanager.host": host,
+        "taskmanager.bind-host": host,
         "taskmanager.numberOfTaskSlots": str(slots),
         "execution.checkpointing.dir": layout.checkpoints.as_uri(),
         "execution.checkpointing.savepoint-dir": layout.savepoints.as_uri(),

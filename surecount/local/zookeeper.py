@@ -38,10 +38,10 @@ def server_config(port: int, data: Path, host: str = HOST) -> str:
     return "".join(f"{key}={value}\n" for key, value in settings.items())
 
 
-def write_config(layout: Layout, port: int) -> None:
+def write_config(layout: Layout, port: int, host: str = HOST) -> None:
     """Write the server's configuration. Its data is not changed."""
     layout.zookeeper.mkdir(parents=True, exist_ok=True)
-    _config(layout).write_text(server_config(port, layout.zookeeper / "data"), encoding="utf-8")
+    _config(layout).write_text(server_config(port, layout.zookeeper / "data", host), encoding="utf-8")
 
 
 def process(java: Path, layout: Layout) -> ProcessSpec:
@@ -93,10 +93,10 @@ def session_ports(cons: str) -> dict[int, int]:
     return {int(session, 16): int(port) for port, session in found}
 
 
-def ask(port: int, command: str, timeout_s: float) -> str:
+def ask(port: int, command: str, timeout_s: float, host: str = HOST) -> str:
     """The server's answer to a four-letter command. Empty if there is none."""
     try:
-        with socket.create_connection((HOST, port), timeout=timeout_s) as connection:
+        with socket.create_connection((host, port), timeout=timeout_s) as connection:
             connection.sendall(command.encode())
             with connection.makefile("r", encoding="utf-8", errors="replace") as answer:
                 return answer.read()

@@ -15,7 +15,7 @@ import psutil
 import psycopg
 import pytest
 
-from surecount.local.ports import pick
+from surecount.local.ports import HOST, pick
 from surecount.waiting import wait_until
 from tests.support.examples import IS_FAST
 
@@ -37,9 +37,9 @@ PASSWORD = "s3cret-of-the-view"
 class Postgres:
     """A server with the superuser ``ada``, who logs in with :data:`PASSWORD`."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, host: str = HOST, port: int | None = None) -> None:
         assert BIN is not None
-        self.folder, self.port = folder, pick(set())
+        self.folder, self.host, self.port = folder, host, port or pick(set())
         # It refuses to run as root. Debian's package has made this user.
         self._user: dict[str, Any] = (
             {"user": "postgres", "group": "postgres", "extra_groups": []} if os.getuid() == 0 else {}
@@ -50,6 +50,8 @@ class Postgres:
             shutil.chown(path, "postgres", "postgres")
         self._run("initdb", "-D", str(folder / "data"), "-U", "ada", "-A", "scram-sha-256", "-E", "UTF8",
                   "--locale", "C.UTF-8", "--pwfile", str(password), "--wal-segsize", "1", "--no-sync")  # fmt: skip
+        with (folder / "data" / "pg_hba.conf").open("a") as rules:
+            rules.write("host all all samenet scram-sha-256\n")
         self._server: subprocess.Popen[bytes] | None = None
 
     def _run(self, program: str, *arguments: str) -> None:
@@ -57,14 +59,14 @@ class Postgres:
 
     @property
     def url(self) -> str:
-        return f"postgresql://ada@127.0.0.1:{self.port}/postgres"
+        return f"postgresql://ada@{self.host}:{self.port}/postgres"
 
     def start(self) -> None:
         """Start the server if it does not run, after a kill too, and wait until it answers."""
         if self._server is not None:
             return
         log = (self.folder / "postgres.log").open("ab")
-        settings = [f"port={self.port}", "listen_addresses=127.0.0.1", f"unix_socket_directories={self.folder}",
+        settings = [f"port={self.port}", f"listen_addresses={self.host}", f"unix_socket_directories={self.folder}",
                     "shared_buffers=64MB", "max_connections=40"]  # fmt: skip
         command = [f"{BIN}/postgres", "-D", str(self.folder / "data"), *(w for s in settings for w in ("-c", s))]
         self._server = subprocess.Popen(command, cwd="/", stdout=log, stderr=log, start_new_session=True, **self._user)

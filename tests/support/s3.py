@@ -72,11 +72,12 @@ def plugin_jar(kind: str) -> Path:
 class S3Server:
     """A server with the bucket :data:`BUCKET`, and the users :data:`OPERATOR` and :data:`READER`."""
 
-    def __init__(self, folder: Path, sockets: Path) -> None:
-        self.folder, self._sockets = folder, sockets
+    def __init__(self, folder: Path, sockets: Path, host: str = HOST, port: int | None = None) -> None:
+        self.folder, self._sockets, self._host = folder, sockets, host
         taken: set[int] = set()
         self._ports = {f"{part}.{port}": pick(taken) for part in _PARTS for port in ("port", "port.grpc")}
-        self.endpoint = f"http://{HOST}:{self._ports['s3.port']}"
+        self._ports["s3.port"] = port or self._ports["s3.port"]
+        self.endpoint = f"http://{host}:{self._ports['s3.port']}"
         self.process: subprocess.Popen[bytes] | None = None
         (folder / "data").mkdir(parents=True)
         identities = [
@@ -156,7 +157,7 @@ class S3Server:
         """Start the server, and wait until it stores objects."""
         assert WEED is not None, "SeaweedFS is not installed"
         options = {
-            "ip": HOST, "ip.bind": HOST, "dir": self.folder / "data", **self._ports,
+            "ip": self._host, "ip.bind": self._host, "dir": self.folder / "data", **self._ports,
             "master.telemetry": "false", "master.peers": "none", "master.volumeSizeLimitMB": 256,
             "volume.max": 32, "volume.minFreeSpace": "10MiB",
             "s3": "true", "s3.config": self.folder / "users.json", "s3.port.iceberg": 0,
@@ -187,7 +188,7 @@ class S3Server:
     def _stores(self) -> bool:
         assert self.process is not None
         assert self.process.poll() is None, self._last_lines()
-        if not answers(self._ports["s3.port"]):
+        if not answers(self._ports["s3.port"], self._host):
             return False
         system = self._admin()
         try:

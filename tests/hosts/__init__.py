@@ -1,0 +1,1 @@
+"""A cluster of hosts in namespaces, and faults of its network: see docs/chaos.md."""
