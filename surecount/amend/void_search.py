@@ -115,17 +115,23 @@ def _untaken(pipeline: Pipeline, journal: Journal) -> set[Origin]:
     return journal.void_origins.keys() - {one.origin for void in journal.voids for one in void.taken}
 
 
+def _searched_until(journal: Journal) -> Cut:
+    """A cut before which no void record still counts."""
+    void, settled = journal.voids[-1], journal.before_last_close
+    return settled.cut if settled and settled.number > void.number else void.cut
+
+
 def _slipped_origins(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[Origin]:
-    """The void origins that a replay may have sent again since the last void."""
+    """The void origins that a replay may have sent again since the last search."""
     untaken, replay = _untaken(pipeline, journal), pipeline.topics.replay
-    return sorted(untaken) if untaken and cut.read.get(replay) != journal.voids[-1].cut.read.get(replay) else []
+    return sorted(untaken) if untaken and cut.read.get(replay) != _searched_until(journal).read.get(replay) else []
 
 
 def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId]:
-    """The void ids that deduplication may have passed since the last void, which took out all before its cut."""
+    """The void ids that deduplication may have passed since the last search."""
     if not (events := [one for one in journal.void_ids if len(one) == len(pipeline.source.id_fields)]):
         return []
-    last = journal.voids[-1].cut
+    last = _searched_until(journal)
     same = {topic for topic in cut.inputs if last.topic_ids.get(topic) == cut.topic_ids.get(topic)}
     since = {at: offset for at, offset in offsets(last.inputs).items() if at[0] in same}
     begins = {at: max(low, since.get(at, 0)) for at, low in Partitions(pipeline.kafka, cut.inputs).begins().items()}

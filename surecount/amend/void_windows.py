@@ -34,7 +34,8 @@ def span_of(cell: Cell) -> Span:
 def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
     """The windows with ``distinct`` whose totals an entry may have replaced while the job had their sets.
 
-    A late record makes such a window unsettled: the job knows only its own set.
+    A late record makes such a window unsettled: the job knows only its own set. Windows are left out if ``close`` has
+    settled them after their horizon.
     """
     found = []
     for aggregate in pipeline.spec().aggregates:
@@ -45,7 +46,8 @@ def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
                     near = Span(aggregate.name, until - pipeline.source.horizon - aggregate.window.longest_ms, until)
                     spans = entry.spans if isinstance(entry, Recount) else (near,)
                     found += [near for span in spans if span.aggregate == near.aggregate and span.end > near.begin]
-    return [*dict.fromkeys(found)]
+    final_ms = settled.cut.closed_until - pipeline.source.horizon if (settled := journal.before_last_close) else 0
+    return [span for span in dict.fromkeys(found) if span.end >= final_ms]
 
 
 @dataclass(frozen=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import pairwise
 from typing import TypedDict
 
 from surecount import clock
@@ -52,6 +53,11 @@ class Journal:
     def periods(self) -> dict[str, Close]:
         """The closed periods, by name."""
         return {entry.name: entry for entry in self.entries if isinstance(entry, Close)}
+
+    @cached_property
+    def before_last_close(self) -> Entry | None:
+        """Voids are settled up to the cut of this entry. ``close`` settles them, but before it takes its own cut."""
+        return next((entry for later, entry in pairwise(reversed(self.entries)) if isinstance(later, Close)), None)
 
     @cached_property
     def void_ids(self) -> dict[EventId, Void]:
