@@ -91,12 +91,19 @@ class DroppedList:
         self._cached_bytes = 0
         self._first_pages: dict[str, int] = {}
         self._recent: dict[tuple[str, TopicPartition], int] = {}
+        # A question passes all later runs, and takes turns with other partitions. Their pages may not fit the cache.
+        self._runs_of_pages: dict[int, list[str]] = {}
+        self._begins: dict[tuple[str, TopicPartition], int | None] = {}
+        self._last_used: dict[TopicPartition, tuple[str, _Stretch]] = {}
+        self._first_offset = 0
 
     @property
     def bounds(self) -> tuple[int, int]:
         """The offsets of the list that answers rest on: those at the first question, or at the last ``refresh``."""
         if self._bounds is None:
             self._bounds = self._log.bounds([self._at])[self._at]
+            if self._bounds[0] != self._first_offset:
+                self._first_offset, self._begins = self._bounds[0], {}
         return self._bounds
 
     @property
@@ -108,38 +115,45 @@ class DroppedList:
         """Take in what was committed and deleted meanwhile."""
         if self._bounds is not None and (last := self._pages.pop(self._bounds[1] // _PAGE, None)):
             self._cached_bytes -= last.nbytes
-        self._bounds = None
+        self._bounds, self._runs_of_pages = None, {}
+        self._begins = {key: begin for key, begin in self._begins.items() if begin is not None}
 
     def fates(self, partition: TopicPartition, offsets: Int64s) -> Fates:
         """Look up the records at some ascending offsets of a partition that the job reads. Markers are no records."""
         codes, watermarks = np.full(len(offsets), UNREAD, np.uint8), np.full(len(offsets), NO_WATERMARK)
         left = len(offsets)
         for run, pages in self._runs() if left else ():
-            if (first := self._reaching(run, pages, partition, int(offsets[0]))) is None:
-                if self._reaching(run, pages, partition, -1) is None:
-                    continue
-                break  # this run has not come so far
-            at = before = int(np.searchsorted(offsets[:left], first.begin))
+            if (begin := self._begin(run, pages, partition)) is None:
+                continue
+            at = before = int(np.searchsorted(offsets[:left], begin))
             codes[:before] = UNKNOWN
             while at < left and (stretch := self._reaching(run, pages, partition, int(offsets[at]))):
                 end = int(np.searchsorted(offsets[:left], stretch.end))
                 codes[at:end], watermarks[at:end] = stretch.fates(offsets[at:end])
-                at = end
+                at, self._last_used[partition] = end, (run, stretch)
             if not (left := before):
                 break
         return Fates(codes, watermarks)
 
     def begin(self, partition: TopicPartition) -> int | None:
         """The first offset of a partition that the list still has, or None."""
-        firsts = (self._reaching(run, pages, partition, -1) for run, pages in self._runs())
-        return min((first.begin for first in firsts if first), default=None)
+        begins = (self._begin(run, pages, partition) for run, pages in self._runs())
+        return min((begin for begin in begins if begin is not None), default=None)
+
+    def _begin(self, run: str, pages: range, partition: TopicPartition) -> int | None:
+        if (run, partition) not in self._begins:
+            first = self._reaching(run, pages, partition, -1)
+            self._begins[run, partition] = first.begin if first else None
+        return self._begins[run, partition]
 
     def _runs(self) -> Iterator[tuple[str, range]]:
         """The runs with their pages, the newest first."""
         (begin, end), seen = self.bounds, set[str]()
         lowest, last = begin // _PAGE, (end - 1) // _PAGE
         while last >= lowest:
-            run = next((run for run in reversed(self._page(last).checkpoints) if run not in seen), None)
+            if last not in self._runs_of_pages:
+                self._runs_of_pages[last] = [*self._page(last).checkpoints]
+            run = next((run for run in reversed(self._runs_of_pages[last]) if run not in seen), None)
             if run is None:
                 last -= 1
                 continue
@@ -158,6 +172,8 @@ class DroppedList:
 
     def _reaching(self, run: str, pages: range, partition: TopicPartition, offset: int) -> _Stretch | None:
         """The first stretch of a run that ends after an offset."""
+        if (used := self._last_used.get(partition)) and used[0] == run and used[1].begin <= offset < used[1].end:
+            return used[1]
 
         def following(number: int) -> _Stretch | bool:
             """The next stretch. Otherwise whether none can follow: a whole checkpoint names all partitions so far."""

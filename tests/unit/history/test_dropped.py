@@ -82,6 +82,20 @@ def test_a_question_reads_a_few_pages_of_a_long_list(monkeypatch):
     assert log.offsets_read < 70
 
 
+def test_a_pass_through_an_old_run_does_not_read_the_later_runs_again(monkeypatch):
+    monkeypatch.setattr(dropped, "_PAGE", 4)
+    monkeypatch.setattr(dropped, "_CACHED_BYTES", 0)
+    log = Log()
+    for offset in range(1_200):
+        log.write(f"run{offset // 40}", 0, offset, [offset % 2])
+    listed = DroppedList(log, "d")
+    listed.fates(("t", 0), np.arange(1))
+    log.offsets_read = 0
+
+    assert [listed.fates(("t", 0), np.array([offset])).codes[0] for offset in range(40)] == [0, 1] * 20
+    assert log.offsets_read <= 40
+
+
 @pytest.mark.parametrize(("value", "message"), [("[", "no list"), ('{"v":1}', "no list"), ('{"v":2}', "version 2")])
 def test_another_record_is_refused(value, message):
     log = Log()
