@@ -17,7 +17,6 @@ from typing import Self
 
 from confluent_kafka import KafkaError, Message
 from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount import clock
 from surecount.breaker import Breaker
@@ -38,6 +37,7 @@ from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
 from surecount.outputs.measures import parts_of
 from surecount.rejects.reading import Reject
+from surecount.view.committed_ends import CommittedEnds
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
@@ -91,8 +91,7 @@ class Session:
         self.missing: list[Missing] = []
         self._assigned: list[TopicPartition] | None = None
         self._committed: tuple[int, dict[TopicPartition, int]] = (0, {})
-        self._held_since: dict[tuple[TopicPartition, int], int] = {}
-        """Since when an open transaction has held readers at an offset, in ms by the database's clock."""
+        self._ends = CommittedEnds(self._admin, pipeline.checkpoint.interval)
         self._has_begun = False
         """Running totals wait for this: the store has to know which results Kafka has deleted."""
         self._looked_s = self._expired_s = float("-inf")
@@ -230,15 +229,7 @@ class Session:
     def _look(self) -> None:
         """Note where the topics end at present, by the database's clock."""
         self._looked_s = clock.monotonic()
-        now_ms = self.store.clock_ms()
-        partitions = [ClientPartition(*one) for one in self.positions]
-        latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-        ends, stable = (self._admin.offsets(partitions, latest, committed=committed) for committed in (False, True))
-        held = [(one, offset) for one, offset in stable.items() if offset < ends[one]]
-        self._held_since = {at: self._held_since.get(at, now_ms) for at in held}
-        # A job's transactions end with its checkpoints. One that lasts longer may hide committed results.
-        usual_ms = 2 * self._pipeline.checkpoint.interval
-        self._committed = min([now_ms, *(since + usual_ms for since in self._held_since.values())]), stable
+        self._committed = self._ends.look(self.positions, self.store.clock_ms())
 
     def _write(self, messages: Sequence[Message]) -> bool:
         """Write records in one transaction. If the database refuses one for its content, it is noted as missing.

@@ -10,13 +10,13 @@ from contextlib import suppress
 
 from confluent_kafka import KafkaError
 from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from surecount import clock
 from surecount.config import Pipeline
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, open_consumer, partition_of, raise_unreadable
+from surecount.view.committed_ends import CommittedEnds
 from surecount.view.records import RunningTotal, UnreadableError, read_running
 from surecount.view.store import Position, Store
 
@@ -36,6 +36,7 @@ class RunningReader:
         self._kafka, self._topic, self._store, self._admin = pipeline.kafka, pipeline.running_topic, store, admin
         self._positions: dict[TopicPartition, Position] = {}
         self._ends: tuple[int, dict[TopicPartition, int]] | None = None
+        self._committed = CommittedEnds(admin, pipeline.checkpoint.interval)
         self._looked_s = float("-inf")
         self.complete_ms = 0
         self._consumer = open_consumer(self._kafka, error_cb=lambda _: None, **{"group.id": group, **_CONSUMER})
@@ -62,8 +63,8 @@ class RunningReader:
         stored = self._store.running_positions()  # first, so that none is newer than the end of its partition
         topic = self._admin.metadata([self._topic]).topics.get(self._topic)
         topic_id = self._admin.ids([self._topic]).get(self._topic) if topic else None
-        partitions = [ClientPartition(self._topic, number) for number in (topic.partitions if topic else ())]
-        ends = self._admin.offsets(partitions, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
+        partitions = [(self._topic, number) for number in (topic.partitions if topic else ())]
+        committed_ms, ends = self._committed.look(partitions, now_ms)
         if not all(at in ends and position.is_in(topic_id, ends[at]) for at, position in stored.items()):
             self._store.forget_running_positions()
             stored = {}
@@ -74,7 +75,7 @@ class RunningReader:
             self._consumer.assign([ClientPartition(*at, own.next_offset) for at, own in self._positions.items()])
             self._ends = None
         # A view that stays a little behind would never reach the newest ends.
-        self._ends = self._ends or (now_ms, ends)
+        self._ends = self._ends or (committed_ms, ends)
 
     def _read(self) -> tuple[list[tuple[TopicPartition, int, RunningTotal]], dict[TopicPartition, int]]:
         """Return the newest total of each key, after its partition and offset, and the next offsets.

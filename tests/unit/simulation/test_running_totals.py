@@ -6,7 +6,7 @@ import random
 import pytest
 
 from surecount import Client
-from surecount.kafka import topics
+from surecount.kafka import clients, topics
 from surecount.view.database import Database
 from surecount.view.fill import Session
 from tests.simulation.meter import Meter
@@ -125,6 +125,72 @@ def test_a_view_reads_on_when_the_topic_is_missing_or_new_or_has_foreign_records
             for _ in range(20):
                 session.step()
             assert [row["count"] for row in Client(run.file).query(open=True).rows] == [count]
+
+
+def test_open_answers_grow_old_behind_a_hanging_transaction(simulate, monkeypatch):
+    run = simulate(PIPELINE.replace("SOURCE", ""))
+    monkeypatch.chdir(run.file.parent)
+    hanging = clients.producer({**clients.properties(run.pipeline.kafka), "transactional.id": "hanging"})
+    hanging.init_transactions(30)
+    hanging.begin_transaction()
+    hanging.produce("shop.running", b"[]", key="any", partition=0)
+    hanging.flush()
+    with Session(run.pipeline, Database("shop", run.pipeline.view)) as session:
+
+        def age_s():
+            for _ in range(20):
+                pause(run, 1)
+                session.step()
+            return Client(run.file).query(open=True).as_of.age_s
+
+        assert age_s() > 10
+        hanging.abort_transaction(30)
+        assert age_s() < 3
+
+
+@pytest.fixture
+def monthly(simulate):
+    """An inline meter with running totals, in which ada has 5, and a void event of 100."""
+    inline = '[source]\ndeduplicate = "inline"'
+    meter = Meter(lambda toml: simulate(toml.replace("[source]", inline).replace(MONTHLY, MONTHLY + RUNNING)))
+    meter.send(5)
+    meter.command("void", "--id", meter.send(100), "--reason", "a test", "--yes")
+    return meter
+
+
+def so_far(meter):
+    pause(meter.run, 45)
+    meter.command("view", "--once")
+    return meter.ask("query", "monthly", "--key", "customer=ada", "--open")["rows"]
+
+
+def test_a_void_outlasts_its_adjustment_in_a_view_and_a_new_view_marks_the_total(monthly):
+    before = so_far(monthly)
+    for day in (6, 11, 16):
+        monthly.live_until(f"2025-01-{day:02}")
+        monthly.command("view", "--once")
+    monthly.send(2)
+    assert [row["sum"]["amount"] for row in (*before, *so_far(monthly))] == [5, 7]
+    monthly.command("view", "--rebuild", "--once", "--accept", "records_gone")
+    assert [(row["sum"]["amount"], row["incomplete"]) for row in so_far(monthly)] == [(107, True)]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(MONTHLY, MONTHLY + 'min = ["amount"]\n'), (MONTHLY, 'window = "1 week"\n'), ('name = "daily"', 'name = "days"')],
+    ids=["a measure", "a window", "another aggregate"],
+)
+def test_after_an_upgrade_a_total_is_what_its_result_will_be(monthly, old, new):
+    so_far(monthly)
+    monthly.send(20)
+    monthly.upgrade(old, new)
+    monthly.send(2)
+    early = so_far(monthly)
+    assert all(row.pop("open") and row.pop("as_of") for row in early)
+    assert sum(row["sum"]["amount"] for row in early) == 27
+    monthly.run.world.advance(32 * 86_400_000)
+    monthly.send(0, customer="clock")
+    assert [row | {"late": 0} for row in so_far(monthly)] == early  # that of a result includes adjustments
 
 
 def test_the_client_gives_what_the_commands_print(simulate, monkeypatch):
