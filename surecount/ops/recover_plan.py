@@ -52,9 +52,10 @@ def plan(pipeline: Pipeline, backup: Backup, there: Mapping[str, Topic], transla
                 [fingerprint for fingerprint in one.reads if fingerprint.topic not in copies], made.moved[name]
             )
         for fingerprint in one.writes:
-            _plan_output(
-                made, fingerprint, translations.writes[name].get(fingerprint), read_by_us=fingerprint.topic in read
-            )
+            found = translations.writes[name].get(fingerprint)
+            # The list of dropped records may continue after the backup, since its newest run decides.
+            if not (pipeline.is_inline and fingerprint.topic == pipeline.dropped_topic and found and found.at):
+                _plan_output(made, fingerprint, found, read_by_us=fingerprint.topic in read)
     if pipeline.is_inline:
         _plan_list(made, pipeline.dropped_topic, backup.jobs["aggregate"].reads, translations.writes["aggregate"])
     for group, fingerprints in backup.groups.items():

@@ -62,6 +62,9 @@ def lose_the_list(meter):
         test_bills.test_events_that_were_too_old_are_refused_until_a_recount_has_them,
         test_bills.test_a_copy_of_an_event_that_a_recount_took_in_counts_once,
         test_bills.test_what_is_not_in_the_numbers_is_told_with_its_causes,
+        test_bills.test_an_aggregate_that_is_recounted_into_a_closed_period_is_among_its_adjustments,
+        test_bills.test_the_continuous_audit_proves_a_bill_from_the_view_and_finds_a_changed_row,
+        test_dead_ends.test_a_range_changes_nothing_of_a_void_and_leaves_older_records_out_of_an_audit,
         test_dead_ends.test_a_bounded_run_is_voided_and_closed_after_flink_has_forgotten_it,
         test_remember.test_a_day_that_is_sent_again_counts_its_missed_events_once,
     ],
@@ -218,15 +221,37 @@ def test_a_replay_with_a_new_timestamp_keeps_counting_in_a_recount(simulate):
     assert meter.ask("audit")["balanced"]
 
 
+def lose_the_snapshots(run):
+    for folder in (run.stack.savepoints_dir, run.stack.checkpoints_dir):
+        shutil.rmtree(folder)
+        folder.mkdir()
+
+
+def test_a_recovery_takes_a_list_that_continues_after_the_backup(meter):
+    run, early = meter.run, meter.send(1)
+    meter.command("backup", "backup")
+    meter.send(2, id=early)
+    late = meter.send(10)
+    meter.command("stop")
+    lose_the_snapshots(run)
+    run.world.advance(8 * 86_400_000)  # Kafka forgets the group, which a mirror would not have
+
+    done = commands.run(run.world, run.cluster, "recover", "backup", run.file.name)
+
+    assert done.code == 0, done.err
+    meter.send(20, id=late, at="2025-01-02")
+    meter.live_until("2025-02-03")
+    assert accounts(run) == {1: "result", 2: "duplicate", 10: "result", 20: "duplicate"}
+    assert meter.close()["audit"]["unproven"] == []
+
+
 def test_a_recovery_with_moved_offsets_does_not_believe_the_old_list(meter):
     run, admin = meter.run, clients.admin(clients.properties(meter.kafka))
     for name, amount in (("a", 1), ("a", 2), ("b", 10)):
         send(run, name, amount)
     meter.command("stop")
     meter.command("backup", "backup")
-    for folder in (run.stack.savepoints_dir, run.stack.checkpoints_dir):
-        shutil.rmtree(folder)
-        folder.mkdir()
+    lose_the_snapshots(run)
     records = run.read("shop.in")
     admin.delete_topics(["shop.in"])["shop.in"].result()
     topics.ensure_source(run.pipeline, 1)
