@@ -178,7 +178,9 @@ services:
     profiles: [commands]
     entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
     command: [--help]
-    environment: *flink
+    environment:
+      <<: *flink
+      SURECOUNT_DIR: /state # so that `close` finds what the audit of `serve` has proven
     volumes:
       - state:/state # the run ledger is kept beside the savepoints
       - /var/lib/surecount
