@@ -58,8 +58,8 @@ REMEMBERED_ID_BYTES = 30
 """State for an event id beyond the horizon: 24 B, and what RocksDB has not compacted away yet."""
 ID_WORKER_BYTES = 88 * MIB
 """Memory for any number of event ids: 48 MiB of recent segments, and 40 MiB to merge filters or to split pages."""
-_ID_TAIL_BYTES = 640 << 10
-"""The most memory for the ids of a bucket that are not in pages yet."""
+_ID_TAIL_BYTES = 1280 << 10
+"""The most memory for the ids of a bucket that are not in pages yet, and for its newest sheet."""
 _PAGE_IDS = 1_000
 _INDEX_ENTRY_BYTES = 50
 """For each page, in RocksDB's index: its key, and where its block is. Measured: 46 B."""

@@ -162,7 +162,7 @@ class Session:
 
     def _begin(self, assigned: Sequence[TopicPartition]) -> None:
         """Read the partitions from the positions in the database."""
-        self.positions, self._committed, self._held_since, gaps = {}, (0, {}), {}, Batch()
+        self.positions, self._committed, gaps = {}, (0, {}), Batch()
         # In this order: another view may still write, and no position may be newer than the end of its partition.
         known = self.store.positions() if assigned else {}
         kept = topics.offsets(self._pipeline.kafka, self._topics) if assigned else {}
