@@ -48,6 +48,8 @@ class Aggregate(TypedDict, total=False):
     """The time zone whose calendar and clock the windows follow, such as `Europe/Berlin`. Without it, UTC."""
     anchor: str | None
     """A local time at which a window starts, such as `2026-01-15T00:00`. A month without that day takes its last."""
+    running: str | None
+    """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
 
 
 class Check(TypedDict, total=False):
@@ -233,7 +235,7 @@ class Performance(TypedDict, total=False):
     batch_records: int
     """Maximum number of records in a batch for Python. Fewer need less memory."""
     batch_time: str
-    """Maximum time to gather a batch; four times that while a job lags. Shorter: results sooner, more work. (10 ms to
+    """Maximum time to gather a batch; four times that with ids or a lag. Shorter: results sooner, more work. (10 ms to
     10 s)"""
     worker_memory: str | None
     """Memory that a Python worker may use; there is one for each slot. Without it there is no limit. A job whose worker
@@ -289,6 +291,9 @@ class Security(TypedDict, total=False):
     """Environment variable that holds the client's secret."""
     scope: str | None
     """Scopes to ask the token server for, separated by blanks."""
+    client_encoding: Literal["form"] | None
+    """`form` if the token server expects the client's id and secret form-encoded, as RFC 6749 says. Default: they are
+    sent as they are."""
     extensions: Mapping[str, str]
     """SASL extensions that brokers get with the token, such as `logicalCluster` and `identityPoolId`."""
     token_ca_file: str | PathLike[str] | None
@@ -349,7 +354,10 @@ class Source(TypedDict, total=False):
     event_time: EventTimeField | Literal["kafka"]
     """The field that holds the event time, or `kafka` for the record's timestamp."""
     event_id: str | KeyField | Array[str | KeyField] | None
-    """The field or fields that identify an event. If set, an ingest job removes duplicates."""
+    """The field or fields that identify an event. If set, each event counts once."""
+    deduplicate: Literal["ingest", "inline"]
+    """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
+    `ingest`: a job of its own, which writes each event once to `topics.clean`. It cannot be changed later."""
     horizon: str
     """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory; for
     ids, prefer `remember`. (1 s to 400 d)"""
@@ -454,7 +462,7 @@ class SumField(TypedDict, total=False):
 
 
 class Topics(TypedDict, total=False):
-    """The topics that the pipeline writes. ``clean``, ``replay`` and ``duplicates`` exist with ingest only."""
+    """The topics that the pipeline writes. Only those that its settings need exist."""
 
     results: str
     """Results: one record per key and window."""
@@ -465,9 +473,14 @@ class Topics(TypedDict, total=False):
     clean: str
     """Accepted events, written by ingest and read by the aggregate job."""
     replay: str
-    """Corrected rejects, written by `surecount rejects replay` and read by ingest."""
+    """Corrected rejects, written by `surecount rejects replay` and read by the job that deduplicates."""
     duplicates: str | None
     """Copies of duplicate records. Without this topic, ingest only counts them."""
+    dropped: str | None
+    """With `deduplicate = "inline"`: the offsets of duplicates, and of records that were too old. Default:
+    `NAME.dropped`."""
+    running: str | None
+    """Totals of open windows, if an aggregate has `running`. Compacted. Default: `NAME.running`."""
     journal: str | None
     """One entry for each recount, void and closed period, kept forever. Default: `NAME.journal`."""
     periods: str | None

@@ -25,7 +25,7 @@ from tests.support.pipelines import KEPT_LOGS
 
 pytestmark = [needs_chromium, pytest.mark.long]
 
-SCREENSHOTS = ("", "doctor/", "audit/", "concepts/event-time/")
+SCREENSHOTS = ("", "doctor/", "manual/close/", "manual/time/")
 """Pages whose screenshots are kept in test-logs/docs-site."""
 
 WIDE = (".", "doctor", "reference/settings", "results")

@@ -1,4 +1,4 @@
-"""The commands of the tutorials print what the pages show."""
+"""The commands of the manual and the tutorials print what the pages show."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -14,14 +15,28 @@ import pytest
 
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.local.layout import PROJECT
+from surecount.local.ports import pick
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 
-PAGES = sorted((PROJECT / "docs" / "tutorials").glob("*.md"))
+DOCS = PROJECT / "docs"
+_CHAPTERS = re.findall(r'"(manual/.+\.md)"', (PROJECT / "zensical.toml").read_text(encoding="utf-8"))
+TEXTS = {"manual": [DOCS / chapter for chapter in _CHAPTERS]} | {
+    page.stem: [page] for page in sorted(DOCS.glob("tutorials/*.md"))
+}
+"""Pages that a reader follows in one folder, in this order."""
+
 _BLOCK = re.compile(r'^```(\w+)(?: title="([^"]+)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)
 _UP, _DOWN = "surecount up", "surecount down --purge"
 _PORTS = "--kafka-port 0 --flink-port 0"
-_LONG_S = 400
+_SERVERS = {
+    "surecount serve": "--listen 127.0.0.1:8080 --metrics 127.0.0.1:9464",
+    "surecount spool": "--listen 127.0.0.1:9880",
+}
+"""Commands that run in a terminal of their own, with their default addresses."""
+_QUESTION = re.compile(r"surecount (query|rejects list|doctor) |curl (?!.*--data)")
+"""Commands that change nothing, and that a reader repeats until the numbers have arrived."""
+_LONG_S, _ANSWER_S = 400, 180
 
 pytestmark = pytest.mark.long
 
@@ -51,23 +66,67 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shared]:
         _check(down, expected)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_tutorial_commands_print_what_the_page_shows(page: Path, shared: Shared, tmp_path: Path) -> None:
-    stack, typed = shared.stack, []
-    _cancel_jobs(stack)
-    for language, title, text in _BLOCK.findall(page.read_text(encoding="utf-8")):
-        if title:
-            (tmp_path / title).parent.mkdir(parents=True, exist_ok=True)
-            (tmp_path / title).write_text(text.replace("localhost:9092", stack.bootstrap_servers), encoding="utf-8")
-        for command, expected in _commands(text) if language == "console" else ():
-            if command == _UP:
-                _check(shared.up, expected)
-            elif command == _DOWN:
-                shared.expected_of_down.append(expected)
-            else:
-                # Before its `up`, a reader has no stack.
-                _check(_run(command, tmp_path, stack if _UP in typed else Stack(tmp_path / ".surecount")), expected)
-            typed.append(command)
+class Reader:
+    """Types commands in one folder, with free ports in place of the default ones."""
+
+    def __init__(self, folder: Path, shared: Shared) -> None:
+        self._folder, self._shared = folder, shared
+        self._stack = Stack(folder / ".surecount")  # before its `up`, a reader has no stack
+        self._terminals = {server: ExitStack() for server in _SERVERS}
+        defaults = re.findall(r"127\S+", " ".join(_SERVERS.values()))
+        self._addresses = {address: f"127.0.0.1:{pick(set())}" for address in defaults}
+        self._addresses["localhost:9092"] = shared.stack.bootstrap_servers
+
+    def with_ports(self, text: str) -> str:
+        for default, address in self._addresses.items():
+            text = text.replace(default, address)
+        return text
+
+    def type(self, command: str, expected: list[str]) -> None:
+        if command == _UP:
+            self._stack = self._shared.stack
+            _check(self._shared.up, expected)
+        elif command == _DOWN:
+            self._shared.expected_of_down.append(expected)
+        elif server := next(filter(command.startswith, _SERVERS), None):
+            self._serve(self._terminals[server], f"{command} {self.with_ports(_SERVERS[server])}", expected)
+        elif _QUESTION.match(command):
+            _wait_for(lambda: _run(command, self._folder, self._stack), expected)
+        else:
+            _check(_run(command, self._folder, self._stack), expected)
+
+    def close(self) -> None:
+        for terminal in self._terminals.values():
+            terminal.close()
+
+    def _serve(self, terminal: ExitStack, command: str, expected: list[str]) -> None:
+        """Start a server in place of the one that runs in its terminal."""
+        terminal.close()
+        words = command.split()
+        log = self._folder / f"{words[1]}.log"
+        with log.open("w") as output:
+            server = subprocess.Popen(
+                words, cwd=self._folder, env=_environment(self._stack), stdout=output, stderr=output
+            )
+        terminal.enter_context(server)
+        terminal.callback(server.terminate)
+        _wait_for(lambda: Done(command, server.poll() or 0, log.read_text(encoding="utf-8")), expected)
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("name", TEXTS)
+def test_commands_print_what_the_pages_show(name: str, shared: Shared, tmp_path: Path) -> None:
+    typed = []
+    _cancel_jobs(shared.stack)
+    with closing(Reader(tmp_path, shared)) as reader:
+        pages = "".join(page.read_text(encoding="utf-8") for page in TEXTS[name])
+        for language, title, text in _BLOCK.findall(reader.with_ports(pages)):
+            if title:
+                (tmp_path / title).parent.mkdir(parents=True, exist_ok=True)
+                (tmp_path / title).write_text(text, encoding="utf-8")
+            for command, expected in _commands(text) if language == "console" else ():
+                reader.type(command, expected)
+                typed.append(command)
     assert _UP in typed and typed.index(_DOWN) == len(typed) - 1
 
 
@@ -90,17 +149,27 @@ def _commands(text: str) -> Iterator[tuple[str, list[str]]]:
         yield command, expected
 
 
-def _run(command: str, folder: Path, stack: Stack) -> Done:
+def _environment(stack: Stack) -> dict[str, str]:
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "COLUMNS": "200", "SURECOUNT_DIR": str(stack.directory)}
+    return {**os.environ, "PATH": path, "COLUMNS": "200", "SURECOUNT_DIR": str(stack.directory), "no_proxy": "*"}
+
+
+def _run(command: str, folder: Path, stack: Stack) -> Done:
     return subprocess.run(
-        command, shell=True, cwd=folder, env=environment, text=True, check=False,
+        command, shell=True, cwd=folder, env=_environment(stack), text=True, check=False,
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=_LONG_S,
     )  # fmt: skip
 
 
+def _matches(done: Done, expected: list[str]) -> bool:
+    """Whether a command has succeeded, and printed these lines. "…" stands for any output."""
+    pattern = ".*".join(re.escape(part) for part in re.split("… *\n?", "\n".join(expected)))
+    return done.returncode == 0 and bool(re.search(pattern, done.stdout, re.DOTALL))
+
+
 def _check(done: Done, expected: list[str]) -> None:
-    """Check that a command has succeeded, and printed these lines. "…" stands for any output."""
-    assert done.returncode == 0, f"$ {done.args}\n{done.stdout}"
-    pattern = ".*".join(re.escape(part) for part in re.split("…\n?", "\n".join(expected)))
-    assert re.search(pattern, done.stdout, re.DOTALL), f"$ {done.args}\n{done.stdout}"
+    assert _matches(done, expected), f"$ {done.args}\n{done.stdout}"
+
+
+def _wait_for(ask: Callable[[], Done], expected: list[str]) -> None:
+    wait_until(lambda: _matches(ask(), expected), _ANSWER_S, "\n".join(expected), poll_s=1, seen=ask)

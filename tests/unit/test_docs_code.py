@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import re
 from pathlib import Path
 from types import SimpleNamespace
@@ -33,9 +32,6 @@ CODE = {
     for number, code in enumerate(_BLOCK.findall(page.read_text(encoding="utf-8")), 1)
 }
 
-NEEDS_RESULTS = {"docs/tutorials/own-data.md:1": "test_tutorials.py"}
-"""Programs that read the results of jobs, and the module in tests/cluster that runs each."""
-
 
 @pytest.mark.timeout(60)  # for a program that reads without end
 @pytest.mark.parametrize("name", CODE)
@@ -43,15 +39,7 @@ def test_code_of_the_docs_runs(name: str, tmp_path: Path, monkeypatch: pytest.Mo
     """If the code contains tests, they run with ``surecount.testing.run`` instead of a stack."""
     (tmp_path / "shop.toml").write_text(SHOP, encoding="utf-8")
     monkeypatch.chdir(tmp_path)
-    program = ast.parse(CODE[name], name)
-    if name in NEEDS_RESULTS:
-        program.body = [one for one in program.body if isinstance(one, ast.Import | ast.ImportFrom)]
     defined: dict[str, object] = {}
-    exec(compile(program, name, "exec"), defined)
+    exec(compile(CODE[name], name, "exec"), defined)
     for function in (value for key, value in defined.items() if key.startswith("test_") and callable(value)):
         function(SimpleNamespace(run=testing.run))
-
-
-def test_programs_that_need_results_are_run_by_tests_with_a_cluster() -> None:
-    assert {*NEEDS_RESULTS} <= {*CODE}
-    assert all((PROJECT / "tests" / "cluster" / module).exists() for module in NEEDS_RESULTS.values())
