@@ -100,7 +100,8 @@ def innermost(trace: str) -> str:
     If a Python error is the cause, its traceback is part of the Java message. Then the result is the exception's type
     and the first line of its message.
     """
-    cause = trace.strip().rpartition("Caused by: ")[2].splitlines()
+    # Java wraps the system's error for a program that cannot start, and only the wrapper names the program.
+    cause = re.split(r"Caused by: (?!java.io.IOException: error=\d)", trace.strip())[-1].splitlines()
     starts = [number for number, line in enumerate(cause) if line.endswith(_PYTHON_TRACE)]
     if starts:
         # Java's stack frames follow the traceback.

@@ -200,6 +200,11 @@ def test_the_innermost_cause_is_found(trace: str, cause: str) -> None:
     assert innermost(trace) == cause
 
 
+def test_a_program_that_a_taskmanager_lacks_is_named() -> None:
+    cause = 'java.io.IOException: Cannot run program "/opt/python": error=2, No such file or directory'
+    assert innermost(f"{cause}\n\tat a\nCaused by: java.io.IOException: error=2, No such file or directory") == cause
+
+
 @pytest.mark.parametrize("written", ["hush,@/#", "hush%2C%40%2F%23"])
 def test_a_proxy_gets_its_password_and_no_error_shows_it(written: str) -> None:
     def error() -> str:
