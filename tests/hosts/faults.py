@@ -26,6 +26,7 @@ class Fault:
     begin: Callable[[str], AbstractContextManager[Lost | None]]
     hold_s: tuple[float, float] = (10.0, 24.0)
     is_noticed: bool = True
+    loses: bool = False
 
 
 def _leaders(cluster: Cluster, pipeline: Pipeline) -> list[str]:

@@ -46,6 +46,8 @@ _FLINK = {
     "high-availability.zookeeper.client.session-timeout": "15 s",
     "pekko.ask.timeout": "30 s",
 }
+_PYTHON = Path("/tmp/python")
+"""A job names one path for all TaskManagers."""
 _HAS_BUCKET = network.CONTROL / "bucket"
 
 
@@ -70,7 +72,7 @@ def fork_on(host: str, work: Callable[[], object]) -> None:
 
 def object_store(host: str) -> S3Server:
     """The S3 server, with its settings for any host."""
-    return S3Server(network.home(host) / "s3", network.home(host), ADDRESSES[S3], 8333)
+    return S3Server(network.home(host) / "store", network.home(host), ADDRESSES[S3], 8333)
 
 
 def _serve(host: str, cluster_id: str, plugin: Path, clock_library: str) -> None:
@@ -113,9 +115,11 @@ def _flink(layout: Layout, host: str, plugin: Path) -> ProcessSpec:
         **store.flink_settings(),
         "high-availability.zookeeper.quorum": f"{ZOOKEEPER}:{ZOOKEEPER_PORT}",
         "high-availability.storageDir": store.uri("ha"),
+        "python.executable": str(_PYTHON),
     }
     flink.write_conf(layout, settings | _FLINK, reporter=False)
     python_workers.write_command(layout)
+    _PYTHON.symlink_to(layout.python)
     (plugins / "s3").mkdir(parents=True)
     (plugins / "s3" / plugin.name).symlink_to(plugin)
     make, kind = (flink.jobmanager, "JM") if host in JOBMANAGERS else (flink.taskmanager, "TM")
