@@ -12,8 +12,9 @@ from surecount.journal.reading import read_journal
 from surecount.kafka import clients, topics
 from surecount.waiting import wait_until
 from tests.hosts.cluster import connected
-from tests.hosts.firewall import KAFKA_COMMIT, lost_answers
-from tests.hosts.network import BROKERS, CLIENT
+from tests.hosts.firewall import KAFKA_COMMIT, cut, lost_answers
+from tests.hosts.network import BROKERS, CLIENT, JOBMANAGERS
+from tests.hosts.servers import REST_PORT
 from tests.support.pipelines import read_committed
 
 _WAIT_S = 300
@@ -63,6 +64,8 @@ def run(mode: str) -> None:
         total = closed["totals"]["usage"]
         assert (total["count"], total["sum"]) == (5, {"amount": 1 + 2 + 8 + 16 + 32}), closed
         assert closed["audit"]["balanced"], closed
+        with cut([CLIENT], JOBMANAGERS[1:]):
+            assert f"{JOBMANAGERS[1]}:{REST_PORT} is not in service" in cluster.command("status", expect=1)
 
 
 def _send(pipeline: Pipeline, at_ms: int, *numbers: int) -> None:

@@ -31,21 +31,24 @@ _BUSY_MS = 30_000
 _PAST_RESTART = re.compile(r"(.* restarted \d+ time\(s\)), the last (?!.*no checkpoint since)", re.DOTALL)
 
 
-def run(mode: str, seed: int, names: Sequence[str], count: int) -> None:
-    """Inject ``count`` faults into a pipeline with a mode of deduplication. Its report is among the client's logs."""
+def run(mode: str, seed: int, names: Sequence[str], count: int, minutes: float = 45) -> None:
+    """Inject ``count`` faults into a pipeline with a mode of deduplication. Its report is among the client's logs.
+
+    A run that is not through after ``minutes`` is judged, and then fails.
+    """
     with connected() as cluster:
         file = cluster.pipeline_file(f"{mode}{seed}", mode)
-        request = Request(seed, 3 * count, [FAULTS[name] for name in names], rate=100, keys=10, spool=True)
+        request = Request(seed, minutes, [FAULTS[name] for name in names], rate=100, keys=10, spool=True)
         # Either way, both TaskManagers have work.
         account = _Partitions(cluster, file, request, count).run(parallelism=2 if mode == "inline" else 1)
         page = report.write(replace(account, command="make soak ARGS='-k hosts'"), cluster.logs_dir / file.stem)
         print(page.read_text())
         assert account.passed, account.failure or (account.verdict.violations, account.books.summary())
-        assert account.faults == count
         assert account.verdict.results > 0
         assert account.books.to_dict()["ingest"]["duplicates"] > 0
         cluster.command("view", file, "--once")
         print(cluster.command("audit", file, "--view"))
+        assert account.faults == count, f"the time was over after {account.faults} faults"
 
 
 def _print(event: TimelineEvent) -> None:
@@ -59,6 +62,7 @@ class _Partitions(_Run):
         self._count = count
 
     def _run_and_judge(self, watcher, options, planned, began_ms):
+        self._hold_ms = planned.hold_ms
         with self._view():
             # An even trickle of events would keep a core busy.
             return super()._run_and_judge(watcher, replace(options, pace_ms=1_000), planned, began_ms)
@@ -83,12 +87,14 @@ class _Partitions(_Run):
         recover()
         first_spool = spool.pid
         for step in islice(schedule(self._request.seed, self._request.faults), self._count):
+            if clock.monotonic() - watcher.began > self._request.minutes * 60:
+                break
             self._inject(step, watcher)
             healed_ms = clock.now_ms()
             recover()
             watcher.add_event("recovered", f"{step.fault.name}, {(clock.now_ms() - healed_ms) / 1000:.0f} s after it")
-        # The judge demands all of a window only if a later one has closed.
-        due_ms = clock.now_ms()
+        # The judge demands all of a window only once its late events are sent.
+        due_ms = clock.now_ms() + self._hold_ms
         wait_until(lambda: watcher.newest_end_ms > due_ms, _WAIT_S, "the windows of the last fault")
         assert spool.pid == first_spool, "the spool has ended"
 
