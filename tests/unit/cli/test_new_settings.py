@@ -58,7 +58,7 @@ def test_status_lists_few_ended_jobs_but_all_with_a_problem():
     jobs = [JobHealth(f"id{n}", "shop.aggregate", "FINISHED", 0) for n in range(10)]
     jobs.append(JobHealth("broken", "other.aggregate", "FAILED", 0, ("it failed",)))
     shown = StringIO()
-    SafeConsole(file=shown, width=120).print(status.view(SimpleNamespace(processes=[]), jobs, [], 1_000))
+    SafeConsole(file=shown, width=120).print(status.view(SimpleNamespace(processes=[], directory="."), jobs, [], 1_000))
     assert shown.getvalue().count("FINISHED") == 3
     assert "broken" in shown.getvalue()
     assert "7 more ended" in shown.getvalue()
