@@ -47,5 +47,5 @@ def test_both_programs_give_the_totals_of_a_meter_with_ids_and_twelve_aggregates
     with closing(Session(running=stack.directory)) as session:
         beside_sql.run(session, plan, tmp_path, as_json=True)
     ours, sql = json.loads(capsys.readouterr().out)
-    assert [(run["count"], run["wrong"], len(run["jobs"])) for run in (ours, sql)] == [(420, "", 2), (420, "", 1)]
+    assert [(run["count"], run["wrong"], len(run["jobs"])) for run in (ours, sql)] == [(420, "", 1), (420, "", 1)]
     assert ours["seconds"] == sum(ours["jobs"]) and ours["totals"] == sql["totals"] > 300
