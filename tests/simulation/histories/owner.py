@@ -33,6 +33,8 @@ class Owner:
         self._may_lack_watermark, self._part = False, 0
 
     def take(self, step: Step) -> None:
+        if (self._step.kind, step.kind) == ("old", "kill") and self._model.rules.has_ids:
+            self._stage.settle()  # a restored job may count the missed events, which the model has rejected
         self._step, self._random, self._part = step, Random(step.seed), 0
         self._stage.begin(step.seed)
         self._desk.steps += 1
