@@ -25,7 +25,7 @@ x-limits:
   taskmanager: &taskmanager-limits { cpus: 2, mem_limit: 4g }
   monitoring: &monitoring-limits { cpus: 1, mem_limit: 512m }
   serve: &serve-limits { cpus: 2, mem_limit: 3g }
-  postgres: &postgres-limits { cpus: 1, mem_limit: 1g }
+  view: &view-limits { cpus: 1, mem_limit: 1g }
 
 # Not more often, since every check starts a Python process.
 x-check: &check
@@ -53,6 +53,15 @@ x-flink: &flink
     high-availability.cluster-id: /surecount
     high-availability.storageDir: file:///state/high-availability
     taskmanager.numberOfTaskSlots: 2
+
+x-beside-the-jobs: &beside-the-jobs
+  entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
+  environment: *flink
+  volumes:
+    - state:/state # the run ledger, the audit's state and the token
+    - /var/lib/surecount
+    - ${PIPELINES:-./examples}:/pipelines:ro
+  working_dir: /pipelines
 
 services:
   kafka-1:
@@ -196,11 +205,10 @@ services:
   # With `docker compose --profile serve up`: the view with its page, the continuous audit and the monitor.
   # They wait for the topics, which `submit` creates. The page's token: docker compose exec serve cat /state/view-token
   serve:
-    <<: [*server, *serve-limits]
+    <<: [*server, *serve-limits, *beside-the-jobs]
     hostname: serve
-    profiles: &with-serve [serve, view, monitoring]
+    profiles: [serve]
     init: true # reaps the children of a part that was killed
-    entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
     command:
       - serve
       - shop-compose.toml
@@ -208,14 +216,8 @@ services:
       - --metrics=serve:9464
       - --state=/state/audit
       - --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
-    environment: *flink
-    volumes:
-      - state:/state # the run ledger, the audit's state and the token
-      - /var/lib/surecount
-      - ${PIPELINES:-./examples}:/pipelines:ro
-    working_dir: /pipelines
     ports: ["127.0.0.1:8080:8080"]
-    depends_on:
+    depends_on: &after-postgres
       kafka-1: { condition: service_healthy }
       postgres: { condition: service_healthy }
     healthcheck:
@@ -226,12 +228,20 @@ services:
         - -c
         - from urllib.request import urlopen; urlopen("http://serve:9464/healthz"); urlopen("http://serve:8080")
 
+  # With `docker compose --profile view up`: only the view, without its page.
+  view:
+    <<: [*server, *view-limits, *beside-the-jobs]
+    hostname: view
+    profiles: [view]
+    command: [view, shop-compose.toml]
+    depends_on: *after-postgres
+
   # From this machine: psql postgresql://surecount@localhost/surecount
   postgres:
-    <<: [*contained, *postgres-limits]
+    <<: [*contained, *view-limits]
     image: ${POSTGRES_IMAGE:-postgres:17}
     user: postgres
-    profiles: *with-serve
+    profiles: [serve, view]
     environment:
       POSTGRES_USER: surecount
       # As everywhere in this file, there is no login. Only containers and this machine reach the port.
@@ -243,6 +253,22 @@ services:
       test: [CMD, pg_isready, --username=surecount, --host=localhost]
 
   # With `docker compose --profile monitoring up`. docs/prometheus.md describes the services from here on.
+  # With AUDIT=1, it also reports the audit of `serve`, and its absence.
+  monitor:
+    <<: [*server, *monitoring-limits, *beside-the-jobs]
+    hostname: monitor
+    profiles: [monitoring]
+    command: >-
+      monitor shop-compose.toml --listen=monitor:9464 --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
+      ${AUDIT:+--audit=/state/audit}
+    healthcheck:
+      <<: *check
+      test:
+        - CMD
+        - /opt/surecount/.venv/bin/python
+        - -c
+        - from urllib.request import urlopen; urlopen("http://monitor:9464/healthz")
+
   # Writes the pipeline's alert rules and dashboards for Prometheus and Grafana, and ends.
   rules:
     <<: [*server, *monitoring-limits]

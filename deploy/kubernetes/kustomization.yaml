@@ -7,6 +7,7 @@ resources:
   - session.yaml
   - commands.yaml
   - serve.yaml
+  - view.yaml
   - network.yaml
 configMapGenerator:
   - name: pipelines

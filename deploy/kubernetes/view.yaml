@@ -1,4 +1,4 @@
-# Optional: more views beside that of serve.yaml. They share the partitions, and take over from one that ends.
+# More views beside that of serve.yaml. They share the partitions, and take over from one that ends.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

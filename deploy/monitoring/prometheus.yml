@@ -18,4 +18,4 @@ scrape_configs:
   - job_name: surecount
     honor_labels: true # the metrics have a label `job`, which Prometheus would otherwise rename
     static_configs:
-      - targets: ["serve:9464"]
+      - targets: ["monitor:9464"]

@@ -170,7 +170,7 @@ def test_compose_has_the_expected_services_with_restricted_rights() -> None:
     kinds = [name.partition("-")[0] for name in SERVICES]
     counts = {kind: kinds.count(kind) for kind in kinds}
     servers = {"kafka": 3, "zookeeper": 1, "jobmanager": 2, "taskmanager": 2}
-    others = ("surecount", "serve", "postgres", "rules", "prometheus", "alertmanager", "grafana")
+    others = ("surecount", "serve", "view", "monitor", "postgres", "rules", "prometheus", "alertmanager", "grafana")
     assert counts == servers | dict.fromkeys(others, 1)
     for name, service in SERVICES.items():
         assert set(service.get("depends_on", {})) <= set(SERVICES), name
@@ -252,17 +252,17 @@ def test_deployed_examples_differ_from_the_shop_example_only_in_their_servers(fi
 
 def test_monitoring_is_optional_and_reads_every_process_of_flink() -> None:
     optional = {name for name, service in SERVICES.items() if service.get("profiles") == ["monitoring"]}
-    assert optional == {"rules", "prometheus", "alertmanager", "grafana"}
+    assert optional == {"monitor", "rules", "prometheus", "alertmanager", "grafana"}
     files = {path.name: yaml.safe_load(path.read_text(encoding="utf-8")) for path in MONITORING.glob("*.yml")}
     port = conf_value(CONF, "metrics.reporter.prom.port").partition("-")[0]  # the first of the range is free
     reporters = {name: f"{name}:{port}" for name in SERVICES if "manager-" in name}
     assert files["prometheus.yml"] == local_monitoring.prometheus_config(
-        f"/generated/{local_monitoring.GENERATED_RULES}", reporters, "serve:9464", "alertmanager:9093"
+        f"/generated/{local_monitoring.GENERATED_RULES}", reporters, "monitor:9464", "alertmanager:9093"
     )
     assert files["alertmanager.yml"] == local_monitoring.ALERTMANAGER_CONFIG
-    for name in optional - {"rules"}:
+    for name in optional - {"monitor", "rules"}:
         assert "./deploy/monitoring:/monitoring:ro" in SERVICES[name]["volumes"]
-    assert "--metrics=serve:9464" in SERVICES["serve"]["command"] and "monitoring" in SERVICES["serve"]["profiles"]
+    assert "--listen=monitor:9464" in SERVICES["monitor"]["command"].split()
     (source,) = yaml.safe_load((MONITORING / "grafana/datasources/prometheus.yaml").read_text())["datasources"]
     assert source["url"] == "http://prometheus:9090"
 
@@ -405,6 +405,13 @@ def test_both_deployments_run_serve_with_lasting_state_and_access_to_flink() -> 
     to_rest = _parts("network.yaml")[0]["spec"]["ingress"][1]["from"]
     assert {"podSelector": {"matchLabels": pod["metadata"]["labels"]}} in to_rest
     assert "serve.yaml" in _load("kustomization.yaml")["resources"]
+
+
+def test_released_profiles_and_deployments_keep_their_names():
+    assert {name for name in SERVICES if "view" in SERVICES[name].get("profiles", ())} == {"view", "postgres"}
+    assert SERVICES["serve"]["profiles"] == ["serve"]  # it needs view.token_file, which older pipeline files lack
+    assert "view.yaml" in _load("kustomization.yaml")["resources"]
+    assert _load("view.yaml")["metadata"]["name"] == "surecount-view"
 
 
 # --- Commands in documents ---------------------------------------------------------------------
