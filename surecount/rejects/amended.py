@@ -17,7 +17,6 @@ from functools import partial
 from confluent_kafka import Message
 
 from surecount.config import Pipeline
-from surecount.engine import reasons
 from surecount.engine.spec import FOREVER
 from surecount.history.log import KafkaLog
 from surecount.history.scope import since
@@ -32,12 +31,10 @@ from surecount.rejects.event_ids import EventIds, of_texts, replayed_ms, stated_
 from surecount.rejects.event_windows import Counted, EventWindows
 from surecount.rejects.origins import Origins, as_rejected, with_origin
 from surecount.rejects.reading import OnProgress, Reject, read_messages
-from surecount.rejects.recounted import Held, Recounted
+from surecount.rejects.recounted import BY_LIMITS, Held, Recounted
 
 _COUNTED = " has counted its event"
 _MAY = "its event may have been recounted, but "
-_BY_LIMITS = (reasons.RECORD_TOO_LARGE, reasons.OUT_OF_MEMORY, reasons.INTERNAL_ERROR)
-"""Reasons that do not follow from a record and a configuration alone."""
 _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE waiting (reject);
@@ -113,7 +110,7 @@ class Amended:
         }
         if not counted:
             return f"{_MAY}{doubt}" if doubt else None
-        if reject.reason in _BY_LIMITS:
+        if reject.reason in BY_LIMITS:
             self._note_missing(pickle.loads(wanted))
             return f"{_MAY}the recount may have rejected it, too"
         why = f"{[*counted.values()][-1]}{_COUNTED}"

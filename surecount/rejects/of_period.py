@@ -13,11 +13,12 @@ from itertools import chain
 
 from surecount import clock
 from surecount.config import Pipeline
+from surecount.config.stored import pipeline_of
 from surecount.engine import reasons, window_bounds
 from surecount.engine.decode import Decoder
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate
 from surecount.engine.times import to_rfc3339
-from surecount.errors import DeniedError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
@@ -28,8 +29,10 @@ from surecount.kafka import consumer_groups
 from surecount.kafka.partition import TopicPartition
 from surecount.rejects.duplicates import parts
 from surecount.rejects.event_ids import decoded, stated_ms
+from surecount.rejects.event_windows import EventWindows
 from surecount.rejects.origins import as_rejected
 from surecount.rejects.reading import OnProgress, Reject, committed_ranges, no_progress, read, read_messages
+from surecount.rejects.recounted import BY_LIMITS
 from surecount.rejects.replay_evidence import Evidence
 
 _TIME = re.compile(r"event time ([0-9]{1,18}),")
@@ -68,24 +71,24 @@ def outstanding(
     found, ranges = Outstanding(), committed_ranges(pipeline)
     ranges = Scope.of(begin, end, [pipeline]).ranges(pipeline, KafkaLog(pipeline.kafka), ranges)
     rejects = read(pipeline.kafka, ranges, on_progress)
+    replays, recounted = _Replays(pipeline, [*ranges]), _Recounts(pipeline)
     timed: Iterator[tuple[Reject, list[int]]]
     if only_too_old:
         timed = ((one, _stated_times(one)) for one in rejects if one.reason == reasons.BEYOND_HORIZON)
     else:
-        timed = _with_times(pipeline, rejects)
-    replays, recounted = _Replays(pipeline, [*ranges]), _Recounts(pipeline)
+        timed = _with_times(pipeline, map(recounted.begin_part, parts(rejects)))
     for reject, times in timed:
         windows = [_window(aggregate, time) for aggregate in aggregates for time in times]
         lacking = [
             window
             for window in windows
-            if begin <= window.begin < end and not recounted.has_read(journal.recount_of(*window[:2]), reject)
+            if begin <= window.begin < end and not recounted.has_counted(journal.recount_of(*window[:2]), reject)
         ]
         if not lacking or replays.has_sent(reject):
             continue
         # A replay also leaves out what a recount has taken into other aggregates.
         recounts = (one for one in journal.recounts for _, first, after in one.spans if first <= times[0] < after)
-        if replays.has_passed(reject) and not any(recounted.has_read(one, reject) for one in recounts):
+        if replays.has_passed(reject) and not any(recounted.has_counted(one, reject) for one in recounts):
             continue
         found.reasons[reject.reason] += 1
         if reject.reason == reasons.BEYOND_HORIZON:
@@ -119,14 +122,14 @@ def _stated_times(reject: Reject) -> list[int]:
     return [min(max(0, int(stated[1]) if stated else stated_ms(reject)), MAX_EVENT_TIME_MS)]
 
 
-def _with_times(pipeline: Pipeline, rejects: Iterator[Reject]) -> Iterator[tuple[Reject, list[int]]]:
+def _with_times(pipeline: Pipeline, in_parts: Iterator[list[Reject]]) -> Iterator[tuple[Reject, list[int]]]:
     """Read the event times of rejects, whatever other rule they break."""
     bare = replace(
         pipeline.spec(), aggregates=(Aggregate("all", (), (), 1),), checks=(), where=(), event_id=(),
         max_value_bytes=sys.maxsize, max_ahead_ms=MAX_EVENT_TIME_MS,
     )  # fmt: skip
     decoder = cache(lambda: Decoder(bare))
-    for part in parts(rejects):
+    for part in in_parts:
         times: list[list[int]] = [[] for _ in part]
         # A record that has exhausted a worker would exhaust this process, too.
         rows = [row for row, reject in enumerate(part) if reject.reason != reasons.OUT_OF_MEMORY]
@@ -137,20 +140,49 @@ def _with_times(pipeline: Pipeline, rejects: Iterator[Reject]) -> Iterator[tuple
 
 
 class _Recounts:
-    """What recounts have read."""
+    """What recounts have taken in."""
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
         self._relays = {one.name: pipeline.relay_topic(one) for one in pipeline.pathways if pipeline.is_relayed(one)}
         self._unread: dict[tuple[str, str], dict[TopicPartition, int] | None] = {}
+        self._rules: dict[str, EventWindows] = {}
+        self._part: list[Reject] = []
+        self._valid: dict[str, set[str]] = {}
 
-    def has_read(self, recount: Recount | None, reject: Reject) -> bool:
-        """Whether one has counted a record that was only too old. It rejects the others again, or may."""
-        if recount is None or reject.reason != reasons.BEYOND_HORIZON:
+    def begin_part(self, part: list[Reject]) -> list[Reject]:
+        """Pass on the rejects that are asked about next, so that they can be decoded together."""
+        self._part, self._valid = part, {}
+        return part
+
+    def has_counted(self, recount: Recount | None, reject: Reject) -> bool:
+        """Whether one has read a record that was only too old, or that is valid by its rules."""
+        if recount is None or not self._has_read(recount, reject):
             return False
+        if reject.reason == reasons.BEYOND_HORIZON:
+            return True
+        if recount.id not in self._valid:
+            self._valid[recount.id] = self._valid_positions(recount)
+        return reject.position in self._valid[recount.id]
+
+    def _valid_positions(self, recount: Recount) -> set[str]:
+        """The part's rejects that count by a recount's rules. It is empty if these cannot be applied here."""
+        left_out = {*recount.replayed}
+        rejects = [one for one in self._part if one.reason not in BY_LIMITS and one.stated_origin not in left_out]
+        try:
+            if recount.id not in self._rules:
+                stored = pipeline_of(recount.config, recount.zones, self._pipeline, recount.id)
+                self._rules[recount.id] = EventWindows(stored)
+            windows = self._rules[recount.id].of(rejects, [*map(stated_ms, rejects)])
+        except SurecountError:
+            return set()
+        return {reject.position for reject, counted in zip(rejects, windows, strict=True) if counted}
+
+    def _has_read(self, recount: Recount, reject: Reject) -> bool:
         pathway, topic, partition, offset = reject.stated_origin
-        if (relay := self._relays.get(pathway)) is None:
-            return offset < offsets(recount.cut.read).get((topic, partition), 0)
+        if (relay := self._relays.get(pathway)) is None or topic == self._pipeline.topics.clean:
+            at = topic, partition
+            return offsets(recount.begins).get(at, 0) <= offset < offsets(recount.cut.read).get(at, 0)
         if (recount.id, relay) not in self._unread:
             self._unread[recount.id, relay] = self._first_unread(recount, relay)
         unread = self._unread[recount.id, relay]

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from surecount.config import Pipeline
 from surecount.config.stored import pipeline_of
+from surecount.engine import reasons
 from surecount.journal.entries import Origin, Recount, offsets
 from surecount.journal.log import Journal
 from surecount.kafka.partition import TopicPartition
@@ -14,6 +15,9 @@ from surecount.kafka.reader import Ranges
 from surecount.rejects.event_ids import stated_ms
 from surecount.rejects.event_windows import Counted, EventWindows
 from surecount.rejects.reading import Reject
+
+BY_LIMITS = (reasons.RECORD_TOO_LARGE, reasons.OUT_OF_MEMORY, reasons.INTERNAL_ERROR)
+"""Reasons that do not follow from a record and a configuration alone."""
 
 
 @dataclass(frozen=True)
