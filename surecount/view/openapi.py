@@ -177,7 +177,8 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
         field.path: {"type": [BY_NAME[field.type].json, "null"] if field.optional else BY_NAME[field.type].json}
         for field in aggregate.key
     }
-    late = {"late_by_ms": "how late the records were"} if single else {"late": "the part of count from corrections"}
+    change = "the change of count since the result, by late records, recounts and voids; it may be negative"
+    late = {"late_by_ms": "how late the records were"} if single else {"late": change}
     by_kind = {"type": "object", "additionalProperties": {"type": "array", "items": _TEXT}}
     row = {
         "start": _TIME, "end": _TIME, "count": _COUNT,

@@ -24,7 +24,7 @@ from surecount.view.records import Shape, format_ms, moment
 from surecount.view.spans import Run, runs
 from surecount.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
 from surecount.view.store import read_clock, read_missing, read_positions, read_running_positions
-from surecount.view.tables import Entry, Tables
+from surecount.view.tables import LATE, Entry, Tables
 from surecount.view.windows import Windows
 
 _MAX_RUNS = 2_000
@@ -38,11 +38,13 @@ _NOTES = {
     "void PIPELINE --settle` settles them, or says why it cannot",
 }
 """What an answer says if one of its rows has this member."""
+_NEGATIVE_LATE = "late is the change of count since the result: it is negative where a void or recount took records out"
 
 
 def notes_of(rows: Sequence[dict[str, Any]]) -> list[str]:
-    """Say why measures of some rows are null or not exact."""
-    return [note for member, note in _NOTES.items() if any(member in row for row in rows)]
+    """Say why measures of some rows are null or not exact, or why ``late`` is negative."""
+    notes = [note for member, note in _NOTES.items() if any(member in row for row in rows)]
+    return [*notes, _NEGATIVE_LATE] if any(row.get(LATE, 0) < 0 for row in rows) else notes
 
 
 class NotYetError(SurecountError):

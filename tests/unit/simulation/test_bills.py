@@ -66,6 +66,20 @@ def test_a_change_in_the_middle_of_a_month_needs_a_recount(simulate, old, new, c
     assert (amount(closed, aggregate), closed["accepted"], closed["audit"]["unproven"]) == (right, [], [])
 
 
+@pytest.mark.parametrize("ids", ['event_id = "id"', 'event_id = "id"\ndeduplicate = "inline"', ""])
+def test_a_statement_lists_no_reject_that_recounts_have_taken_into_all_aggregates(simulate, ids):
+    source = f'{ids}\ncheck = [{{ field = "amount", max = 100 }}]'
+    meter = Meter(lambda toml: simulate(toml.replace('event_id = "id"', source)), KEPT)
+    for number in (1, 500, 5_000):
+        meter.send(number)
+    meter.live_until("2025-02-03")
+    meter.upgrade("max = 100", "max = 1000")
+    for aggregate, listed in (("monthly", 2), ("daily", 1)):
+        meter.command("recount", *JANUARY, "--aggregate", aggregate, "--reason", "a higher limit", "--yes")
+        summary = meter.close("--dry-run", "--accept", "mixed_rules")
+        assert (amount(summary, aggregate), [*summary["audit"]["rejects"].values()]) == (501, [listed])
+
+
 def test_an_aggregate_that_is_recounted_into_a_closed_period_is_among_its_adjustments(simulate):
     meter = Meter(simulate, KEPT)
     meter.send(7)
@@ -74,6 +88,19 @@ def test_an_aggregate_that_is_recounted_into_a_closed_period_is_among_its_adjust
     meter.upgrade("[view]", ADDED)
     meter.command("recount", *JANUARY, "--aggregate", "added", "--reason", "new", "--yes")
     assert meter.ask("query", "added", "--period", "jan", "--adjustments")["totals"]["now"]["sum"] == {"amount": 7}
+
+
+def test_an_answer_says_why_late_is_negative(simulate):
+    meter = Meter(simulate, KEPT)
+    _, wrong = meter.send(1), meter.send(2)
+    meter.live_until("2025-01-03")
+    meter.command("void", "--id", wrong, "--reason", "a test", "--yes")
+    meter.command("view", "--once")
+    answer = meter.ask("query", "daily", "--key", "customer=ada")
+    assert [(row["count"], row["late"]) for row in answer["rows"]] == [(1, -1)]
+    [note] = answer["notes"]
+    assert "void" in note and note in meter.run.attempt("query", "daily").err
+    assert "notes" not in meter.ask("query", "daily", "--key", "customer=clock")
 
 
 def test_a_copy_of_an_event_that_a_recount_took_in_counts_once(simulate):
