@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from decimal import Decimal
@@ -60,7 +60,7 @@ class Model:
 
     upgraded_ms: int = -1
     """When an upgrade last changed the rules."""
-    were_too_old: set[str] = field(default_factory=set)
+    were_too_old: Counter[str] = field(default_factory=Counter)
     marked: set[str] = field(default_factory=set)
     """The events whose copies ingest drops since a recount has taken them in."""
     warned: set[Window] = field(default_factory=set)
@@ -74,8 +74,18 @@ class Model:
             return
         if event["ts"] < now_ms - HORIZON and self.rules.has_ids and not self.rules.remembers:
             self.too_old.append((now_ms, name))
-            self.were_too_old.add(name)
-        elif name not in self.passed and name not in self.marked:
+            self.were_too_old[name] += 1
+        else:
+            self._count_unless_copy(name, now_ms)
+
+    def take_despite_age(self, name: str, sent_ms: int) -> None:
+        """A restored job has not rejected an old record. So it counts its event, unless it is a copy."""
+        self.too_old.remove((sent_ms, name))
+        self.were_too_old -= Counter([name])
+        self._count_unless_copy(name, sent_ms)
+
+    def _count_unless_copy(self, name: str, now_ms: int) -> None:
+        if name not in self.passed and name not in self.marked:
             self._count(name, now_ms)
 
     def _count(self, name: str, now_ms: int) -> None:

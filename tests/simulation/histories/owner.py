@@ -13,6 +13,7 @@ from surecount.kafka import topics
 from surecount.kafka.admin import Admin
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
+from tests.simulation.histories.old_records import OldRecords
 from tests.simulation.histories.plan import Step
 from tests.simulation.histories.producer import PARTITIONS, Producer
 from tests.simulation.histories.questions import Questions
@@ -31,10 +32,10 @@ class Owner:
         self._producer, self._questions = Producer(desk.stage, desk.model), Questions(desk)
         self._step, self._random = Step("start"), Random(0)
         self._may_lack_watermark, self._part = False, 0
+        self._old_records = OldRecords(desk)
 
     def take(self, step: Step) -> None:
-        if (self._step.kind, step.kind) == ("old", "kill") and self._model.rules.has_ids:
-            self._stage.settle()  # a restored job may count the missed events, which the model has rejected
+        self._old_records.before(step)
         self._step, self._random, self._part = step, Random(step.seed), 0
         self._stage.begin(step.seed)
         self._desk.steps += 1
@@ -113,7 +114,9 @@ class Owner:
             if self._may_lack_watermark:  # a restored ingest job would count what it still can tell from a copy
                 self._stage.settle()
                 self._send_with_ticks([])
-            self._send([*again, *self._new(2, day, day + DAY)])
+            sent = self._producer.send(self._random, [*again, *self._new(2, day, day + DAY)])
+            if self._step.kind == "old":  # a backfill waits for the jobs
+                self._old_records.note(sent)
             self._stage.work_a_little()
         return day
 
@@ -304,7 +307,7 @@ class Owner:
             if done.code not in (0, None) and not self._step.trouble:
                 self._desk.excuse_refusal("view", done)
 
-    def mend(self) -> None:
+    def recount_all(self) -> None:
         """While Kafka has everything, a recount of the past gives the right bill, without a mark."""
         if not self._desk.deleted:
             first = min(event["ts"] for event in self._model.events.values())

@@ -62,7 +62,7 @@ def plan_of(seed: int) -> Plan:
             trouble = random.choice(_TROUBLES) if kind in _WRITING else ""
             at = random.randint(1, random.choice([4, 10, 30])) if trouble else 0
             steps.append(Step(kind, random.randrange(1000), 0, trouble, at))
-    kinds = ("query", "periods", *["mend"] * (random.random() < 0.4), "audit", "tamper")
+    kinds = ("query", "periods", *["recount_all"] * (random.random() < 0.4), "audit", "tamper")
     ending = (Step(kind, random.randrange(1000)) for kind in kinds)
     input_days, output_days = random.choice(_RETENTIONS)
     rules = replace(rules, has_retention=input_days is None and random.random() < 0.7)

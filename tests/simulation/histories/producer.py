@@ -35,19 +35,23 @@ class Producer:
             "user": f"u{random.randrange(6)}",
         }  # fmt: skip
 
-    def send(self, random: Random, events: Iterable[Event], *, with_ticks: bool = False) -> None:
-        """``with_ticks`` moves the watermark of each partition to the present."""
+    def send(self, random: Random, events: Iterable[Event], *, with_ticks: bool = False) -> dict[str, str]:
+        """Return the ids by origin. ``with_ticks`` moves the watermark of each partition to the present."""
+        sent: dict[str, str] = {}
         now, placed = self._stage.now_ms, [(random.randrange(PARTITIONS), event) for event in events]
         placed += [(to, self.new(random, now - 1_000, now) | {"env": "live"}) for to in range(PARTITIONS * with_ticks)]
         for to, event in placed:
 
             def note(error: object, message: Any, name: str = event["id"]) -> None:
                 assert error is None, error
-                self.origins.setdefault(name, f"{message.topic()}:{message.partition()}:{message.offset()}")
+                origin = f"{message.topic()}:{message.partition()}:{message.offset()}"
+                self.origins.setdefault(name, origin)
+                sent[origin] = name
 
             self._client.produce(f"{self._stage.name}.in", json.dumps(event).encode(), partition=to, on_delivery=note)
             self._model.send(event, now)
         assert self._client.flush(120) == 0
+        return sent
 
     def send_junk(self, random: Random) -> None:
         value = random.choice([b"no JSON", b'{"id":"x","env":"live"}', b"\xff"])

@@ -202,7 +202,7 @@ class Questions:
                 raise Fault("wrong books of a range", f"{books}, of which {counted} count")
 
     def follow(self, _: Random) -> None:
-        """The continuous audit goes on from where it was killed."""
+        """The continuous audit continues from where it was killed."""
         self._desk.stage.settle()
         done = self._desk.stage.run_for_a_while("audit", ["--follow", "--json", "--state", "follow"])
         if done.code is not None or not done.out:

@@ -63,6 +63,14 @@ def test_a_plan_that_once_failed(plan):
     assert not outcome.fault, outcome
 
 
+@pytest.mark.parametrize(("kill_seed", "fate"), [(200, "not rejected"), (201, "rejected")])
+def test_an_old_event_before_a_kill_is_counted_once_or_rejected_once(kill_seed, fate):
+    steps = (Step("days", 317, days=33), Step("old", 66), Step("kill", kill_seed))
+    outcome = simulate(Plan(1130, Rules(zone="Europe/Berlin"), (*steps, *map(Step, ("query", "replay", "query")))))
+    assert not outcome.fault, outcome
+    assert outcome.counts[f"old record before a restore: {fate}"] >= 2
+
+
 @pytest.mark.parametrize("remembers", [False, True])
 def test_both_modes_of_deduplication_give_the_same_totals(remembers):
     kinds = ("days", "kill", "void", "days", "old", "replay", "query", "pause", "backfill", "copies", "query")
