@@ -159,18 +159,12 @@ class Answers:
 
     def _run(self, member: _Member, work: Work, fresh_s: float) -> Answer | AsOf:
         database, tables = member.database, member.tables
-        connection = database.connect()
-        try:
-            if database.is_postgres:
-                connection = connection.execution_options(isolation_level="REPEATABLE READ")
-            with database.begin(connection):
-                try:
-                    with database.errors():
-                        as_of = read_as_of(member.name, connection, tables)
-                except TooLongError as error:  # these few rows are slow only if the database is locked or overloaded
-                    raise UnavailableError(error.message) from None
-                if as_of.behind_s > fresh_s:
-                    return as_of
-                return work(Snapshot(connection, tables, read_entries(connection, tables), as_of))
-        finally:
-            connection.close()
+        with database.snapshot() as connection:
+            try:
+                with database.errors():
+                    as_of = read_as_of(member.name, connection, tables)
+            except TooLongError as error:  # these few rows are slow only if the database is locked or overloaded
+                raise UnavailableError(error.message) from None
+            if as_of.behind_s > fresh_s:
+                return as_of
+            return work(Snapshot(connection, tables, read_entries(connection, tables), as_of))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from surecount.outputs.values import format_ms
 from surecount.view.database import Database
 from surecount.view.layout import read_entries
 from surecount.view.places import located
-from surecount.view.store import read_missing, read_positions
+from surecount.view.positions import read_missing, read_positions
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _LONGEST_S = 6 * 3_600
@@ -41,37 +41,28 @@ def read_contents(pipeline: str, store: str, setting: config.Store, scope: Scope
     """Read a database, or the rows of a scope, in one transaction while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
     tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
-    connection = database.connect()
-    try:
-        if database.is_postgres:
-            connection = connection.execution_options(isolation_level="REPEATABLE READ")
-        with database.begin(connection):
-            knows_adjustments = inspect(connection).has_table(tables.adjusted.name, schema=tables.namespace.schema)
-            about = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
-            rounded = tables.positions.c["topic", "partition", "next_offset" if about.version < 5 else "rounded_until"]
-            yield Contents(
-                store=store,
-                database=str(database),
-                positions={at: position.next_offset for at, position in read_positions(connection, tables).items()},
-                missing=[
-                    Missing(
-                        (one.topic, one.partition), one.first_offset, one.last_offset, one.reason, one.is_before_start
-                    )
-                    for one in read_missing(connection, tables)
-                ],
-                kept_since=about.kept_since or "",
-                rows=_rows(connection, tables, scope),
-                books={
-                    ((row.topic, row.partition), row.name): row.records
-                    for row in connection.execute(select(*tables.books.c["topic", "partition", "name", "records"]))
-                },
-                adjusted=_adjusted(connection, tables) if knows_adjustments else {},
-                unshown=_unshown(connection, tables) if knows_adjustments else {},
-                rounded_until={(row[0], row[1]): row[2] or 0 for row in connection.execute(select(*rounded))},
-            )
-    finally:
-        connection.close()
-        database.close()
+    with closing(database), database.snapshot() as connection:
+        knows_adjustments = inspect(connection).has_table(tables.adjusted.name, schema=tables.namespace.schema)
+        about = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
+        rounded = tables.positions.c["topic", "partition", "next_offset" if about.version < 5 else "rounded_until"]
+        yield Contents(
+            store=store,
+            database=str(database),
+            positions={at: position.next_offset for at, position in read_positions(connection, tables).items()},
+            missing=[
+                Missing((one.topic, one.partition), one.first_offset, one.last_offset, one.reason, one.is_before_start)
+                for one in read_missing(connection, tables)
+            ],
+            kept_since=about.kept_since or "",
+            rows=_rows(connection, tables, scope),
+            books={
+                ((row.topic, row.partition), row.name): row.records
+                for row in connection.execute(select(*tables.books.c["topic", "partition", "name", "records"]))
+            },
+            adjusted=_adjusted(connection, tables) if knows_adjustments else {},
+            unshown=_unshown(connection, tables) if knows_adjustments else {},
+            rounded_until={(row[0], row[1]): row[2] or 0 for row in connection.execute(select(*rounded))},
+        )
 
 
 def _adjusted(connection: Connection, tables: Tables) -> Adjusted:

@@ -102,6 +102,15 @@ class Database:
             yield
 
     @contextmanager
+    def snapshot(self) -> Iterator[Connection]:
+        """Give a connection whose reads all see one state of the database. Raises as :meth:`begin`."""
+        with self.connect() as connection:
+            if self.is_postgres:
+                connection.execution_options(isolation_level="REPEATABLE READ")
+            with self.begin(connection):
+                yield connection
+
+    @contextmanager
     def errors(self) -> Iterator[None]:
         """Convert the errors of all drivers."""
         try:

@@ -40,9 +40,10 @@ from surecount.rejects.reading import Reject
 from surecount.view.committed_ends import CommittedEnds
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
+from surecount.view.positions import Position, Positions, read_progress
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.running_reader import RunningReader
-from surecount.view.store import FencedError, Position, Positions, Store, check_replaceable, drop_spare, read_progress
+from surecount.view.store import FencedError, Store, check_replaceable, drop_spare
 from surecount.view.tables import moment_of
 from surecount.waiting import WaitTimeoutError
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -21,8 +21,8 @@ from surecount.outputs.values import format_ms, ms_of, shown_text
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
 from surecount.view.layout import check_version, read_entries
+from surecount.view.positions import Position, read_missing, read_positions
 from surecount.view.records import Missing, shown_key
-from surecount.view.store import Position, read_missing, read_positions
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _LONGEST_S = 6 * 3_600
@@ -84,18 +84,11 @@ def opened(pipeline: str, setting: config.Store) -> Iterator[Source]:
     """Read a database in one transaction, while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
     tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
-    connection = database.connect()
-    try:
-        if database.is_postgres:
-            connection = connection.execution_options(isolation_level="REPEATABLE READ")
-        with database.begin(connection):
-            version, kept_since = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
-            check_version(version)
-            positions, missing = read_positions(connection, tables), read_missing(connection, tables)
-            yield Source(positions, missing, ms_of(kept_since) if kept_since else 0, connection, tables)
-    finally:
-        connection.close()
-        database.close()
+    with closing(database), database.snapshot() as connection:
+        version, kept_since = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
+        check_version(version)
+        positions, missing = read_positions(connection, tables), read_missing(connection, tables)
+        yield Source(positions, missing, ms_of(kept_since) if kept_since else 0, connection, tables)
 
 
 def _identity(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[str, Any]:

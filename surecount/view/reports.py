@@ -26,8 +26,8 @@ from surecount.versions import version_of
 
 if TYPE_CHECKING:
     from surecount.breaker import State as BreakerState
+    from surecount.view.positions import Positions
     from surecount.view.records import Missing
-    from surecount.view.store import Positions
 
 VERSION = 2
 STORES = ("primary", "alternate")

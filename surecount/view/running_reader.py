@@ -17,8 +17,9 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, open_consumer, partition_of, raise_unreadable
 from surecount.view.committed_ends import CommittedEnds
+from surecount.view.positions import Position
 from surecount.view.records import RunningTotal, UnreadableError, read_running
-from surecount.view.store import Position, Store
+from surecount.view.store import Store
 
 _BATCH_RECORDS = 20_000
 _LOOK_EVERY_S = 1.0

@@ -19,11 +19,11 @@ from surecount.outputs.values import ms_of
 from surecount.view.entries import shape_of
 from surecount.view.fitting import check_range
 from surecount.view.open_windows import with_open
+from surecount.view.positions import read_clock, read_missing, read_positions, read_running_positions
 from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
 from surecount.view.records import Shape, format_ms, moment
 from surecount.view.spans import Run, runs
 from surecount.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
-from surecount.view.store import read_clock, read_missing, read_positions, read_running_positions
 from surecount.view.tables import LATE, Entry, Tables
 from surecount.view.windows import Windows
 

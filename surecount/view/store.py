@@ -8,19 +8,16 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from psycopg.errors import DependentObjectsStillExist
 from sqlalchemy import (
     ColumnClause,
-    Connection,
     Executable,
     Table,
     delete,
     func,
     insert,
-    inspect,
     literal_column,
     or_,
     select,
@@ -38,10 +35,19 @@ from surecount.view.database import Database, RefusedDataError
 from surecount.view.entries import home_of, shape_of
 from surecount.view.open_rows import OpenRows
 from surecount.view.orphans import delete_orphans
+from surecount.view.positions import (
+    Position,
+    Positions,
+    read_clock,
+    read_missing,
+    read_positions,
+    read_running_positions,
+)
+from surecount.view.positions import read_progress as read_progress  # a released name
 from surecount.view.records import Batch, Missing, RunningTotal, Shape, Total, UnreadableError, Wanted, format_ms, read
 from surecount.view.row_sets import RowSet
 from surecount.view.stored_totals import At
-from surecount.view.tables import COUNT, END, LATE, LATE_BY, POSTGRES, START, Entry, Namespace, Tables
+from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _REPLACE_S = 600
 _ASK_S = 10
@@ -61,26 +67,6 @@ class _SharedLockError(Exception):
     """The batch has outputs of adjusted windows, so no other view may write meanwhile."""
 
 
-@dataclass(frozen=True)
-class Position:
-    """How far a partition is read.
-
-    - ``topic_id``: Kafka's id of the topic, if the cluster has ids.
-    - ``complete_ms``: all that was committed by this time is in the tables, by the database's clock.
-    - ``closed_until``: the latest end of a window that was read.
-    """
-
-    next_offset: int
-    topic_id: str | None = None
-    complete_ms: int | None = None
-    closed_until: str | None = None
-
-    def is_in(self, topic_id: str | None, end: int) -> bool:
-        """Whether this can be a position in a partition with this topic id and end offset."""
-        return self.next_offset <= end and (self.topic_id == topic_id or None in (self.topic_id, topic_id))
-
-
-Positions = Mapping[TopicPartition, Position]
 ReadResults = Callable[[Sequence[int], Positions], Iterable[tuple[int, int, bytes | None]]]
 """Reads results again, from an offset of each partition up to positions. Gives partition, offset and value."""
 
@@ -421,41 +407,6 @@ class Store:
         return stage(self._connection, table, names, rows, summed=True)
 
 
-def read_positions(connection: Connection, tables: Tables) -> dict[TopicPartition, Position]:
-    """How far each partition is read."""
-    return _positions_in(connection, tables.positions)
-
-
-def read_running_positions(connection: Connection, tables: Tables) -> dict[TopicPartition, Position]:
-    """How far running totals are read, if an entry has a table for them."""
-    return _positions_in(connection, tables.running_positions)
-
-
-def _positions_in(connection: Connection, table: Table) -> dict[TopicPartition, Position]:
-    columns = ("next_offset", "topic_id", "complete_ms", "closed_until")
-    rows = connection.execute(select(*table.c["topic", "partition"], *table.c[columns]))
-    return {(row[0], row[1]): Position(*row[2:]) for row in rows}
-
-
-def read_missing(connection: Connection, tables: Tables) -> list[Missing]:
-    """The offsets that are not in the tables."""
-    rows: Any = select(literal_column("*")).select_from(tables.missing)  # earlier versions have fewer columns
-    return [Missing(**row._mapping) for row in connection.execute(rows)]
-
-
-def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartition, Position], list[Missing]]:
-    """How far each partition is read, and which offsets are missing. Both are empty without tables."""
-    tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
-    connection = database.connect()
-    try:
-        with database.begin(connection):
-            if not inspect(connection).has_table(tables.positions.name, schema=tables.namespace.schema):
-                return {}, []
-            return read_positions(connection, tables), read_missing(connection, tables)
-    finally:
-        connection.close()
-
-
 def check_replaceable(pipeline: str, database: Database) -> None:
     """Raise SurecountError if PostgreSQL would refuse to drop the present tables, after a long rebuild."""
     if not database.is_postgres:
@@ -479,13 +430,3 @@ def drop_spare(pipeline: str, database: Database) -> None:
             layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=True)))
     finally:
         connection.close()
-
-
-def read_clock(connection: Connection) -> int:
-    """The database's clock, in ms since 1970."""
-    now = (
-        "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
-        if connection.dialect.name == POSTGRES
-        else "SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"
-    )
-    return int(connection.exec_driver_sql(now).scalar_one())
