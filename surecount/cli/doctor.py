@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Annotated
 
 import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount import config
+from surecount import _released, config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.doctor import Row, diagnose
@@ -19,7 +19,8 @@ from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders
 from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.control import note_of
+
+__getattr__ = _released.names(cli_doctor="print_notes")
 
 _LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}
@@ -56,12 +57,6 @@ def doctor(
         out.print(view(rows, show_all=show_all))
     if any(row.state in ALARMS for row in rows):
         raise typer.Exit(1)
-
-
-def print_notes(rows: Iterable[Row]) -> None:
-    """Print warnings on standard error."""
-    for row in rows:
-        err.print(f"note: {note_of(row)}", style="yellow")
 
 
 def view(rows: Sequence[Row], *, show_all: bool) -> RenderableType:

@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from surecount import config
+from surecount import _released, config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.config import Job, Pipeline
 from surecount.flink.accepted import ACCEPTABLE
-from surecount.flink.rest import Flink
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops import control
 from surecount.ops.control import Control
 from surecount.ops.control import chosen_jobs as chosen_jobs  # a released name
 from surecount.ops.restore import LATEST
+
+__getattr__ = _released.names(cli_life="prepare")
 
 OnlyJob = Annotated[str | None, typer.Option("--job", help="Choose one job of the pipeline; default: all jobs.")]
 From = Annotated[str, typer.Option("--from", metavar="latest|PATH", help="Restore this savepoint or checkpoint.")]
@@ -102,17 +102,6 @@ def rescale(
         if not as_json:
             _print_unchanged(jobs, ids, f"has parallelism {parallelism} already")
         _print(ids, "job", "runs as", as_json=as_json)
-
-
-def prepare(
-    pipeline: Pipeline,
-    cluster: tuple[Flink, Mapping[str, str]],
-    jobs: Sequence[Job],
-    parallelism: int | None,
-    accepted: Collection[str] = (),
-) -> None:
-    """Run :func:`surecount.ops.control.prepare`, and print its warnings."""
-    control.prepare(pipeline, *cluster, jobs, parallelism, accepted, print_note)
 
 
 def print_note(note: str) -> None:

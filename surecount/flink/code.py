@@ -14,11 +14,13 @@ from collections.abc import Mapping
 from importlib import machinery, util
 from pathlib import Path
 
-from surecount import released_names, user_modules
+from surecount import _released, released_names, user_modules
 from surecount.config import JobKind, Pipeline
 from surecount.engine.own_decode import resolve
 from surecount.engine.spec import Format
 from surecount.errors import SurecountError
+
+__getattr__ = _released.names(flink_code="beside")
 
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
@@ -144,14 +146,6 @@ def zip_code(folder: Path) -> bytes:
 def unzip_code(archive: bytes, target: Path) -> None:
     """Extract an archive of :func:`zip_code` into the folder ``target``."""
     zipfile.ZipFile(io.BytesIO(archive)).extractall(target)
-
-
-def beside(folder: Path, decode: str) -> dict[str, Path]:
-    """The files of the module or package that holds a function, by relative path.
-
-    Empty if it is not in ``folder``, the pipeline file's folder.
-    """
-    return user_modules.in_folder(folder, _module(decode).partition(".")[0])
 
 
 def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 from confluent_kafka import Message
 
+from surecount import _released
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Fields, Tally, fields_of
 from surecount.audit.follow.inputs import messages_of
@@ -26,9 +27,11 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.windows import windows_of
 from surecount.engine.spec import MAIN_PATHWAY
-from surecount.journal.entries import EventId, Origin, Positions, Span
+from surecount.journal.entries import EventId, Origin, Span
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import offset_of
+
+__getattr__ = _released.names(audit_records="are_before")
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
@@ -89,12 +92,6 @@ class Numbers(PathwayPartitions):
 
 def _offsets(run: Run) -> Origins:
     return np.array([*map(offset_of, run.messages)], np.uint64)
-
-
-def are_before(runs: Sequence[Run], ends: Positions) -> Mask:
-    """Whether each record is before the offset of its partition."""
-    limits = [(*ends.get(topic, ())[partition : partition + 1], 0)[0] for (topic, partition), _ in runs]
-    return np.concatenate([_offsets(run) < limit for run, limit in zip(runs, limits, strict=True)])
 
 
 class Events(NamedTuple):

@@ -1,0 +1,21 @@
+"""A released name of :mod:`surecount.cli.life`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+
+from surecount.cli.life import print_note
+from surecount.config import Job, Pipeline
+from surecount.flink.rest import Flink
+from surecount.ops import control
+
+
+def prepare(
+    pipeline: Pipeline,
+    cluster: tuple[Flink, Mapping[str, str]],
+    jobs: Sequence[Job],
+    parallelism: int | None,
+    accepted: Collection[str] = (),
+) -> None:
+    """Run :func:`surecount.ops.control.prepare`, and print its warnings."""
+    control.prepare(pipeline, *cluster, jobs, parallelism, accepted, print_note)
