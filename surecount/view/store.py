@@ -35,15 +35,13 @@ from surecount.view.database import Database, RefusedDataError
 from surecount.view.entries import home_of, shape_of
 from surecount.view.open_rows import OpenRows
 from surecount.view.orphans import delete_orphans
-from surecount.view.positions import (
-    Position,
-    Positions,
-    read_clock,
-    read_missing,
-    read_positions,
-    read_running_positions,
-)
-from surecount.view.positions import read_progress as read_progress  # a released name
+from surecount.view.positions import Position as Position  # released names
+from surecount.view.positions import Positions as Positions
+from surecount.view.positions import read_clock as read_clock
+from surecount.view.positions import read_missing as read_missing
+from surecount.view.positions import read_positions as read_positions
+from surecount.view.positions import read_progress as read_progress
+from surecount.view.positions import read_running_positions
 from surecount.view.records import Batch, Missing, RunningTotal, Shape, Total, UnreadableError, Wanted, format_ms, read
 from surecount.view.row_sets import RowSet
 from surecount.view.stored_totals import At
