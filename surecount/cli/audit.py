@@ -37,16 +37,16 @@ def audit(
     bounded: Annotated[bool, typer.Option(help="Expect no open windows, as after `submit --bounded`.")] = False,
     timeout: Annotated[str, typer.Option(help="Wait this long for a checkpoint or for records.")] = "2 min",
     follow: Annotated[
-        bool, typer.Option("--follow", help="Continue as records come, and judge the jobs at each checkpoint.")
+        bool, typer.Option("--follow", help="Continue as records come, and check the jobs at each checkpoint.")
     ] = False,
     state: Annotated[
         Path | None, typer.Option(metavar="FOLDER", help="With --follow: keep the state here; default: DIR/audit.")
     ] = None,
     sample: Annotated[
-        float | None, typer.Option(help="With --follow: judge only this fraction of the keys, always the same ones.")
+        float | None, typer.Option(help="With --follow: check only this fraction of the keys, always the same ones.")
     ] = None,
     shard: Annotated[
-        str | None, typer.Option(metavar="N/M", help="With --follow: judge only the Nth of M parts of the keys.")
+        str | None, typer.Option(metavar="N/M", help="With --follow: check only the Nth of M parts of the keys.")
     ] = None,
     with_view: Annotated[bool, typer.Option("--view", help="Compare the databases of `surecount view`, too.")] = False,
     as_json: AsJson = False,
@@ -66,7 +66,7 @@ def audit(
 
     With --from and --to, it reads only what can concern these windows.
 
-    With --follow, it never ends. It judges ingest and the aggregate job, but not relays and spools.
+    With --follow, it never ends. It checks ingest and the aggregate job, but not relays and spools.
     """
     loaded = config.load(pipeline)
     check_decode(pipeline, loaded)

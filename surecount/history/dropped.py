@@ -91,7 +91,7 @@ class DroppedList:
         self._cached_bytes = 0
         self._first_pages: dict[str, int] = {}
         self._recent: dict[tuple[str, TopicPartition], int] = {}
-        # A question passes all later runs, and takes turns with other partitions. Their pages may not fit the cache.
+        # A question passes all later runs, and alternates with other partitions. Their pages may not fit the cache.
         self._runs_of_pages: dict[int, list[str]] = {}
         self._begins: dict[tuple[str, TopicPartition], int | None] = {}
         self._last_used: dict[TopicPartition, tuple[str, _Stretch]] = {}

@@ -33,7 +33,7 @@ def replay_history(pipeline: Pipeline, directory: Path, flink: str | None, on_no
     try:
         return history(pipeline, Flink(flink_url(directory, flink))) if pipeline.is_inline else {}
     except SurecountError as error:
-        on_note(f"the run ledger cannot be read, so copies are judged by the present rules: {error.message}")
+        on_note(f"the run ledger cannot be read, so copies are validated by the present rules: {error.message}")
         return {}
 
 

@@ -80,7 +80,7 @@ def test_the_topic_has_the_open_windows_of_the_model_and_nothing_in_the_end(seed
         ]
         records += new
         operator.send(new)
-        operator.tick(1, steps=draw.randrange(3))  # rounds go on while their trees change
+        operator.tick(1, steps=draw.randrange(3))  # rounds continue while their trees change
         if draw.random() < 0.15:
             operator.restart()
         operator.advance(6 * step + 20)
