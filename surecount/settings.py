@@ -357,7 +357,7 @@ class Source(TypedDict, total=False):
     """The field or fields that identify an event. If set, each event counts once."""
     deduplicate: Literal["ingest", "inline"]
     """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
-    `ingest`: a job of its own, which writes each event once to `topics.clean`. It cannot be changed later."""
+    `ingest`: a separate job, which writes each event once to `topics.clean`. It cannot be changed later."""
     horizon: str
     """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory; for
     ids, prefer `remember`. (1 s to 400 d)"""
