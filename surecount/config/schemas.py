@@ -14,7 +14,7 @@ from pydantic import AfterValidator, model_validator
 
 from surecount.config.base import Model
 from surecount.config.security import FilePath, Username, Variable
-from surecount.engine.spec import Spec
+from surecount.engine.spec import PathUses, Spec
 from surecount.registry import schemas
 
 _FOLDER: ContextVar[Path | None] = ContextVar("folder", default=None)
@@ -82,19 +82,33 @@ def with_fitted_format(spec: Spec) -> Spec:
     """Tell a format with schemas which fields the pipeline names."""
     if spec.schemas is None:
         return spec
-    inputs = [*spec.transform.inputs] if spec.transform else []
-    for one in inputs:
-        inputs += one.each
-    places = {field.place for field in (*spec.used, *(one.field for one in inputs)) if field.place.kind == "value"}
-    time = spec.event_time.field
+    uses, time = _uses(spec), spec.event_time.field
     fitted = replace(
         spec.schemas,
-        names=frozenset(str(part) for place in places for part in place.parts),
+        uses=uses,
+        names=frozenset(str(part) for parts, _ in uses for part in parts),
         time_names=frozenset(map(str, time.place.parts[-1:] if time else ())),
         # The ids in state are hashes of whole keys.
         reads_keys=spec.schemas.registry is not None and all(field.place.kind != "key" for field in spec.event_id),
     )
     return replace(spec, schemas=fitted)
+
+
+def _uses(spec: Spec) -> PathUses:
+    fields = [(spec.event_time.field, "time"), *((field, "id") for field in spec.event_id)]
+    fields += [(condition.field, "where") for condition in (*spec.where, *spec.checks)]
+    for aggregate in spec.aggregates:
+        fields += [(field, f"{aggregate.name} key") for field in aggregate.key]
+        fields += [(measure.field, f"{aggregate.name} {measure.kind}") for measure in aggregate.measures]
+        fields += [(condition.field, f"{aggregate.name} where") for condition in aggregate.where]
+    columns = spec.transform.inputs if spec.transform else ()
+    inputs = [(column.field.place.parts, column) for column in columns if column.field.place.kind == "value"]
+    for parts, column in inputs:
+        inputs += [((*parts, 0, *member.field.place.parts), member) for member in column.each]
+    # A transform may return a column under the name of an input, so other uses of that name say nothing.
+    given = {parts: "transform" for parts, _ in inputs}
+    paths = [(field.place.parts, use) for field, use in fields if field and field.place.kind == "value"]
+    return frozenset((*given.items(), *((parts, use) for parts, use in paths if parts not in given)))
 
 
 @contextmanager

@@ -45,6 +45,8 @@ def ask_misfits(pipeline: Pipeline) -> tuple[str, ...]:
                 [Client(of.registry).latest(one) for one in subjects],
                 f"the latest of {', '.join(subjects)}",
             )
+            if not any(schemas) and subjects and (refusal := Client(of.registry).refusal_of(subjects[0])):
+                raise refusal
         return tuple(misfits(pipeline.spec(), [one for one in schemas if one and one.kind == of.kind], name))
     except SurecountError as error:
         return (f"the fields were not compared with their schema: {error.message}",)

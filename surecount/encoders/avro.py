@@ -41,13 +41,15 @@ def type_of(schema: Schema) -> Type:
     return type_
 
 
-def types_as_read(schema: Schema, names: Collection[str]) -> list[Type]:
+def types_as_read(schema: Schema, names: Collection[str], *, every_name: bool = False) -> list[Type]:
     """The types that a record may have for a pipeline that uses these ``names``. Raises InvalidSchemaError."""
     root = type_of(schema)
     for record in [*root.records()]:
         for own, member in [*record.members.items()]:
             aliases = [alias for alias in member.aliases if alias in names and alias not in record.members]
-            if aliases and own not in names:
+            if every_name:
+                record.members |= dict.fromkeys(aliases, member)
+            elif aliases and own not in names:
                 record.members[aliases[0]] = record.members.pop(own)
         if record.name == "io.debezium.data.VariableScaleDecimal" and "scale" not in names:
             record.kind = "decimal"

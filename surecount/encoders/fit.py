@@ -8,8 +8,9 @@ from collections.abc import Collection, Iterator, Sequence
 from surecount.encoders import avro
 from surecount.encoders.protobuf import Messages
 from surecount.encoders.types import Declared, Type
+from surecount.engine.encodings.avro_schema import compile_schema
 from surecount.engine.spec import SCHEMA_MEMBER, Field, Spec
-from surecount.registry.schemas import Schema
+from surecount.registry.schemas import InvalidSchemaError, Schema
 
 
 def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
@@ -17,6 +18,11 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
     roots = [Declared(root) for schema in schemas for root in _roots(schema, spec)]
     if not roots:
         return
+    for schema in schemas if spec.format.kind == "avro" else ():
+        try:
+            compile_schema(schema, spec.format)
+        except InvalidSchemaError as error:
+            yield f"records of {name} are rejected: {error.message}"
 
     def types(field: Field) -> list[Type]:
         return [place.type for root in roots if (place := root.find(field.place.parts)) is not None]
@@ -42,7 +48,7 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
 def _roots(schema: Schema, spec: Spec) -> list[Type]:
     """The types that a record may have. JSON may have any field, whatever its schema says."""
     if schema.kind == "avro":
-        return avro.types_as_read(schema, spec.format.names)
+        return avro.types_as_read(schema, spec.format.names, every_name=True)
     if schema.kind != "protobuf":
         return []
     messages = Messages(schema)

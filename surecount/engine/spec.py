@@ -257,6 +257,10 @@ class Measure:
         return self.traits.pick is not None and self.field.type == "string"
 
 
+PathUses = frozenset[tuple[tuple[str | int, ...], str]]
+"""Paths into a value, each with a label for what it is used as, such as the sums of one aggregate."""
+
+
 @dataclass(frozen=True)
 class Format:
     """How the values of records are read: as JSON, by the user's ``function`` at ``package.module:name``, or with
@@ -267,7 +271,8 @@ class Format:
 
     The rest follows from the whole pipeline, so that a part of its fields is read in the same way:
 
-    - ``names``: the members in its paths. They choose between an Avro field's name and its aliases.
+    - ``uses``: its paths. They choose between an Avro field's name and its aliases.
+    - ``names``: the members in these paths. A draft has only names.
     - ``time_names``: the members in which Kafka Connect's integers for times are timestamps; None for all.
     - ``topic_at``: where a record has the topic that it was produced to, which gives its subject.
     - ``reads_keys``: whether Kafka keys in the wire format are decoded.
@@ -282,6 +287,7 @@ class Format:
     time_names: frozenset[str] | None = dataclass_field(default=frozenset(), compare=False)
     topic_at: Place = dataclass_field(default=Place("topic"), compare=False)
     reads_keys: bool = dataclass_field(default=False, compare=False)
+    uses: PathUses = dataclass_field(default=frozenset(), compare=False)
 
 
 @dataclass(frozen=True)

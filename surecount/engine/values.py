@@ -31,11 +31,11 @@ class HugeInteger(HugeNumber):
 
 
 class Sealed(dict[str, Any]):
-    """An object whose content is not in its members. A path to other ``names`` is wrong, for a ``cause``."""
+    """An object whose content is not in its members. A path to a name that it ``hides`` is wrong, for a ``cause``."""
 
-    def __init__(self, members: Mapping[str, Any], names: frozenset[str], cause: str) -> None:
+    def __init__(self, members: Mapping[str, Any], hides: Callable[[str], bool], cause: str) -> None:
         super().__init__(members)
-        self.names, self.cause = names, cause
+        self.hides, self.cause = hides, cause
 
 
 def parse_integer(text: str) -> int | HugeInteger:
@@ -68,7 +68,7 @@ def find(document: Mapping[str, Any], field: Field) -> Any:
         else:
             if not isinstance(value, Mapping):
                 _raise_mistyped(_dotted(parts[:position]), "an object", value)
-            if type(value) is Sealed and part not in value.names:
+            if type(value) is Sealed and value.hides(part):
                 raise RejectedError(
                     reasons.MISTYPED_FIELD, f"{_dotted(parts[:position]) or 'the record'} {value.cause}"
                 )

@@ -19,10 +19,19 @@ from surecount.engine.encodings.walk import Bools, Cursor, Walk, groups
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Format, Spec
 from surecount.registry.client import Client
-from surecount.registry.schemas import GUID_PREFIX_BYTES, GUIDS, HEADER, PREFIX_BYTES, InvalidSchemaError, Schema
+from surecount.registry.schemas import (
+    GUID_PREFIX_BYTES,
+    GUIDS,
+    HEADER,
+    PREFIX_BYTES,
+    ForbiddenVersionsError,
+    InvalidSchemaError,
+    Schema,
+)
 
 _FILE = 0
 """In place of an id, for the schema file."""
+_OR_HIDDEN = ", or hides it from this user; if so, grant the right, then run `surecount rejects replay`"
 
 
 class Schemas:
@@ -73,12 +82,12 @@ class Schemas:
         if schema_id in self._invalid:
             name = "source.schema_file" if self._client is None else f"the schema with {_named(schema_id)}"
             raise RejectedError(reasons.INVALID_SCHEMA, f"{name} cannot be used: {self._invalid[schema_id]}")
-        hidden = ", or hides it from this user" if self._format.registry and self._format.registry.login else ""
+        hidden = _OR_HIDDEN if self._format.registry and self._format.registry.login else ""
         raise RejectedError(reasons.UNKNOWN_SCHEMA, f"the registry has no schema with {_named(schema_id)}{hidden}")
 
     def _fetch(self, ids: Collection[int]) -> None:
         self._asked = ()
-        while self._incomplete:  # the registry may have their references by now
+        while self._incomplete:  # the registry may give their references or versions by now
             del self._invalid[self._incomplete.pop()]
         self._add(ids)
         self._asked = {*ids}
@@ -96,15 +105,13 @@ class Schemas:
                 self._readers[schema_id] = self._compiled(schema)
             except InvalidSchemaError as error:
                 self._invalid[schema_id] = error.message
-                if error is schema:
+                if error is schema or isinstance(error, ForbiddenVersionsError):
                     self._incomplete.add(schema_id)
 
     def _compiled(self, schema: Schema) -> Reader | None:
-        if self._spec is None:
-            return compile_reader(schema, self._format)
-        connect_scales.check_json_schema(schema, self._spec)
-        versions = None if self._client is None else self._client.versions_of
-        return compile_reader(schema, self._format, Node.root(self._spec), versions)
+        if self._spec is not None:
+            connect_scales.check_json_schema(schema, self._spec)
+        return compile_reader(schema, self._format, self._client.versions_of if self._client else None)
 
 
 def _by_id(walk: Walk, cursor: Cursor, headers: pa.Array | None) -> dict[int, Cursor]:

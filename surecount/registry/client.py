@@ -12,7 +12,17 @@ from uuid import UUID
 
 from surecount.errors import SurecountError
 from surecount.registry import listing
-from surecount.registry.schemas import GUIDS, IDS, TYPES, InvalidSchemaError, Registry, Schema, SchemaKind
+from surecount.registry.schemas import (
+    GUIDS,
+    IDS,
+    TYPES,
+    ForbiddenVersionsError,
+    InvalidSchemaError,
+    Registry,
+    Schema,
+    SchemaKind,
+    UnavailableError,
+)
 from surecount.registry.transport import Answer, Transport
 
 _NOT_FOUND = (40401, 40402, 40403)
@@ -68,11 +78,11 @@ class Client:
         refusal = self._refusal()
         self._pending, self._denials = set(), {}
         if refusal is not None:
-            raise self._transport.unexpected(refusal)
+            raise refusal
         return schemas | {schema_id: self._known[schema_id] for schema_id in ids if schema_id in self._known}
 
-    def _refusal(self) -> Answer | None:
-        """The answer that shows a fault of the login or the address, if the denied ids may not be unknown.
+    def _refusal(self) -> UnavailableError | None:
+        """The fault of the login or the address, if the denied ids may not be unknown.
 
         Redpanda answers 403 for an unknown id, and Karapace "not found" for a forbidden one. So a denial counts only
         if an id that cannot exist gets the same, and this user may read something.
@@ -80,11 +90,28 @@ class Client:
         for denial in {one.status: one for one in self._denials.values() if not _is_unknown(one)}.values():
             probe = self._ask(self._path_of(IDS[-1]))
             if probe.status != denial.status or not (_is_unknown(probe) or (probe.status == 403 and self._subjects())):
-                return denial
-        if self._denials and self._has_login and self._subject and self._may_hide():
-            own = self._ask(f"{_versions(self._subject)}/latest")
-            return own if own.status == 403 else None
+                return self._transport.unexpected(denial)
+        may_hide = self._denials and self._has_login and self._subject and self._may_hide()
+        return self.refusal_of(self._subject) if may_hide else None
+
+    def refusal_of(self, subject: str) -> UnavailableError | None:
+        """The error if a subject is forbidden, or may be: newer versions of Karapace call it "not found", too."""
+        answer = self._ask(f"{_versions(subject)}/latest")
+        if answer.status == 403:
+            return self._transport.unexpected(answer)
+        if self._has_login and _is_unknown(answer) and self._is_karapace():
+            return UnavailableError(
+                f"{self._transport.name} has no subject {subject}, or hides it from this user",
+                "let this user read it, or register the topic's schema there",
+            )
         return None
+
+    def _is_karapace(self) -> bool:
+        try:
+            health = self._ask("/_health").content
+        except UnavailableError:  # a proxy may refuse this route
+            return False
+        return isinstance(health, dict) and "karapace_version" in health
 
     def _may_hide(self) -> bool:
         """Whether this user may read nothing, or has got no schema of the topic and is denied an id that was given."""
@@ -111,28 +138,35 @@ class Client:
         """Return all versions of a schema that this client got by id, as far as the user may read them.
 
         They are in the subjects that serializers name by the topic, by the full name of the ``record``, or by both.
+        Raises ForbiddenVersionsError if none can be read, and the topic's subject is forbidden.
         """
         if schema.id not in self._contexts or not self._subject:
             return []
-        versions = []
+        versions, is_forbidden = [], False
         for subject in (self._subject, *((record, self._subject.removesuffix("value") + record) if record else ())):
             path = _versions(self._contexts[schema.id] + subject)
-            numbers = self._if_allowed(f"{path}?deleted=true")
+            status, numbers = self._if_allowed(f"{path}?deleted=true")
+            is_forbidden |= status == 403 and subject == self._subject
             if isinstance(numbers, list):
                 versions += [self._version(f"{path}/{one}?deleted=true") for one in numbers if isinstance(one, int)]
+        if is_forbidden and not versions:
+            raise ForbiddenVersionsError(
+                f"it lacks a field of the pipeline, and only the subject {self._subject} can tell whether that was "
+                "renamed; let this user read it, then run `surecount rejects replay`"
+            )
         return [version for version in versions if version is not None and version.kind == schema.kind]
 
     def _version(self, path: str) -> Schema | None:
-        if path not in self._versions and _is_schema(content := self._if_allowed(path)):
+        if path not in self._versions and _is_schema(content := self._if_allowed(path).content):
             with suppress(InvalidSchemaError):
                 self._versions[path] = self._schema(content, None)
         return self._versions.get(path)
 
-    def _if_allowed(self, path: str) -> Any:
+    def _if_allowed(self, path: str) -> Answer:
         answer = self._ask(path)
         if answer.status >= 500 or answer.status in (401, 408):
             raise self._transport.unexpected(answer)
-        return answer.content if answer.status == 200 else None
+        return answer if answer.status == 200 else Answer(answer.status, None)
 
     def register(
         self, subject: str, kind: SchemaKind, text: str, references: Iterable[tuple[str, str, int]] = ()

@@ -68,3 +68,7 @@ class UnavailableError(SurecountError, Retry):
 
 class InvalidSchemaError(SurecountError):
     """A schema cannot be used: it does not compile, or the registry lacks one of its references."""
+
+
+class ForbiddenVersionsError(InvalidSchemaError):
+    """The other versions of a schema are needed, and this user may not read them. A new right changes that."""

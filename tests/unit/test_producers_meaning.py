@@ -112,6 +112,23 @@ def test_a_renamed_field_is_found_by_its_alias_unless_both_names_are_read(avro):
     assert read(of("avro", sums=both), values) == [(10, None), (None, 20)]
 
 
+def test_each_place_may_have_its_own_name_for_a_renamed_field(avro):
+    row = record("Row", new={"type": "long", "aliases": ["old"]})
+    schema = record(before=row, after=["null", "Row"], all={"type": "array", "items": "Row"})
+    values = [avro(schema, before={"new": 1}, after={"new": 2}, all=[{"new": 3}])]
+    paths = ["before", "old"], ["after", "new"], ["all", 0, "old"]
+    summing = of("avro", sums=[{"path": path, "optional": True} for path in paths])
+    assert read(summing, values) == [(1, 2, 3)]
+    assert ask_misfits(summing) == ()
+
+
+def test_two_names_of_a_field_in_different_uses_are_refused(avro):
+    values = [avro(record(new={"type": "long", "aliases": ["old"]}), new=7)]
+    mixed = of("avro", sums=[{"field": "old", "optional": True}], where=[{"field": "new", "exists": True}])
+    assert read(mixed, values) == ["invalid_schema"]
+    assert "'new' and 'old' are one field" in ask_misfits(mixed)[0]
+
+
 def test_a_draft_takes_the_default_of_an_added_field_and_keeps_types_apart(avro):
     values = [
         avro(record(k="string"), k="a"),
@@ -253,7 +270,9 @@ def test_first_records_that_a_wrong_unit_puts_into_1970_are_refused(stated, numb
     assert rejected.warning(dated, [Sample(b'{"date":0}'), *samples], ()) == ""
 
 
-@pytest.mark.parametrize(("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12)])
+@pytest.mark.parametrize(
+    ("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12), ("ms", 12 * DAY)]
+)
 def test_a_trace_whose_time_starts_at_0_gets_only_a_warning(stated, number):
     trace = of("json", event_time={"field": "updated", "unit": stated})
     assert "unless their time starts at 0" in rejected.warning(trace, [Sample(b'{"updated":%d}' % number)], ())

@@ -8,13 +8,17 @@ from uuid import UUID
 import pytest
 
 from surecount.audit.records.rules import Envelope
+from surecount.audit.records.truth import Truth
 from surecount.config.schemas import Registry as Settings
+from surecount.doctor.schema_rules import ask_misfits
 from surecount.draft import sample
+from surecount.explain.engine_judge import EngineReader
 from surecount.local import secure
+from surecount.ops.trial import Sample, rejects_of
 from surecount.registry.client import Client
 from surecount.registry.schemas import HEADER, Registry, UnavailableError
 from tests.support.both_readers import read
-from tests.support.order_schemas import pipeline
+from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
 
 FORBIDDEN = 403, {"error_code": 403, "message": "Forbidden"}
@@ -148,16 +152,42 @@ def test_versions_that_fail_are_not_taken_for_none(registry):
         client.versions_of(client.by_id(1), "R")
 
 
-def test_an_id_that_karapace_hides_from_the_reader_of_another_subject_is_not_unknown(registry, monkeypatch):
+NO_SUBJECT = 404, {"error_code": 40401, "message": "Subject not found"}
+
+
+@pytest.mark.parametrize(("own", "said"), [(FORBIDDEN, "refuses the token"), (NO_SUBJECT, "orders-value, or hides it")])
+def test_an_id_that_karapace_hides_from_the_reader_of_another_subject_is_not_unknown(registry, monkeypatch, own, said):
     monkeypatch.setenv("TOKEN", "t0ken")
     registry.routes = {
-        "/subjects/orders-value": FORBIDDEN,
+        "/_health": (200, {"karapace_version": "6"}),
+        "/subjects/orders-value": own,
         "/subjects/other-value": (200, {"id": 1}),
         "/subjects": (200, ["other-value"]),
         "/schemas/ids/1?fetchMaxId=true": (200, {"maxId": 9}),
     }
     client = Client(Registry(registry.url, token_env="TOKEN"), topic="orders")
-    with pytest.raises(UnavailableError, match="refuses the token"):
+    with pytest.raises(UnavailableError, match=said):
         client.by_id(9)
     assert client.by_id(10) is None
     assert [*client.by_ids([1, 9])] == [1]  # the topic's schemas are in another subject
+    assert said in ask_misfits(pipeline("avro", registry={"url": registry.url, "token_env": "TOKEN"}))[0]
+
+
+@pytest.mark.parametrize("status", [401, 404])
+def test_elsewhere_a_subject_that_is_not_found_is_not_hidden(registry, monkeypatch, status):
+    monkeypatch.setenv("TOKEN", "t0ken")
+    registry.routes = {"/_health": (status, {}), "/subjects/": NO_SUBJECT, "/subjects": (200, [])}
+    assert Client(Registry(registry.url, token_env="TOKEN"), topic="orders").by_id(9) is None
+
+
+def test_a_lacking_field_is_refused_until_the_versions_may_be_read(registry):
+    sums = [{"field": "amount", "optional": True}]
+    renamed = pipeline("avro", key=[], sums=sums, event_time="kafka", registry={"url": registry.url})
+    values, registry.routes = [framed(1, b"\x0e\x12")], {"/subjects/": FORBIDDEN}
+    job, audit, batch = EngineReader(renamed.spec()), Truth(renamed), (values, [NOW], [Envelope(topic="orders")])
+    assert job.judge_columns(*batch).verdicts() == audit.judge_all(*batch) == ["invalid_schema"]
+    assert "the subject orders-value" in rejects_of(renamed, [Sample(values[0])])[0][1]
+    assert read(summing(registry), values, topic="orders") == [(7,)]
+    newer = {"schema": longs("amount").replace('"long"', '"long", "aliases": ["n"]')}
+    registry.routes = {"/subjects/orders-value/versions?": (200, [2]), "/subjects/orders-value/": (200, newer)}
+    assert job.judge_columns(*batch).verdicts()[0].values == audit.judge_all(*batch)[0].values == (7,)

@@ -92,6 +92,14 @@ def test_a_path_straight_into_the_content_is_rejected_with_the_cause(use, name, 
 
 
 @pytest.mark.parametrize(
+    ("name", "content"), [("meta", {"m": 1}), ("meta", {"n": None}), ("one", 3), ("many", [1]), ("packed", {})]
+)
+def test_such_a_path_is_missing_if_the_content_has_no_value_there(use, name, content):
+    summing = of("protobuf", sums=[{"field": f"{name}.n", "optional": True}])
+    assert read(summing, [written(use, **{name: content})]) == [(None,)]
+
+
+@pytest.mark.parametrize(
     ("more", "offset"),
     [
         ({}, "Z"),

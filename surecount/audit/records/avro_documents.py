@@ -30,8 +30,8 @@ from surecount.audit.records.wanted import (
     base64_of,
     decimal_of,
 )
-from surecount.engine.spec import SCHEMA_MEMBER, Format
-from surecount.registry.schemas import InvalidSchemaError, Schema
+from surecount.engine.spec import SCHEMA_MEMBER, Format, PathUses
+from surecount.registry.schemas import ForbiddenVersionsError, InvalidSchemaError, Schema
 
 _PARSER_ERRORS = (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError)
 _FREE_VALUES = 10_000
@@ -120,10 +120,10 @@ class AvroDocuments:
     ) -> None:
         self._schema, self._versions = schema, versions
         self._format = format_ or Format("avro")
-        self._records: dict[tuple[int, Wanted], _Read] = {}
+        self._records: dict[tuple[int, Wanted, PathUses], _Read] = {}
         try:
             self._root: Any = _parsed(schema, _Names(validate_names=False))
-            self._read = self._compile(self._root, wanted)
+            self._read = self._compile(self._root, wanted, self._format.uses)
         except _PARSER_ERRORS as error:
             raise InvalidSchemaError(f"it is not an Avro schema: {error}") from error
 
@@ -138,18 +138,18 @@ class AvroDocuments:
             raise MalformedError
         return document
 
-    def _compile(self, schema: Any, wanted: Wanted, *, is_time: bool = False) -> _Read:
+    def _compile(self, schema: Any, wanted: Wanted, uses: PathUses, *, is_time: bool = False) -> _Read:
         match schema.type:
             case "record" if _has_own_scale(schema) and "scale" not in self._format.names:
                 return _read_scaled
             case "record" | "error":
-                return self._records.get((id(schema), wanted)) or self._record(schema, wanted)
+                return self._records.get((id(schema), wanted, uses)) or self._record(schema, wanted, uses)
             case "array":
-                return self._array(schema.items, wanted)
+                return self._array(schema.items, wanted, uses)
             case "map":
-                return self._map(schema.values, wanted)
+                return self._map(schema.values, wanted, uses)
             case "union":
-                branches = [self._compile(branch, wanted, is_time=is_time) for branch in schema.schemas]
+                branches = [self._compile(branch, wanted, uses, is_time=is_time) for branch in schema.schemas]
                 return lambda source: branches[source.index(len(branches))](source)
             case "enum":
                 symbols = schema.get_prop(_SYMBOLS)
@@ -158,7 +158,7 @@ class AvroDocuments:
                 return _binary(schema)
         return _primitive(schema, wanted, is_time=is_time)
 
-    def _record(self, schema: Any, wanted: Wanted) -> _Read:
+    def _record(self, schema: Any, wanted: Wanted, uses: PathUses) -> _Read:
         fields: list[tuple[str, _Read]] = []
         is_named = SCHEMA_MEMBER in wanted.children
 
@@ -170,17 +170,32 @@ class AvroDocuments:
                 record[SCHEMA_MEMBER] = schema.fullname
             return {} if wanted is NOTHING else record
 
-        self._records[id(schema), wanted] = read  # before its fields, which may refer to it
-        used, times, taken = self._format.names, self._format.time_names, {field.name for field in schema.fields}
-        absent = {*(used if wanted.is_whole else wanted.children)} - {*taken, SCHEMA_MEMBER}
-        synonyms = self._synonyms(schema) if absent else {}
-        for field in schema.fields:
+        self._records[id(schema), wanted, uses] = read  # before its fields, which may refer to it
+        times = self._format.time_names
+        for field, name in zip(schema.fields, self._names(schema, uses), strict=True):
+            is_time = times is None or name in times
+            fields.append((name, self._compile(field.type, wanted.at(name), _below(uses, name), is_time=is_time)))
+        return read
+
+    def _names(self, record: Any, uses: PathUses) -> Iterator[str]:
+        """What the pipeline calls each field at this place. Two names for one field must have the same uses."""
+        here = {path[0] for path, _ in uses if path and isinstance(path[0], str)}
+        used, taken = here if self._format.uses else self._format.names, {field.name for field in record.fields}
+        stated = {alias for field in record.fields for alias in field.get_prop(_ALIASES) or ()}
+        try:
+            synonyms = self._synonyms(record) if used - {*taken, *stated, SCHEMA_MEMBER} else {}
+        except ForbiddenVersionsError:
+            if here:
+                raise
+            synonyms = {}  # a draft shows what it can
+        for field in record.fields:
             own = field.get_prop(_ALIASES) or ()
             linked = sorted({other for name in (field.name, *own) for other in synonyms.get(name, ())})
             aliases = [alias for alias in (*own, *linked) if alias in used and alias not in taken]
             taken.add(name := aliases[0] if aliases and field.name not in used else field.name)
-            fields.append((name, self._compile(field.type, wanted.at(name), is_time=times is None or name in times)))
-        return read
+            if any(_below(uses, alias) != _below(uses, name) for alias in aliases):
+                raise InvalidSchemaError(f"the pipeline has several names for {field.name!r}")
+            yield name
 
     @cached_property
     def _records_of_versions(self) -> list[Any]:
@@ -202,13 +217,14 @@ class AvroDocuments:
                 synonyms |= dict.fromkeys(merged, merged)
         return synonyms
 
-    def _parts(self, schema: Any, wanted: Wanted) -> tuple[dict[str | int, _Read], _Read]:
+    def _parts(self, schema: Any, wanted: Wanted, uses: PathUses) -> tuple[dict[str | int, _Read], _Read]:
         """The functions for single entries of an array or a map, and that for all others."""
-        single = {part: self._compile(schema, inner) for part, inner in wanted.children.items()}
-        return single, self._compile(schema, wanted.others)
+        uses = frozenset((path[1:], repr((path[0], use))) for path, use in uses if path)
+        single = {part: self._compile(schema, inner, uses) for part, inner in wanted.children.items()}
+        return single, self._compile(schema, wanted.others, uses)
 
-    def _array(self, schema: Any, wanted: Wanted) -> _Read:
-        (single, other), most = self._parts(schema, wanted), wanted.items
+    def _array(self, schema: Any, wanted: Wanted, uses: PathUses) -> _Read:
+        (single, other), most = self._parts(schema, wanted, uses), wanted.items
 
         def read(source: _Input) -> list[Any]:
             items = []
@@ -220,8 +236,8 @@ class AvroDocuments:
 
         return read
 
-    def _map(self, schema: Any, wanted: Wanted) -> _Read:
-        single, other = self._parts(schema, wanted)
+    def _map(self, schema: Any, wanted: Wanted, uses: PathUses) -> _Read:
+        single, other = self._parts(schema, wanted, uses)
 
         def read(source: _Input) -> dict[str, Any]:
             members = {}
@@ -233,6 +249,10 @@ class AvroDocuments:
             return members
 
         return read
+
+
+def _below(uses: PathUses, name: str) -> PathUses:
+    return frozenset((path[1:], use) for path, use in uses if path[:1] == (name,))
 
 
 def _unqualified(record: Any) -> set[str]:

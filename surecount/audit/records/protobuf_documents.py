@@ -124,7 +124,7 @@ class ProtobufDocuments:
         whole: _Convert = (lambda message: convert(message) | {name: compute(message)}) if is_computed else convert
         if name == "json" or descriptor.full_name == "google.protobuf.Any":
             known = {name, SCHEMA_MEMBER, *descriptor.fields_by_name}
-            return lambda message: _Container(whole(message), known)
+            return lambda message: _Container(whole(message), known, message)
         return whole
 
     def _field(self, field: Any, wanted: Wanted) -> _Convert:
@@ -167,14 +167,19 @@ class ProtobufDocuments:
 
 
 class _Container(dict[str, Any]):
-    """An Any or a Struct. A path that leads straight into its content is mistyped."""
+    """An Any or a Struct. A path that leads straight into its content is mistyped, unless nothing is there."""
 
-    def __init__(self, members: dict[str, Any], known: set[str]) -> None:
+    def __init__(self, members: dict[str, Any], known: set[str], message: Any) -> None:
         super().__init__(members)
-        self._known = known
+        self._known, self._message = known, message
 
     def get(self, name: str, default: Any = None) -> Any:
-        return super().get(name, default) if name in self._known else MISTYPED
+        if name in self._known:
+            return super().get(name, default)
+        if self._message.DESCRIPTOR.name == "Any":
+            return MISTYPED if self._message.value else default
+        members = _json(self._message)
+        return default if not isinstance(members, dict) or members.get(name) is None else MISTYPED
 
 
 def _computed(descriptor: Any, wanted: Wanted) -> tuple[str, _Convert] | None:

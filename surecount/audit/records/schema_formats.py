@@ -24,6 +24,7 @@ from surecount.registry.schemas import (
     HEADER,
     PREFIX_BYTES,
     RAW_TOPIC_HEADER,
+    ForbiddenVersionsError,
     InvalidSchemaError,
     Schema,
 )
@@ -89,6 +90,8 @@ class SchemaFormat:
         if (schema, client) not in self._readers:
             try:
                 self._readers[schema, client] = self._compiled(schema, client)
+            except ForbiddenVersionsError:
+                return reasons.INVALID_SCHEMA
             except InvalidSchemaError:
                 self._readers[schema, client] = reasons.INVALID_SCHEMA
         return self._readers[schema, client]

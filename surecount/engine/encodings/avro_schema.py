@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Any
 
 from surecount.engine import failures
 from surecount.engine.encodings import logical
-from surecount.engine.encodings.paths import Node
-from surecount.engine.spec import SCHEMA_MEMBER, Format
+from surecount.engine.spec import SCHEMA_MEMBER, Format, PathUses
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
 MAX_DEPTH = 100
 FREE_VALUES = 10_000
 """A record may have so many values, and two more for each of its bytes."""
+
+Versions = Callable[[Schema, str], Sequence[Schema]]
+"""Gives the versions of a schema whose record has a full name."""
 
 _PRIMITIVES = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {("int", "date"): ("d", "date")}
@@ -61,26 +64,41 @@ class Type:
     is_number: bool = False
     short_names: frozenset[str] = frozenset()
 
-    def lacks(self, node: Node) -> bool:
-        """Whether a record in it lacks a member of the paths below a node."""
-        if self.kind == "record":
-            wanted = ((str(name), child) for name, child in node.children.items() if name != SCHEMA_MEMBER)
-            return any(name not in self.fields or self.fields[name].lacks(child) for name, child in wanted)
-        below = [node] if self.kind == "union" else [*node.children.values(), node.items]
-        return any(inner.lacks(child) for inner in self.inner for child in below if child is not None)
 
-
-def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Sequence[Schema] = ()) -> Type:
+def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Versions | None = None) -> Type:
     """Return the type of a schema, as a pipeline reads it; raises InvalidSchemaError.
 
-    The aliases of its other ``versions`` apply, too.
+    If it lacks a path of the pipeline, the aliases of its other ``versions`` apply, too.
     """
-    root, others = _parsed(schema), list[Type]()
-    for version in versions:
-        with suppress(InvalidSchemaError):
-            others += _records(_parsed(version))
+    written = _parsed(schema)
+
+    @cache
+    def of_versions() -> list[Type]:
+        records: list[Type] = []
+        for version in versions(schema, written.name if written.kind == "record" else "") if versions else ():
+            with suppress(InvalidSchemaError):
+                records += _records(_parsed(version))
+        return records
+
+    @cache
+    def as_read(outer: Type, uses: PathUses) -> Type:
+        """A copy for one place: elsewhere, the pipeline may call the fields of the same record by other names."""
+        if not (uses := frozenset((parts, use) for parts, use in uses if parts)):
+            return outer
+        if outer.kind != "record":
+            of_items = frozenset((parts[1:], f"{use} {parts[0]}") for parts, use in uses)
+            inside = uses if outer.kind == "union" else of_items
+            return replace(outer, inner=tuple(as_read(inner, inside) for inner in outer.inner))
+        below: dict[str, PathUses] = {}
+        for (name, *rest), use in uses:
+            if isinstance(name, str) and name != SCHEMA_MEMBER:
+                below[name] = below.get(name, frozenset()) | {(tuple(rest), use)}
+        lacking = {*below}.difference(outer.fields, *outer.aliases.values())
+        fields = _renamed(outer, below, of_versions() if lacking else ())
+        return replace(outer, fields={name: as_read(fields[name], below.get(name, frozenset())) for name in fields})
+
+    root = as_read(written, of.uses)
     for record in _records(root):
-        _add_aliases(record, [other for other in others if other.short_names & record.short_names])
         _fit(record, of)
     return root
 
@@ -105,29 +123,40 @@ def _records(root: Type) -> Iterator[Type]:
         seen |= new
 
 
-def _add_aliases(record: Type, versions: Sequence[Type]) -> None:
-    """Give each field the names that aliases link it to, also over several renames."""
-    links = {frozenset((name, *aliases)) for one in versions for name, aliases in one.aliases.items() if aliases}
-    for own, aliases in record.aliases.items():
-        names = {own, *aliases}
+def _renamed(record: Type, below: dict[str, PathUses], versions: Sequence[Type]) -> dict[str, Type]:
+    """A record's fields by the pipeline's names, which aliases link them to, also over several renames.
+
+    A pipeline that uses two names of a field side by side gets each value once, under one of them.
+    """
+    alike = [version for version in versions if version.short_names & record.short_names]
+    links = {frozenset((name, *aliases)) for version in alike for name, aliases in version.aliases.items() if aliases}
+    fields: dict[str, Type] = {}
+    for own, inner in record.fields.items():
+        names = {own, *record.aliases[own]}
         while more := {name for link in links if link & names for name in link} - names:
             names |= more
-        aliases.extend(sorted(names - {own, *aliases}))
+        free = (name for name in (*record.aliases[own], *sorted(names)) if name not in record.fields)
+        chosen, *others = [name for name in (own, *free) if name in below and name not in fields] or [own]
+        if unlike := [name for name in others if below[name] != below[chosen]]:
+            raise InvalidSchemaError(f"{chosen!r} and {unlike[0]!r} are one field; use one name in the pipeline file")
+        fields[chosen] = inner
+    return fields
 
 
 def _fit(record: Type, of: Format) -> None:
-    """Name fields by the aliases that the pipeline uses, and give Kafka Connect's types their meaning."""
-    fields: dict[str, Type] = {}
-    for own, inner in record.fields.items():
-        free = (alias for alias in record.aliases[own] if alias not in record.fields and alias not in fields)
-        name = next((one for one in (own, *free) if one in of.names), own)
-        fields[name] = inner
+    """Give Kafka Connect's types their meaning."""
+    for name, inner in record.fields.items():
         if of.time_names is None or name in of.time_names:
-            for branch in inner.inner if inner.kind == "union" else (inner,):
-                branch.time = branch.time or _CONNECT_TIMES.get((branch.kind, branch.name))
+            record.fields[name] = _as_time(inner)
     if record.name == "io.debezium.data.VariableScaleDecimal" and "scale" not in of.names:
         record.is_number = [(name, inner.kind) for name, inner in record.fields.items()] == _OF_DECIMALS
-    record.fields = fields
+
+
+def _as_time(plain: Type) -> Type:
+    if plain.kind == "union":
+        return replace(plain, inner=tuple(map(_as_time, plain.inner)))
+    time = plain.time or _CONNECT_TIMES.get((plain.kind, plain.name))
+    return replace(plain, time=time) if time else plain
 
 
 def _type(node: Any, namespace: str, named: dict[str, Type]) -> Type:

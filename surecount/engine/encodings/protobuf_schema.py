@@ -100,7 +100,7 @@ class Message:
 
     @cached_property
     def sealed(self) -> str:
-        """Why a path to another name is wrong, and not just missing; empty for most messages."""
+        """Why a path straight into its content is wrong, and not just missing; empty for most messages."""
         if self.name == "google.protobuf.Any":
             return f"is a {self.name}, which is not unpacked; source.transform can decode its type_url and value"
         return f"is a {self.name}; its content is in the member json" if self.computed == "json" else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from functools import partial
 from typing import Any
 
 from surecount.engine import reasons
@@ -214,7 +215,7 @@ def _object(message: Message, fields: Fields, wanted: Node | None) -> dict[str, 
             members[member.name] = _value(member, fields.get(member, _default(member)), below)
     if message.computed and _below(wanted, message.computed)[0]:
         members[message.computed] = well_known.computed(message, fields)
-    return Sealed(members, message.names, message.sealed) if message.sealed else members
+    return Sealed(members, partial(well_known.hides, message, fields), message.sealed) if message.sealed else members
 
 
 def _map(member: Member, entries: dict[Any, Fields], wanted: Node | None) -> dict[str, Any]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
 import numpy as np
@@ -21,9 +20,6 @@ from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import SCHEMA_MEMBER, Format
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
-Versions = Callable[[Schema, str], Sequence[Schema]]
-"""Gives the versions of a schema whose record has a full name."""
-
 
 class Reader(Protocol):
     """Reads the values of one schema."""
@@ -35,23 +31,15 @@ class Reader(Protocol):
         """Note in ``root`` what the values from the cursor on have at its paths, or give them up."""
 
 
-def compile_reader(
-    schema: Schema, of: Format, wanted: Node | None = None, versions: Versions | None = None
-) -> Reader | None:
-    """Return the reader of a schema, or None for JSON; raises InvalidSchemaError, or Retry if protoc cannot run.
-
-    If an Avro schema lacks a ``wanted`` path, its ``versions`` may say which field has that name elsewhere.
-    """
+def compile_reader(schema: Schema, of: Format, versions: avro_schema.Versions | None = None) -> Reader | None:
+    """Return the reader of a schema, or None for JSON; raises InvalidSchemaError, or Retry if protoc cannot run."""
     if schema.kind != of.kind:
         raise InvalidSchemaError(f'it is one for source.format = "{schema.kind}", not "{of.kind}"')
     if schema.kind == "json-schema":
         return None
     if schema.kind == "protobuf":
         return _Protobuf(schema, of)
-    root = avro_schema.compile_schema(schema, of)
-    if wanted is not None and versions is not None and root.lacks(wanted):
-        root = avro_schema.compile_schema(schema, of, versions(schema, root.name if root.kind == "record" else ""))
-    return _Avro(root, of)
+    return _Avro(avro_schema.compile_schema(schema, of, versions), of)
 
 
 class _Avro:

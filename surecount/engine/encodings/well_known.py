@@ -32,6 +32,15 @@ def computed(message: Message, fields: dict[Member, Any]) -> Any:
         return None
 
 
+def hides(message: Message, fields: dict[Member, Any], name: str) -> bool:
+    """Whether the content of a Struct has a value of this name, or that of an Any may have one."""
+    if name in message.names:
+        return False
+    if not message.computed:
+        return bool(_by_name(fields).get("value"))
+    return isinstance(content := computed(message, fields), dict) and content.get(name) is not None
+
+
 def _by_name(fields: dict[Member, Any]) -> dict[str, Any]:
     return {member.name: value for member, value in fields.items()}
 
