@@ -90,9 +90,12 @@ def send(
 def run_send(pipeline: Pipeline, options: sending.Options) -> sending.Summary:
     """Send an input with a progress bar."""
     with progress("records" if options.file is None else "bytes", None) as bar:
-        return sending.send(
+        summary = sending.send(
             pipeline,
             options,
             lambda done, size: bar(done) if size is None else bar.both(done, size),
             lambda step: err.print(step, style="dim", soft_wrap=True),
         )
+    for warning in summary.warnings:
+        err.print(f"warning: {options.file or 'standard input'}: {warning}", style="yellow", soft_wrap=True)
+    return summary

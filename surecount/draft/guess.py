@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -229,10 +230,11 @@ class _Guess:
                 ids = [complete["source"], complete["id"]]
             else:
                 ids = [one for one in complete.values() if one.words == ["event", "id"]][:1]
-                if ids and not self._identifies(ids[0]):
-                    return []
+                ids = [*filter(self._identifies, ids)]
             if ids:
                 self._source.remark("event_id", f"Assumed: records with the same {_names(ids)} are one event.")
+            else:
+                self._note_copies([*complete.values()])
         for column in ids:
             settings, is_lenient = measures.key_settings(column)
             if settings.pop("optional", False):
@@ -240,12 +242,32 @@ class _Guess:
             self._source.settings.setdefault("event_id", []).append(self._use(column, "event id", settings, is_lenient))
         return ids
 
-    def _identifies(self, column: Column) -> bool:
-        """Whether the records that repeat a value are copies, and not other events of the same kind."""
+    def _note_copies(self, columns: list[Column]) -> None:
+        """Say if the sample seems to have copies. Only the user knows whether they are."""
+        named = [column for column in columns if {*column.words[-1:]} & {"id", "uuid", "guid"}]
+        if column := max(named, key=lambda column: len(column.counts), default=None):
+            repeats, unlike = self._repeats(column)
+            if 2 * unlike < repeats:
+                self._source.remark(
+                    "topics",
+                    f"{repeats:,} of {column.total:,} records repeat a value of {column.name}. Assumed: all count. "
+                    f"If they are copies, give --event-id {shlex.quote(column.name)}.",
+                )
+                return
+        records = [record if self._sample.format else record.strip() for record in self._sample.records if record]
+        if copies := len(records) - len({*records}):
+            self._source.remark(
+                "topics",
+                f"{copies:,} of {len(records):,} records equal an earlier one. Assumed: all count. If they are copies, "
+                "give --event-id for each field that identifies an event.",
+            )
+
+    def _repeats(self, column: Column) -> tuple[int, int]:
+        """How many records repeat a value, and how many of these differ from the first with that value."""
         first: dict[Value, int] = {}
         pairs = [(first.setdefault(value, row), row) for row, value in zip(column.rows, column.values, strict=True)]
         if not (repeats := [(earlier, row) for earlier, row in pairs if earlier != row]):
-            return True
+            return 0, 0
         # A copy may have another time, or the number of its attempt. But then most records are no copies.
         compared = [*measures.sums(self._unused()), *measures.keys(self._unused())[:1]]
         compared += [self._by_name[name] for name in self._wishes.sums or () if name in self._by_name]
@@ -253,8 +275,15 @@ class _Guess:
         unlike: set[int] = set()
         for values in (dict(zip(one.rows, one.values, strict=True)) for one in compared):
             unlike |= {row for earlier, row in repeats if values.get(earlier) != values.get(row)}
-        text = f"{len(repeats):,} records repeat a value of {column.name}, and {len(unlike):,} differ from its first."
-        if 2 * len(unlike) > len(repeats):
+        return len(repeats), len(unlike)
+
+    def _identifies(self, column: Column) -> bool:
+        """Whether the records that repeat a value are copies, and not other events of the same kind."""
+        repeats, unlike = self._repeats(column)
+        if not repeats:
+            return True
+        text = f"{repeats:,} records repeat a value of {column.name}, and {unlike:,} differ from its first."
+        if 2 * unlike > repeats:
             self._source.remark(
                 "topics", f"{text} Assumed: it is no event id, and all count. If it is, give --event-id."
             )

@@ -32,7 +32,8 @@ _PATIENCE_S = 10.0
 class Sample:
     """The first records of a file or a topic; all of them if ``is_whole``.
 
-    - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give
+    - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give,
+      and name doubtful lines
     - ``objects``: how many records are JSON objects; only these are in ``columns``
     - ``partitions``, ``timestamps_ms``, ``envelopes``: of each record of a topic
     - ``format``, ``registry``: the settings for records in Confluent's wire format
@@ -71,9 +72,9 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
             return sample
         better, notes = table_options.completed(sample.columns, reading)
         if not notes:
-            return sample
+            return replace(sample, notes=(*form.warnings,))
         with form_of(content, better, Expected()) as (again, _):
-            return replace(_of_form(again, better), notes=notes)
+            return replace(_of_form(again, better), notes=(*notes, *again.warnings))
 
 
 def of_topic(kafka: Kafka, topic: str, registry: Registry | None = None) -> Sample:

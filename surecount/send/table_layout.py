@@ -35,6 +35,7 @@ class Layout:
     - ``padded``: a blank follows each delimiter
     - ``has_quotes``: quotes enclose cells; otherwise they are characters like any other
     - ``quotes_texts``: every text has quotes, so that :data:`BARE_NULLS` are no texts
+    - ``warning``: names lines of the title that may be rows
     """
 
     delimiter: str
@@ -44,6 +45,7 @@ class Layout:
     padded: bool = False
     has_quotes: bool = True
     quotes_texts: bool = False
+    warning: str = ""
 
     def reader(self, lines: Iterable[str]) -> Any:
         """Return a ``csv.reader``."""
@@ -132,7 +134,7 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
                 "choose one, such as --delimiter ';' or --delimiter tab",
             )
         layout = (tabs or chosen)[0]
-        _refuse_rows_in_title(layout, rows[layout.delimiter][1])
+        layout = replace(layout, warning=_rows_in_title(layout, rows[layout.delimiter][1]))
         return _with_style(layout, lines, rows[layout.delimiter][1])
     for _, found in rows.values():
         filled = [row for row in found if row.width]
@@ -151,25 +153,26 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
             yield row.fits(len(names)) or (reading.short_rows and 1 < row.width < len(names))
 
 
-def _refuse_rows_in_title(layout: Layout, rows: list[_Row]) -> None:
-    """A title may have a few dated amounts, such as balances. Those below a header or of its width are a table."""
+def _rows_in_title(layout: Layout, rows: list[_Row]) -> str:
+    """A warning if lines of the title may be rows. Raises UnreadableError if a dated table runs into the header."""
     title = [row for row in rows if row.end <= layout.title and row.width]
+    valued = [row for row in title if row.width > 1 and row.has_values and not _LABEL.search(row.cells[0])]
     dated = [
         row
-        for row in title
-        if any(map(_DATE.fullmatch, row.cells))
-        and len([*filter(_VALUE.fullmatch, row.cells)]) > 1
-        and not _LABEL.search(row.cells[0])
+        for row in valued
+        if any(map(_DATE.fullmatch, row.cells)) and len([*filter(_VALUE.fullmatch, row.cells)]) > 1
     ]
-    if len(dated) < 2:
-        return
-    widths = {row.width for row in title[: title.index(dated[0])][-1:] if not row.has_values}
-    has_header = any(row.fits(width) for row in dated for width in widths)
-    if has_header or len(dated) > _DATED_IN_TITLE or all(row.width == len(layout.names) for row in dated):
-        raise UnreadableError(
-            f"line {layout.title + 1:,} looks like the header, but line {dated[0].start + 1:,} looks like a row",
-            f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before",
-        )
+    if not dated and len(valued) < 2:
+        return ""
+    first = (dated or valued)[0]
+    problem = f"line {layout.title + 1:,} looks like the header, but line {first.start + 1:,} looks like a row"
+    fix = f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before"
+    if len(dated) > 1 and dated[-1].end == layout.title:
+        widths = {row.width for row in title[: title.index(first)][-1:] if not row.has_values}
+        has_header = any(row.fits(width) for row in dated for width in widths)
+        if has_header or len(dated) > _DATED_IN_TITLE or all(row.width == len(layout.names) for row in dated):
+            raise UnreadableError(problem, fix)
+    return f"lines 1 to {layout.title:,} are skipped as a title: {problem}\n  → {fix}"
 
 
 def _rows(lines: Sequence[str], first: int, delimiter: str) -> tuple[Layout, list[_Row]]:

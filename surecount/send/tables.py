@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice, zip_longest
 from shlex import quote
+from typing import NamedTuple
 
 import orjson
 
@@ -29,6 +30,7 @@ _NO_NAME = re.compile(
     r"(?i)\W*|#?n/?a|na[nt]|null|none|nil|\\N|#.*[!?]|(unknown|undefined|missing|invalid|bad|not)\b.*"
 )
 _RECENT_ROWS = 50
+_MOST_WARNINGS = 5
 _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
@@ -48,14 +50,22 @@ def split(texts: Iterable[str]) -> Iterator[str]:
     yield from io.StringIO(begun, newline="")
 
 
-def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter[str] | None = None) -> Iterator[bytes]:
+def lines(
+    texts: Iterable[str],
+    layout: Layout,
+    reading: Reading,
+    tally: Counter[str] | None = None,
+    warnings: list[str] | None = None,
+) -> Iterator[bytes]:
     """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
 
-    ``tally`` gets the number of lines of each kind: record, header, title and blank. Raises UnreadableError for a row
-    that does not fit the header, and for a last row of totals.
+    ``tally`` gets the number of lines of each kind: record, header, title and blank. ``warnings`` gets the doubts
+    about these kinds. Raises UnreadableError for a row that does not fit the header, and for a last row of totals.
     """
     tally = Counter() if tally is None else tally
     tally.clear()
+    warnings = [] if warnings is None else warnings
+    warnings[:] = filter(None, [layout.warning])
     header = layout.skipped - layout.title if not reading.columns else 0
     tally.update(record=0, header=header, title=layout.skipped - header, blank=0)
     names, known, width, nulls = list(layout.names), {*layout.names}, len(layout.names), {"", *reading.nulls}
@@ -63,10 +73,11 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
     before: list[str] = []
     last: list[str] = []
     last_number = 0
-    other_tables = _OtherTables(layout.delimiter, nulls)
+    other_tables = _OtherTables(layout.delimiter, nulls, warnings)
     for number, written, cells in _rows(texts, layout):
         kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
-        if kind == "record" and not known.isdisjoint(cells) and are_alike(known, names_of(cells)):
+        may_be_header = kind == "record" and not known.isdisjoint(cells) and {*reading.nulls} & {*cells} <= known | {""}
+        if may_be_header and are_alike(known, names_of(cells)):
             kind, layout = "header", _with_header(layout, number, cells)
             names, known, width = list(layout.names), {*layout.names}, len(layout.names)
         tally[kind] += len(written)
@@ -90,6 +101,7 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
         if special is not None:
             row = special.added(row, as_read, number)
         yield orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
+    other_tables.end()
     _refuse_totals(last_number, last, before, layout)
     if special is not None and last and special.unseen:
         raise UnreadableError(f"it has no column {min(special.unseen)!r}", f"its columns: {', '.join(names[:40])}")
@@ -99,56 +111,84 @@ def _with_point(cell: str | None) -> str | None:
     return cell.translate(_TO_POINT) if cell and COMMA_NUMBER.fullmatch(cell) else cell
 
 
-class _OtherTables:
-    """Refuses the header of another table: a row of new names where the rows before it have numbers or dates.
+class _SuspectRow(NamedTuple):
+    """A row that has ``names`` in the place of values, and the rows with values around it."""
 
-    A single text in the place of a number is a bad record. So is any such row that no values follow.
+    number: int
+    line: str
+    names: list[str]
+    is_set_apart: bool
+    before: list[list[str]]
+    after: list[list[str]]
+
+
+class _OtherTables:
+    """Notices the header of another table: new names where the rows around it have numbers or dates.
+
+    It is refused if it is set apart, or if it has several such names and no text of the rows before it comes again.
+    Otherwise it may as well be a bad record, and gets a warning.
     """
 
-    def __init__(self, delimiter: str, nulls: set[str]) -> None:
+    def __init__(self, delimiter: str, nulls: set[str], warnings: list[str]) -> None:
         self._begins_with_value, self._has_later_value = (
             re.compile(_DIGITS).match,
             re.compile(re.escape(delimiter) + _DIGITS).search,
         )
-        self._nulls = nulls - {""}
+        self._nulls, self._warnings = nulls - {""}, warnings
         self._recent = deque[list[str]](maxlen=_RECENT_ROWS)
         self._follows_blank = False
-        self._refusal: UnreadableError | None = None
+        self._suspect: _SuspectRow | None = None
 
     def check(self, kind: str, number: int, line: str, cells: list[str], names: list[str]) -> None:
         """Take the next row, with its first line. Raises UnreadableError."""
         if kind == "header":
+            self.end()
             self._recent.clear()
-            self._refusal = None
         elif kind == "blank":
             self._follows_blank = True
         elif self._begins_with_value(line) or self._has_later_value(line):
-            if self._refusal is not None:
-                raise self._refusal
             self._recent.append(cells)
             self._follows_blank = False
-        elif self._recent and self._refusal is None and (text := self._name_for_a_value(cells, names)):
-            self._refusal = UnreadableError(
-                f"line {number:,} looks like the header of another table: {line.strip()[:80]!r}",
-                f"split the file there, or give both tables one header; if it is a row, give --null {quote(text[:80])}",
-            )
+            if self._suspect is not None:
+                self._suspect.after.append(cells)
+                if len(self._suspect.after) == _RECENT_ROWS:
+                    self.end()
+        elif self._recent and (for_values := self._names_for_values(cells)):
+            self.end()
+            shares_a_name = not {*map(str.casefold, names)}.isdisjoint(cell.strip().casefold() for cell in cells)
+            is_set_apart = len(names) > 1 and (self._follows_blank or shares_a_name or cells[0].startswith("\ufeff"))
+            self._suspect = _SuspectRow(number, line, for_values, is_set_apart, [*self._recent], [])
 
-    def _name_for_a_value(self, cells: list[str], names: list[str]) -> str | None:
+    def end(self) -> None:
+        """Decide about the last row that may be a header. Raises UnreadableError."""
+        row, self._suspect = self._suspect, None
+        if row is None or not row.after:
+            return
+        problem = f"line {row.number:,} looks like the header of another table: {row.line.strip()[:80]!r}"
+        fix = "split the file there, or give both tables one header"
+        if row.is_set_apart or (len(row.names) > 1 and not self._texts(row.before) & self._texts(row.after)):
+            raise UnreadableError(problem, f"{fix}; if it is a row, give --null {quote(row.names[0][:80])}")
+        if len(self._warnings) < _MOST_WARNINGS:
+            self._warnings.append(f"{problem}; it and the lines after it are read as rows\n  → if it is one, {fix}")
+
+    def _texts(self, rows: list[list[str]]) -> set[tuple[int, str]]:
+        filled = {(column, cell) for cells in rows for column, cell in enumerate(cells) if not _NO_NAME.fullmatch(cell)}
+        return {(column, cell) for column, cell in filled if not self._begins_with_value(cell)}
+
+    def _names_for_values(self, cells: list[str]) -> list[str]:
         filled = [cell for cell in cells if cell.strip()]
-        if len({*filled}) < max(2, len(filled)) or any(
+        if len({*filled}) < max(min(2, len(self._recent[-1])), len(filled)) or any(
             cell in self._nulls or _NO_NAME.fullmatch(cell) for cell in filled
         ):
-            return None
+            return []
         for_values = []
         for cell, above in zip(cells, zip_longest(*self._recent, fillvalue=""), strict=False):
             if cell.strip() and (earlier := {*above} - {"", *self._nulls}):
                 if cell in earlier or self._begins_with_value(cell):
-                    return None
+                    return []
                 if all(map(self._begins_with_value, earlier)):
                     for_values.append(cell)
-        shares_a_name = not {*map(str.casefold, names)}.isdisjoint(map(str.casefold, names_of(filled)))
-        is_set_apart = self._follows_blank or shares_a_name or cells[0].startswith("\ufeff")
-        return for_values[0] if len(for_values) >= (1 if is_set_apart else 2) else None
+        return for_values
 
 
 class _SpecialColumns:
@@ -187,7 +227,7 @@ def _with_header(layout: Layout, number: int, cells: list[str]) -> Layout:
     if (gone := {*layout.names} - {*names}) and (new := {*names} - {*layout.names}):
         raise UnreadableError(
             f"line {number:,} is another header, with {min(new)!r} and without {min(gone)!r}",
-            "if a column was renamed, give it one name; otherwise split the file there",
+            f"give a renamed column one name, or split the file there; if it is a row, give --null {quote(min(new))}",
         )
     return replace(layout, names=names)
 

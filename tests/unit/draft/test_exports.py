@@ -1,5 +1,6 @@
 """An export counts rightly with the options that its draft chooses, or is refused with an option that helps."""
 
+import re
 from collections import Counter
 from decimal import Decimal
 
@@ -108,3 +109,21 @@ def test_a_spreadsheets_numbers_for_dates_do_not_count_as_today(totals):
 
 def test_one_date_with_dots_has_its_day_first(totals):
     assert totals("date,amount\n22.02.18,1\n") == {"2018-02-22T00:00:00Z": 1}
+
+
+@pytest.mark.parametrize(
+    ("columns", "said"),
+    [
+        (
+            {"id": "abca", "amount": "1231", "user": "xxyx", "try_no": "1112"},
+            r"1 of 4 records repeat .* --event-id id\.",
+        ),
+        ({"user_id": "aaaa", "amount": "1231"}, "1 of 4 records equal an earlier one.* --event-id for each .*"),
+        ({"user_id": "abca", "amount": "1234"}, ""),
+    ],
+)
+def test_copies_count_and_the_draft_says_so(tmp_path, columns, said):
+    (file := tmp_path / "export.csv").write_text(table(**columns))
+    source = guess(sample.of_file(file, Reading()), Wishes(), "in").source
+    assert "event_id" not in source.settings
+    assert re.fullmatch(said, "".join(source.remarks.get("topics", ())))

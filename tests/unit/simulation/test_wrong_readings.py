@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from surecount import clock
 from surecount.history.log import first_records
 from tests.simulation.meter import PIPELINE
 from tests.support.small_registry import framed, small_registry
@@ -46,7 +47,8 @@ def test_the_doctor_finds_times_in_1970_that_came_after_the_start(simulate, opti
     run = simulate(PIPELINE)
     run.command("submit", *options)
     assert state_of_records(run) == "ok"
-    run.produce(run.pipeline.first_topic, '{"id":"a","ts":1600000000,"customer":"ada","env":"live","amount":1}')
+    event = {"id": "a", "ts": clock.now_ms() // 86_400_000, "customer": "ada", "env": "live", "amount": 1}
+    run.produce(run.pipeline.first_topic, json.dumps(event))
     assert state_of_records(run) == state
 
 
@@ -78,3 +80,26 @@ def test_a_reject_behind_ingest_is_replayed_with_the_context_of_its_topic(regist
     messages = first_records(run.pipeline.kafka, outputs, most_bytes=1 << 20, patience_s=3)
     assert [json.loads(message.value())["sum"] for message in messages] == [{"n": 9}]
     run.command("audit")
+
+
+def test_a_schema_that_was_hidden_is_named_and_its_record_replayed(registry, simulate, monkeypatch):
+    monkeypatch.setenv("TOKEN", "t0ken")
+    registry.routes = {"/schemas/ids/1?": (404, {"error_code": 40403})}
+    run = simulate(WITH_SCHEMAS.replace('"URL"', f'"{registry.url}", token_env = "TOKEN"'))
+    run.command("submit")
+    run.produce("shop.in", framed(1, b"\x0e\x12"), key=b"ada", headers=[("id", b"1")])
+    assert run.cluster.settle()
+    assert "hides it from this user; if so, grant the right" in run.command("rejects list", "--json")
+    registry.routes = {}
+    run.command("rejects replay")
+    assert run.cluster.settle()
+    assert len([*first_records(run.pipeline.kafka, ["shop.clean"], most_bytes=1 << 20, patience_s=3)]) == 1
+    run.command("audit")
+
+
+def test_send_warns_of_a_doubtful_line(simulate, tmp_path):
+    (file := tmp_path / "a.csv").write_text("k,n\na,1\nproduct,stock\nb,500\n")
+    done = simulate(PIPELINE).attempt("send", str(file), "--json", "--partitions", "1")
+    [warning] = json.loads(done.out)["warnings"]
+    assert warning.startswith("line 3 looks like the header")
+    assert f"warning: {file}: {warning}" in done.err
