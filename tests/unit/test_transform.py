@@ -31,6 +31,7 @@ from tests.support import orders_transform as orders
 from tests.support.orders_transform import NOW
 from tests.support.shop_topics import CONTENT, empty_shop
 from tests.support.topics_in_memory import MemoryReader, dump
+from tests.unit.test_producers_meaning import record
 
 FUNCTIONS = ["items", "items_without_record", "shelf"]
 
@@ -256,6 +257,24 @@ def test_avro_records_give_the_events_of_the_model(function):
             expected.append(orders.model(function, value))
     assert len(values) > 100
     assert of_job(pipeline.spec(), plain(values)) == of_audit(pipeline, values) == expected
+
+
+def test_it_may_merge_both_names_of_a_renamed_field_and_gets_renamed_items(monkeypatch):
+    def merge(table):
+        totals = [(row["old"] or 0) + (row["new"] or 0) + row["all"][0]["old"] for row in table.to_pylist()]
+        return table.set_column(0, "old", pa.array(totals))
+
+    monkeypatch.setitem(sys.modules, "merging", SimpleNamespace(merge=merge))
+    renamed = {"type": "long", "aliases": ["old"]}
+    schema = record(new=renamed, all={"type": "array", "items": record("Item", new=renamed)})
+    both = [{"field": name, "type": "int", "optional": True} for name in ("old", "new")]
+    source = {"topics": ["in"], "format": "avro", "schema_text": json.dumps(schema), "transform": "merging:merge"}
+    source["fields"] = [*both, {"field": "all", "each": both[:1]}]
+    aggregate = {"name": "a", "key": [], "sum": ["old"], "window": "1 h"}
+    pipeline, values = config.parse({"name": "t", "source": source, "aggregate": [aggregate]}, "t"), [b"\x0e\2\2\0"]
+    columns, _ = Decoder(pipeline.spec())(plain(values))
+    assert [column.to_pylist() for column in columns.fields.values()] == [[8]]
+    assert [event.values for event in Truth(pipeline).judge_columns(values, [NOW]).verdicts()] == [(8,)]
 
 
 @pytest.mark.parametrize("error", [0, 1])
