@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable
 
 import pytest
@@ -65,6 +66,8 @@ def test_a_restart_tells_committed_transactions_from_aborted_ones(make: Callable
     write_rejects(run, job)
     take_checkpoint(run, job)
     wait_until(lambda: len(run.read(run.pipeline.topics.rejects)) == BAD, 60, "the commit")
+    # Like a checkpoint that fails: the sink has begun another transaction, and the older snapshot is restored.
+    shutil.rmtree(life_of(run).savepoint([run.job])[run.job].removeprefix("file://"))
     run.flink.cancel(job)
     wait_until(lambda: run.flink.state(job) == "CANCELED", 60, "the job to end")
 

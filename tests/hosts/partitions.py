@@ -136,6 +136,4 @@ class _Partitions(_Run):
         """What ``status --flink`` says, without the age of past restarts."""
         problems, jobs = health.of_cluster(self._flink)
         problems += [text for job in jobs if job.name.startswith(f"{self._pipeline.name}.") for text in job.problems]
-        # Kafka cannot confirm a commit again once its transactional id is reused. The judge tells if one was lost.
-        problems = [text for text in problems if ": commits failed" not in text]
         return {past[1] if (past := _PAST_RESTART.match(text)) else text for text in problems}

@@ -7,9 +7,10 @@ import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
 import surecount.Internals;
+import surecount.ReservedIds;
 
 /**
- * Creates the writer of a Kafka sink, and closes its admin client.
+ * Creates the writer of a Kafka sink with {@link ReservedIds}, and closes its admin client.
  *
  * <p>The connector's writer lists open transactions at its start, and never closes that client. Each restart would leave
  * a thread and connections behind, and the thread would keep the job's classes in the TaskManager forever.
@@ -38,6 +39,12 @@ public final class KafkaWriters {
                 naming.getAbortImpl(),
                 naming.getImpl(),
                 state);
+        ReservedIds ids = new ReservedIds(
+                Internals.get(sink, "transactionalIdPrefix"),
+                Internals.<int[]>get(writer, "ownedSubtaskIds")[0],
+                Internals.<Long>get(writer, "restoredCheckpointId"),
+                Internals.get(writer, "producerPool"));
+        Internals.set(writer, "namingContext", ids);
         try {
             writer.initialize();
         } finally {
