@@ -86,7 +86,8 @@ def likely_unit(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms:
         if min(other_ms) >= _YEAR_2000_MS and max(other_ms) < now_ms + DAY_MS:
             is_declared = _NAME_OF_A_DATE.search(time.name) or _CONNECT_DATE.search(samples[0].value or b"")
             is_as_sent = (np.abs(batch.kafka_ms[columns.rows] - other_ms) < 2 * DAY_MS).all()
-            return LikelyUnit(unit, bool(is_declared or is_as_sent))
+            # A trace may begin after seconds or minutes, but not on its eleventh day.
+            return LikelyUnit(unit, bool(is_declared or is_as_sent or columns.time_ms.min() > 10 * DAY_MS))
     return None
 
 

@@ -154,7 +154,7 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
 
 
 def _rows_in_title(layout: Layout, rows: list[_Row]) -> str:
-    """A warning if lines of the title may be rows. Raises UnreadableError if a dated table runs into the header."""
+    """A warning if lines of the title may be rows. Raises UnreadableError if they are a table with dates."""
     title = [row for row in rows if row.end <= layout.title and row.width]
     valued = [row for row in title if row.width > 1 and row.has_values and not _LABEL.search(row.cells[0])]
     dated = [
@@ -167,7 +167,7 @@ def _rows_in_title(layout: Layout, rows: list[_Row]) -> str:
     first = (dated or valued)[0]
     problem = f"line {layout.title + 1:,} looks like the header, but line {first.start + 1:,} looks like a row"
     fix = f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before"
-    if len(dated) > 1 and dated[-1].end == layout.title:
+    if len(dated) > 1:
         widths = {row.width for row in title[: title.index(first)][-1:] if not row.has_values}
         has_header = any(row.fits(width) for row in dated for width in widths)
         if has_header or len(dated) > _DATED_IN_TITLE or all(row.width == len(layout.names) for row in dated):

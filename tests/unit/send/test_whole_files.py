@@ -180,12 +180,10 @@ def test_a_title_may_have_dated_amounts(title):
         ("k,n\na,1\nproduct,stock\nb,500\n", 3, "line 3 looks like the header"),
         ("n\n1\nstock\n500\n", 3, "line 3 looks like the header"),
         (ROWS + "soon,somebody,many\n2024-03-01,b,1\n2024-03-01,a,1\n", 63, "line 62 looks like the header"),
-        ("day,rate\n2024-03-01,1\n2024-03-02,2\n\n" + ROWS, 60, "lines 1 to 4 are skipped"),
-        ("day,rate\n2024-03-01,1\n2024-03-02,2\nBookings\n" + ROWS, 60, "lines 1 to 4 are skipped"),
         ("who,sum\na,1\nb,2\n" + ROWS, 60, "lines 1 to 3 are skipped"),
         ("Account,17\nBalance,2024-03-01,1\n\n" + ROWS + "the,very,end\n", 61, ""),
     ],
-    ids=["one numeric column", "one column", "junk", "dated title", "with a caption", "undated title", "no doubt"],
+    ids=["one numeric column", "one column", "junk", "undated title", "no doubt"],
 )
 def test_a_line_that_may_be_of_two_kinds_gets_a_warning(content, records, said):
     with detected(io.BytesIO(content.encode()), "a.csv", Reading(), Expected()) as form:
@@ -197,3 +195,9 @@ def test_a_row_with_most_names_of_the_header_has_an_option():
     with pytest.raises(SurecountError, match="--null sum"):
         read(ROWS + "day,k,sum\n")
     assert read(ROWS + "day,k,sum\n", nulls=("sum",))[1]["record"] == 61
+
+
+@pytest.mark.parametrize("between", ["\n", "Bookings\n"])
+def test_a_dated_table_is_no_title_whatever_follows_it(between):
+    with pytest.raises(SurecountError, match="--header-line 5"):
+        read("day,rate\n2024-03-01,1\n2024-03-02,2\n" + between + ROWS)

@@ -1,10 +1,7 @@
 """Whatever Kafka and Flink forget, a command says in time what to do, and its hint works."""
 
-import json
-
 import pytest
 
-from surecount import clock
 from surecount.journal import writing
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import JANUARY, PIPELINE, Meter
@@ -98,8 +95,7 @@ def test_adjustments_that_take_minutes_to_write_are_committed(simulate, monkeypa
 
 def test_a_start_is_refused_while_the_unit_of_times_can_still_be_corrected(simulate):
     run = simulate(PIPELINE)
-    event = {"id": "a", "ts": clock.now_ms() // 86_400_000, "customer": "ada", "env": "live", "amount": 1}
-    run.produce(run.pipeline.first_topic, json.dumps(event))
-    assert 'set unit = "d"' in run.command("submit", expect=1)
+    run.produce(run.pipeline.first_topic, '{"id":"a","ts":1600000000,"customer":"ada","env":"live","amount":1}')
+    assert 'set unit = "s"' in run.command("submit", expect=1)
     assert not run.cluster.running
     run.command("submit", "--accept", "times_in_1970")

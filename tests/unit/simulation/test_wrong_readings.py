@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from surecount import clock
 from surecount.history.log import first_records
 from tests.simulation.meter import PIPELINE
 from tests.support.small_registry import framed, small_registry
@@ -47,8 +46,7 @@ def test_the_doctor_finds_times_in_1970_that_came_after_the_start(simulate, opti
     run = simulate(PIPELINE)
     run.command("submit", *options)
     assert state_of_records(run) == "ok"
-    event = {"id": "a", "ts": clock.now_ms() // 86_400_000, "customer": "ada", "env": "live", "amount": 1}
-    run.produce(run.pipeline.first_topic, json.dumps(event))
+    run.produce(run.pipeline.first_topic, '{"id":"a","ts":1600000000,"customer":"ada","env":"live","amount":1}')
     assert state_of_records(run) == state
 
 
