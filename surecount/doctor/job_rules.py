@@ -16,6 +16,9 @@ RECENT_MS = 600_000
 
 LONG_IDLE_MS = 300_000
 
+_STALLED_MS = 60_000
+"""A network partition may only stall checkpoints. Nothing else fails then until their timeout, which is minutes."""
+
 
 def check_job(job: JobFacts, now_ms: int) -> list[Finding]:
     """Check a running job: what it waits for, restarts, commits, and checkpoints if it takes any."""
@@ -63,7 +66,7 @@ def check_checkpoints(job: JobFacts, now_ms: int) -> Finding:
         else "has completed no checkpoint yet"
     )
     message = f"{job.name} {when}; the interval is {format_duration(job.interval_ms)}"
-    if age > job.interval_ms + job.timeout_ms:
+    if age > min(job.interval_ms + job.timeout_ms, 3 * job.interval_ms + _STALLED_MS):
         return Finding("fail", message)
     if age > 3 * job.interval_ms + 10_000:
         return Finding("warn", message)

@@ -53,7 +53,7 @@ def test_a_cluster_that_does_not_answer_is_a_problem(monkeypatch):
 
 
 @pytest.mark.parametrize("ahead_ms", [-600_000, 0, 600_000])
-@pytest.mark.parametrize(("age_ms", "state"), [(1_000, "ok"), (400_000, "fail")])
+@pytest.mark.parametrize(("age_ms", "state"), [(1_000, "ok"), (45_000, "warn"), (91_000, "fail")])
 def test_the_age_of_a_checkpoint_does_not_depend_on_the_jobmanagers_clock(ahead_ms, age_ms, state):
     now_ms, flink = clock.now_ms() + ahead_ms, MagicMock()
     flink.get.return_value = {"now": now_ms, "state": "RUNNING", "timestamps": {"RUNNING": 0}, "vertices": []}
