@@ -60,9 +60,7 @@ def run(
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
     environment.set_parallelism(arguments.parallelism)
     build(environment, pipeline, arguments)
-    if arguments.await_savepoint:
-        _await_savepoint(environment)
-    execute(environment, name, bundles(pipeline))
+    execute(environment, name, bundles(pipeline), awaits_savepoint=arguments.await_savepoint)
 
 
 def default_name(pipeline: Pipeline, kind: JobKind, pathway: str | None) -> str:
@@ -70,7 +68,7 @@ def default_name(pipeline: Pipeline, kind: JobKind, pathway: str | None) -> str:
     return pipeline.job(f"{kind}.{pathway}" if pathway else kind).name
 
 
-def _await_savepoint(environment: StreamExecutionEnvironment) -> None:
+def _await_savepoint(environment: StreamExecutionEnvironment, graph: Any) -> None:
     """Report that the job is built, and read the path of its savepoint. Exit if the input ends without one."""
     print("waiting for the savepoint", flush=True)
     # Flink's command line does not pass its standard input on to Python.
@@ -79,9 +77,13 @@ def _await_savepoint(environment: StreamExecutionEnvironment) -> None:
     if line is None:
         raise SystemExit("no savepoint was given, so the job is not submitted")
     environment.configure(_configuration({"execution.state-recovery.path": json.loads(line)}))
+    restore = java_class(get_gateway().jvm, "SavepointRestoreSettings")
+    graph.setSavepointRestoreSettings(restore.fromConfiguration(java_of(environment).getConfiguration()))
 
 
-def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping[str, Bundle]) -> None:
+def execute(
+    environment: StreamExecutionEnvironment, name: str, bundles: Mapping[str, Bundle], *, awaits_savepoint: bool = False
+) -> None:
     """Submit the job like ``environment.execute(name)``, with a bundle size for each Python operator."""
     j_environment = java_of(environment)
     # By default, PyFlink uploads flink-python.jar, 40 MB, with every job. surecount/flink/job_jars.py chooses instead.
@@ -91,6 +93,8 @@ def execute(environment: StreamExecutionEnvironment, name: str, bundles: Mapping
     _configure_operators(transformations(environment), bundles)
     graph = j_environment.getStreamGraph(True)
     graph.setJobName(name)
+    if awaits_savepoint:
+        _await_savepoint(environment, graph)
     j_environment.execute(graph)
 
 

@@ -242,7 +242,7 @@ class Flink:
             answer: dict[str, Any] = self.get(f"/jobs/{job_id}/savepoints/{request}")
             return answer["operation"] if answer["status"]["id"] == "COMPLETED" else {}
 
-        operation = wait_until(ended, timeout_s, "the savepoint", poll_s=0.3)
+        operation = wait_until(ended, timeout_s, "the savepoint")
         if "location" not in operation:
             cause = innermost(operation["failure-cause"]["stack-trace"])
             raise SurecountError(f"the savepoint failed: {cause}", exit_code=1)

@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from subprocess import PIPE
 from tempfile import TemporaryFile
@@ -28,6 +29,8 @@ Committable = tuple[str, int, int]
 SAVEPOINT_DIR, CHECKPOINT_DIR = "execution.checkpointing.savepoint-dir", "execution.checkpointing.dir"
 
 _READY = "ready"
+_Ask = Callable[[list[str]], list[dict[str, Any]]]
+_kept: ContextVar[_Ask | None] = ContextVar("reader", default=None)
 
 _COMMITTED = -3
 """The connector's marker for a partition that starts at the offset committed by its consumer group."""
@@ -166,7 +169,7 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
     """
     known: dict[str, Snapshot] = {}
     missing: set[str] = set()
-    with _reader(environment) as ask:
+    with kept_reader(environment) as ask:
         for _ in range(_MAX_LISTINGS):
             paths = find_paths()
             new = [path for path in paths if path not in known and path not in missing]
@@ -232,7 +235,21 @@ def _is_gone(snapshot: Folder, newest: int) -> bool:
 
 
 @contextmanager
-def _reader(environment: Mapping[str, str]) -> Iterator[Callable[[list[str]], list[dict[str, Any]]]]:
+def kept_reader(environment: Mapping[str, str]) -> Iterator[_Ask]:
+    """Let all reads in the block share one JVM, so that none has to start while a job is stopped."""
+    if (ask := _kept.get()) is not None:
+        yield ask
+        return
+    with _reader(environment) as ask:
+        _kept.set(ask)
+        try:
+            yield ask
+        finally:
+            _kept.set(None)
+
+
+@contextmanager
+def _reader(environment: Mapping[str, str]) -> Iterator[_Ask]:
     """Start a JVM that reads snapshots, and yield a function that returns the content of those at a list of paths.
 
     One JVM serves all requests: it takes seconds to start, but a warm one reads faster than jobs complete checkpoints.

@@ -16,7 +16,7 @@ from surecount.flink.launch import WaitingClient
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run, config_of, hash_of, newest
-from surecount.flink.snapshots import Folders, Snapshot, latest, read
+from surecount.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
 from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.history.ledger import finished_run
 from surecount.ops.restore import LATEST
@@ -228,6 +228,7 @@ class Life:
             with noted(not_stopped([job])):
                 prove_ledgers(self._folders(), [job.name])  # at once, since the build takes seconds
                 waiting = stack.enter_context(building)
+                stack.enter_context(kept_reader(self._environment))
                 self.prove_restart([job])
             yield waiting
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -85,10 +86,12 @@ class Upgrade:
 
     def _upgrade(self, job: Job, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]) -> str:
         life = self._life()
-        with life.successor(job, parallelism) as waiting:
+        with ExitStack() as prepared:
+            waiting = prepared.enter_context(life.successor(job, parallelism))
             path = life.stop([job])[job]
             try:
-                with noted(f"{job.name} was stopped with savepoint {path}"):
+                # An interrupt also ends the prepared processes, so a rollback must not use them.
+                with prepared, noted(f"{job.name} was stopped with savepoint {path}"):
                     ids = life.start([job], snapshot=path, parallelism=parallelism, accepted=accepted, waiting=waiting)
                 if job not in ids:
                     raise TakenError(f"another command has started {job.name}")
