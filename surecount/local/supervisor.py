@@ -124,9 +124,13 @@ class Supervisor:
     def _start(self, child: Child) -> None:
         spec = child.spec
         scratch = Path(spec.scratch)
-        if scratch.exists():
-            shutil.rmtree(scratch)
-        scratch.mkdir(parents=True)
+        has_helper = child.helper is not None and child.helper.poll() is None
+        scratch.mkdir(parents=True, exist_ok=True)
+        for path in scratch.iterdir():
+            if path.is_dir() and not path.is_symlink():
+                shutil.rmtree(path)
+            elif not (has_helper and path.is_socket()):
+                path.unlink()
         environ = {**processes.stack_environment(self._layout.root, spec.name), **spec.env}
         child.started, child.since = clock.monotonic(), clock.now_s()
         try:
@@ -140,8 +144,8 @@ class Supervisor:
                     stderr=subprocess.STDOUT,
                     start_new_session=True,
                 )
-                if spec.helper:
-                    # _clean_up finds it by its environment. If it dies alone, the process goes on without it.
+                if spec.helper and not has_helper:
+                    # It outlives restarts, with its socket. If it dies, the process continues without it.
                     child.helper = subprocess.Popen(
                         spec.helper,
                         env=environ,
@@ -165,7 +169,7 @@ class Supervisor:
         except ProcessLookupError:
             log.debug("nothing is left in the process group %d", pid)
         left = [p for p in processes.find(self._layout.root) if p.name == child.spec.name]
-        processes.kill(p.process for p in left)
+        processes.kill(p.process for p in left if child.helper is None or p.pid != child.helper.pid)
         child.process = None
         child.exit_code = exit_code
         self._plan_restart(child)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import stat
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -23,7 +24,7 @@ pytestmark = full_suite_only
 
 # Starts a child, as a TaskManager starts Python workers, and goes on.
 PARENT = "sleep 1000 & exec sleep 1000"
-Start = Callable[[dict[str, str]], Stack]
+Start = Callable[..., Stack]
 
 
 @pytest.fixture
@@ -31,11 +32,11 @@ def start(tmp_path: Path) -> Iterator[Start]:
     """Start a supervisor for shell commands, by process name. Everything is stopped after the test."""
     stack = Stack(tmp_path / "stack")
 
-    def start_commands(commands: dict[str, str]) -> Stack:
+    def start_commands(commands: dict[str, str], helper: tuple[str, ...] = ()) -> Stack:
         layout = Layout(stack.directory)
         layout.logs.mkdir(parents=True)
         specs = tuple(
-            ProcessSpec(name, ("sh", "-c", command), {}, str(layout.output(name)), str(layout.scratch(name)))
+            ProcessSpec(name, ("sh", "-c", command), {}, str(layout.output(name)), str(layout.scratch(name)), helper)
             for name, command in commands.items()
         )
         save_stack(layout.stack_file, StackSpec("id", 1, (), (), processes=specs))
@@ -59,6 +60,28 @@ def test_a_killed_process_is_restarted_and_its_children_are_reaped(start: Start)
     assert observed is not None
     assert observed.processes["taskmanager-1"].restarts == 1
     assert observed.processes["taskmanager-1"].exit_code == -signal.SIGKILL
+
+
+def test_a_helper_and_its_socket_outlive_a_restart(start: Start) -> None:
+    stack = start({"taskmanager-1": "exec sleep 1000"}, ("sleep", "1000"))
+    scratch = Layout(stack.directory).scratch("taskmanager-1")
+
+    def restart() -> None:
+        (scratch / "old").touch()
+        pid = wait_until(stack.taskmanagers, 10, "the process")["taskmanager-1"]
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: stack.taskmanagers().get("taskmanager-1", pid) != pid, 10, "a restart")
+
+    (helper,) = wait_until(lambda: stack.children("taskmanager-1"), 10, "the helper")
+    os.mknod(scratch / "socket", stat.S_IFSOCK)
+    restart()
+    assert [path.name for path in scratch.iterdir()] == ["socket"]
+    assert processes.is_alive(helper.process)
+
+    processes.kill([helper.process])
+    restart()
+    assert not [*scratch.iterdir()]
+    wait_until(lambda: stack.children("taskmanager-1"), 10, "a new helper")
 
 
 def test_a_child_that_left_the_process_group_is_reaped_too(start: Start) -> None:
