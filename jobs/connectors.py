@@ -38,8 +38,14 @@ _MAX_BATCH_BYTES = 16 << 20
 Values that stay in the JVM count as a quarter of their size.
 """
 
-_CATCH_UP_TIMES = 4
-"""While a job catches up, batches may wait this many times ``performance.batch_time``."""
+_BATCH_TIMES = 4
+"""Batches may wait this many times ``performance.batch_time``.
+
+Each batch visits each bucket, so small ones would keep the workers busy. A checkpoint ends a batch at once.
+"""
+
+_GATHERED_FETCHES = {"fetch.min.bytes": str(64 << 10), "fetch.max.wait.ms": "100"}
+"""By default, a broker answers a fetch for each request of a producer."""
 
 _MAX_CLOCK_SKEW_MS = 60_000
 """The accepted difference between the clocks of two machines. Event times further in the future are ignored."""
@@ -58,7 +64,7 @@ def read_batches(
 ) -> DataStream:
     """Read topics, and all that match the job's pattern, as batches for :mod:`surecount.engine.record_batches`.
 
-    A batch waits up to ``batch_time_ms`` for more records. The JVM scans JSON values, and Python gets the tokens of
+    A batch may wait ``batch_time_ms`` or longer for records. The JVM scans JSON values, and Python gets the tokens of
     the fields that the job uses. With ``projected``, it gets no more than these; rejects are still written whole.
     """
     properties = record_batch_properties(pipeline, job, topics, arguments, uid=uid, projected=projected)
@@ -68,11 +74,8 @@ def read_batches(
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), uid)
     source.uid(with_recovery_number(uid, arguments))
     # A partition must not count as idle while its records wait in a batch.
-    catch_up_ms = min(_CATCH_UP_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
-    if pipeline.is_inline:
-        # Each batch visits each bucket twice. Ten small ones a second would keep a worker busy.
-        batch_time_ms = max(batch_time_ms, catch_up_ms)
-    gather = batcher(pipeline, batch_time_ms).catchingUp(catch_up_ms)
+    longest_ms = min(_BATCH_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
+    gather = batcher(pipeline, max(batch_time_ms, longest_ms))
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 
@@ -97,6 +100,8 @@ def record_batch_properties(
         "surecount.record.batch.most": str(pipeline.source.max_value),
         "surecount.record.batch.max.key.and.headers": str(record_batches.MAX_KEY_AND_HEADERS),
     }
+    if not arguments.bounded and pipeline.topics.replay not in topics:
+        properties = _GATHERED_FETCHES | properties
     # A job that deduplicates has a second source, for the replay topic.
     if job.pattern is not None and (not pipeline.deduplicates or pipeline.topics.replay not in topics):
         properties["surecount.topic.pattern"] = job.pattern

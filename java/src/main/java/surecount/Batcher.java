@@ -63,15 +63,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
      */
     private static final int MAX_WHOLE_BYTES = 128 << 20;
 
-    /** A batch catches up if it has so many records at its time limit, and Kafka's timestamp of the last is so old. */
-    static final int CATCH_UP_RECORDS = 2_000;
-
-    static final long CATCH_UP_AGE_MS = 10_000;
-
     private final int maxRecords;
     private final int maxBytes;
     private final long maxMs;
-    private long catchUpMs;
     private boolean forwardsWatermarks;
 
     private transient List<byte[]> recordBatches;
@@ -88,9 +82,6 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
 
     /** When the first record batch of the batch arrived, in ms. */
     private transient long since;
-
-    /** When its last one arrived. */
-    private transient long arrivedMs;
 
     private transient boolean isTimed;
 
@@ -114,12 +105,6 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         return this;
     }
 
-    /** Lets a batch wait up to {@code ms} while old records keep coming: full ones cost least. Returns this object. */
-    public Batcher catchingUp(long ms) {
-        catchUpMs = ms;
-        return this;
-    }
-
     @Override
     public void open() throws Exception {
         super.open();
@@ -137,10 +122,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         if (!recordBatches.isEmpty() && (records + count > maxRecords || bytes + counted > maxBytes)) {
             flush(true);
         }
-        arrivedMs = getProcessingTimeService().getCurrentProcessingTime();
         if (recordBatches.isEmpty()) {
-            since = arrivedMs;
-            flushAt(since + maxMs);
+            since = getProcessingTimeService().getCurrentProcessingTime();
+            flushLater();
         }
         recordBatches.add(recordBatch);
         records += count;
@@ -154,31 +138,21 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     /**
      * Registers one timer at a time. A timer for each batch would pile up, as most batches are full before it fires.
      */
-    private void flushAt(long time) {
+    private void flushLater() {
         if (!isTimed) {
             isTimed = true;
-            getProcessingTimeService().registerTimer(time, now -> {
+            getProcessingTimeService().registerTimer(since + maxMs, now -> {
                 isTimed = false;
                 if (recordBatches.isEmpty()) {
                     return;
                 }
-                long lastChance = Math.min(arrivedMs + maxMs / 2, since + catchUpMs);
-                if (now < since + maxMs) {
-                    flushAt(since + maxMs);
-                } else if (now < lastChance && isBehind(now)) {
-                    flushAt(lastChance);
-                } else {
+                if (now >= since + maxMs) {
                     flush(false);
+                } else {
+                    flushLater();
                 }
             });
         }
-    }
-
-    private boolean isBehind(long now) {
-        ByteBuffer last = RecordBatchLayout.view(recordBatches.get(recordBatches.size() - 1));
-        return records >= CATCH_UP_RECORDS
-                && last.getInt(RecordBatchLayout.RECORDS_AT) > 0
-                && last.getLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES) < now - CATCH_UP_AGE_MS;
     }
 
     private void flush(boolean isFull) {

@@ -134,33 +134,6 @@ class BatcherTest {
     }
 
     @Test
-    void manyOldRecordsWaitLongerWhileMoreCome() throws Exception {
-        Testing.with(new Batcher(MANY, MANY, 100).catchingUp(250), harness -> {
-            long now = 1L << 42;
-            for (long age : new long[] {0, 2 * Batcher.CATCH_UP_AGE_MS}) {
-                harness.setProcessingTime(now += 1_000);
-                byte[] many = recordBatch(Batcher.CATCH_UP_RECORDS);
-                RecordBatchLayout.view(many).putLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES, now - age);
-                harness.processElement(many, 0);
-                harness.setProcessingTime(now + 90);
-                harness.processElement(many, 0);
-                harness.setProcessingTime(now + 139);
-                assertEquals(age == 0 ? 1 : 0, Testing.sent(harness).size());
-                // No more have come for half of the time limit.
-                harness.setProcessingTime(now + 140);
-                assertEquals(age == 0 ? 0 : 1, Testing.sent(harness).size());
-            }
-            byte[] old = recordBatch(Batcher.CATCH_UP_RECORDS);
-            RecordBatchLayout.view(old).putLong(RecordBatchLayout.HEAD_BYTES + Long.BYTES, 0);
-            for (int ms = 0; ms <= 250; ms += 25) {
-                harness.setProcessingTime(now + 1_000 + ms);
-                assertEquals(ms == 250 ? 1 : 0, Testing.sent(harness).size());
-                harness.processElement(old, 0);
-            }
-        });
-    }
-
-    @Test
     void aBatchEndsAfterItsMaximumTime() throws Exception {
         Testing.with(new Batcher(10, MANY, 100), harness -> {
             harness.setProcessingTime(1000);
