@@ -17,18 +17,18 @@ execution.checkpointing.timeout: 5 min
 # With Flink's default, 0, one slow upload restarts a healthy job.
 execution.checkpointing.tolerable-failed-checkpoints: 3
 
-# Wait 1, 2, 4, 8, 10, 10 … s between restarts. 100 attempts without 2 quiet minutes take some 16 min, about as long as
+# Wait 0.25, 1, 4, 10, 10 … s between restarts. 100 attempts without 2 quiet minutes take some 16 min, about as long as
 # a broker keeps a transaction open. A later restart could lose records, so the job ends as FAILED.
 restart-strategy.type: exponential-delay
-restart-strategy.exponential-delay.initial-backoff: 1 s
-restart-strategy.exponential-delay.backoff-multiplier: 2.0
+restart-strategy.exponential-delay.initial-backoff: 250 ms
+restart-strategy.exponential-delay.backoff-multiplier: 4.0
 restart-strategy.exponential-delay.max-backoff: 10 s
 restart-strategy.exponential-delay.jitter-factor: 0.1
 restart-strategy.exponential-delay.reset-backoff-threshold: 2 min
 restart-strategy.exponential-delay.attempts-before-reset-backoff: 100
 # A TaskManager that hangs is given up after 10 s (Flink's default: 50 s). One whose process has ended refuses
-# connections, and is given up after two heartbeats, 4 s.
-heartbeat.interval: 2 s
+# connections, and is given up after two heartbeats, 1 s.
+heartbeat.interval: 500 ms
 heartbeat.timeout: 10 s
 heartbeat.rpc-failure-threshold: 2
 # For a TaskManager that starts before its JobManager. By default it waits 10 s after a refused connection, and up to 30
@@ -97,6 +97,8 @@ pipeline.object-reuse: true
 
 # Batches for Python and Kafka's fetches are several MB each. With a small heap, G1's regions have 1 MB, and objects of
 # half a region or more are humongous: they trigger one marking cycle after the other.
-env.java.opts.taskmanager: -XX:G1HeapRegionSize=8m
+# The optimizing compiler gets only code that has run ten times as often as by default. Otherwise it takes a third of a
+# recovery's CPU time, for code that runs once a batch.
+env.java.opts.taskmanager: -XX:G1HeapRegionSize=8m -XX:Tier4InvocationThreshold=50000 -XX:Tier4MinInvocationThreshold=6000 -XX:Tier4CompileThreshold=150000 -XX:Tier4BackEdgeThreshold=400000
 # The JDK packages that Flink's own distribution opens since Java 17.
 env.java.opts.all: --add-exports=java.rmi/sun.rmi.registry=ALL-UNNAMED --add-exports=jdk.compiler/com.sun.tools.javac.api=ALL-UNNAMED --add-exports=jdk.compiler/com.sun.tools.javac.file=ALL-UNNAMED --add-exports=jdk.compiler/com.sun.tools.javac.parser=ALL-UNNAMED --add-exports=jdk.compiler/com.sun.tools.javac.tree=ALL-UNNAMED --add-exports=jdk.compiler/com.sun.tools.javac.util=ALL-UNNAMED --add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.net=ALL-UNNAMED --add-opens=java.base/java.io=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.lang.reflect=ALL-UNNAMED --add-opens=java.base/java.text=ALL-UNNAMED --add-opens=java.base/java.time=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED --add-opens=java.base/java.util.concurrent=ALL-UNNAMED --add-opens=java.base/java.util.concurrent.atomic=ALL-UNNAMED --add-opens=java.base/java.util.concurrent.locks=ALL-UNNAMED

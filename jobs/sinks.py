@@ -59,7 +59,9 @@ def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict
     """Return the properties of a producer whose topic takes batches of up to ``limit`` bytes."""
     oldest_ms = max_uncommitted_ms(pipeline)
     guard = {} if oldest_ms is None else {"surecount.max.uncommitted.ms": str(oldest_ms)}
-    return for_java(pipeline.kafka) | {
+    return {
+        **_QUICK_START,
+        **for_java(pipeline.kafka),
         **guard,
         "transaction.timeout.ms": str(pipeline.sink.transaction_timeout),
         # The producer refuses records that are larger than either.
@@ -74,5 +76,8 @@ def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict
 
 
 _GUARANTEE = "EXACTLY_ONCE"
+
+_QUICK_START = {"retry.backoff.ms": "20", "enable.metrics.push": "false", "metric.reporters": ""}
+"""A restart makes four Kafka clients for each sink and subtask, one after the other. Flink reports their metrics."""
 
 _SINKS_OF_RESULTS = ("results", "corrections", "running")

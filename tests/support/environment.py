@@ -19,5 +19,7 @@ LESS_CPU = {
     "OPENBLAS_NUM_THREADS": "1",
 }
 
+QUIET_FLINK = {"heartbeat.interval": "2 s"}
+
 QUIET_BROKER = {"metadata.max.idle.interval.ms": "0", "num.io.threads": "2", "num.network.threads": "1"}
 """Settings with which an idle broker writes nothing to its metadata log, and has fewer threads that wake."""

@@ -32,7 +32,7 @@ from surecount.ops.life import Life
 from surecount.ops.restore import LATEST
 from surecount.ops.submit import submit
 from surecount.waiting import WaitTimeoutError, wait_until
-from tests.support.environment import QUIET_BROKER
+from tests.support.environment import QUIET_BROKER, QUIET_FLINK
 
 KEPT_LOGS = Path("test-logs")
 PIPELINE = """
@@ -64,6 +64,8 @@ def running_stack(
     **options: Any,
 ) -> Iterator[None]:
     """Start a stack on free ports, and remove it at the end. Keep its logs if a test failed."""
+    if options.get("flink", True):
+        options["flink_settings"] = {**QUIET_FLINK, **options.get("flink_settings", {})}
     stack.up(**{"kafka_port": 0, "flink_port": 0, **options}, kafka_settings={**QUIET_BROKER, **kafka_settings})
     try:
         yield

@@ -113,6 +113,9 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             // Not a union list: Flink takes no checkpoint with one after a subtask has finished.
             newestState = context.getOperatorStateStore()
                     .getListState(new ListStateDescriptor<>("newest", LongSerializer.INSTANCE));
+            if (context.isRestored()) {
+                partitionWatermarks.restore(PartitionWatermarks.NONE);
+            }
             for (long ms : newestState.get()) {
                 partitionWatermarks.restore(ms);
             }

@@ -40,6 +40,9 @@ final class PartitionWatermarks {
     /** Flink assigns partitions as soon as a subtask has registered. */
     static final long UNASSIGNED_MS = 5_000;
 
+    /** In its place after a restore: the snapshot has given a subtask its partitions before it opens. */
+    static final long UNASSIGNED_RESTORED_MS = 1_000;
+
     private final long behindMs;
     private final long idleAfterMs;
     private final long aheadMs;
@@ -47,6 +50,7 @@ final class PartitionWatermarks {
 
     private final Map<TopicPartition, Partition> partitions = new HashMap<>();
     private long newestMs = NONE;
+    private long unassignedMs = UNASSIGNED_MS;
 
     /** The time since the last event time of any partition, or since a partition was announced. */
     private final Silence silence = new Silence();
@@ -90,8 +94,9 @@ final class PartitionWatermarks {
         return newestMs;
     }
 
-    /** Restores the newest event time from a snapshot. */
+    /** Restores the newest event time from a snapshot. A subtask that a rescale has added gets {@link #NONE}. */
     void restore(long newestMs) {
+        unassignedMs = UNASSIGNED_RESTORED_MS;
         this.newestMs = Math.max(this.newestMs, newestMs);
     }
 
@@ -165,7 +170,7 @@ final class PartitionWatermarks {
     /** Returns whether the subtask is silent: it has no partitions, or all are silent. */
     boolean isSilent() {
         if (isEmpty()) {
-            return idleAfterMs > 0 && silence.ms >= Math.min(idleAfterMs, UNASSIGNED_MS);
+            return idleAfterMs > 0 && silence.ms >= Math.min(idleAfterMs, unassignedMs);
         }
         return partitions.keySet().stream().allMatch(this::isSilent);
     }

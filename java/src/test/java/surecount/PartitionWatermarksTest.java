@@ -187,7 +187,7 @@ class PartitionWatermarksTest {
         PartitionWatermarks patient = new PartitionWatermarks(BEHIND, 600_000, AHEAD, new Clock(600_000, BEHIND));
         patient.restore(T);
         long now = T;
-        for (; now <= T + PartitionWatermarks.UNASSIGNED_MS; now += 200) {
+        for (; now <= T + PartitionWatermarks.UNASSIGNED_RESTORED_MS; now += 200) {
             assertFalse(patient.isSilent());
             patient.tick(now, false);
         }
@@ -366,5 +366,19 @@ class PartitionWatermarksTest {
             }
             return found;
         }
+    }
+
+    @Test
+    void afterARestoreASubtaskWithoutPartitionsIsSilentSooner() {
+        PartitionWatermarks fresh = new PartitionWatermarks(0, 30_000, 0, null);
+        PartitionWatermarks restored = new PartitionWatermarks(0, 30_000, 0, null);
+        restored.restore(PartitionWatermarks.NONE);
+        for (long ms = 0; ms <= PartitionWatermarks.UNASSIGNED_RESTORED_MS; ms += Decoded.TICK_MS) {
+            assertFalse(restored.isSilent());
+            fresh.tick(ms, false);
+            restored.tick(ms, false);
+        }
+        assertTrue(restored.isSilent());
+        assertFalse(fresh.isSilent());
     }
 }
