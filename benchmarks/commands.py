@@ -28,6 +28,7 @@ from benchmarks import (
     planted,
     questions,
     recount,
+    restarts,
     running,
     shapes,
     short_windows,
@@ -163,7 +164,7 @@ def shapes_command(
 def short_windows_command(
     file: Annotated[Path, typer.Argument(exists=True, dir_okay=False, help="Count the records of this file.")],
     key: Annotated[str, typer.Option(help="Group by this field.")] = "origin",
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, in turns.")] = 3,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, alternately.")] = 3,
 ) -> None:
     """Compare `surecount run` with windows of a minute, an hour and a month against the month alone."""
     short_windows.run(file, key, rounds)
@@ -172,7 +173,7 @@ def short_windows_command(
 @app.command("filling")
 def filling_command(
     rows: Annotated[int, typer.Option(min=1, help="Write this many rows.")] = 500_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each way this often, in turns.")] = 3,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each way this often, alternately.")] = 3,
 ) -> None:
     """Compare how fast a view, and upserts in batches, write results to PostgreSQL."""
     filling.run(rows, rounds)
@@ -320,10 +321,24 @@ def life_command(
     life.run(rate, rounds)
 
 
+@app.command("restarts")
+def restarts_command(
+    context: typer.Context,
+    only: Annotated[
+        list[str] | None, typer.Option(help="Run only this program: surecount, flink-sql or released. Repeatable.")
+    ] = None,
+    rate: Rate = 5_000,
+    rounds: Annotated[int, typer.Option(min=0, help="Kill a TaskManager this often.")] = 3,
+    warm_up: Annotated[int, typer.Option(min=0, help="Let each job run for this many seconds first.")] = 30,
+) -> None:
+    """Compare a rescale and a killed TaskManager with Flink SQL, and with the checkout of --released."""
+    restarts.run(only or (), context.obj.released, rate, rounds, warm_up)
+
+
 @app.command("monitoring")
 def monitoring_command(
     events: Annotated[int, typer.Option(min=1, help="Give each bounded job this many events.")] = 5_000_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each bounded job this often, in turns.")] = 5,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each bounded job this often, alternately.")] = 5,
     rate: Rate = 20_000,
     seconds: Annotated[int, typer.Option(min=1, help="Measure the processes for this many seconds.")] = 60,
 ) -> None:

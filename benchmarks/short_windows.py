@@ -31,7 +31,7 @@ class _Run(NamedTuple):
 
 
 def run(file: Path, key: str, rounds: int) -> None:
-    """Draft a pipeline from a file, and run both cases in turns. Raises SurecountError if books do not balance."""
+    """Draft a pipeline from a file, and run both cases alternately. Raises SurecountError if books do not balance."""
     runs: dict[Sequence[str], list[_Run]] = {windows: [] for windows in _CASES}
     with TemporaryDirectory(prefix="surecount-bench-") as name:
         folder, file = Path(name), file.resolve()

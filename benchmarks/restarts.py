@@ -1,0 +1,80 @@
+"""Compare how long results stop after a rescale and a killed TaskManager: with a release, and with Flink SQL."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from benchmarks.gaps import CHECKPOINT_MS, OUT_OF_ORDERNESS_MS, PIPELINE, WINDOW_MS, Gap, Gaps, print_tables, under_load
+from benchmarks.peers.flink_sql.peer import FlinkSql
+from benchmarks.peers.work import Work
+from benchmarks.session import RELEASED, check_names
+from benchmarks.stage import Stage
+from surecount.errors import SurecountError
+from surecount.local.stack import Stack
+
+_SQL = "flink-sql"
+
+
+def run(only: Sequence[str], released: Path | None, rate: int, rounds: int, warm_up_s: int) -> None:
+    """Print the gaps of each program, on a new stack of its version. Raises SurecountError if an audit fails."""
+    pythons = {"surecount": Path(sys.executable), _SQL: Path(sys.executable)}
+    pythons |= {RELEASED: released.resolve() / ".venv/bin/python"} if released else {}
+    check_names(only, pythons)
+    measured: dict[str, list[Gap]] = {}
+    for name in only or pythons:
+        with _stage(pythons[name]) as on:
+            running = _sql(on, rate, warm_up_s) if name == _SQL else _ours(on, pythons[name], rate, warm_up_s)
+            with running as gaps:
+                for _ in range(rounds):
+                    gaps.kill("a TaskManager", on.stack.taskmanagers()[gaps.busy_taskmanager()])
+        measured |= {f"{what}: {name}": found for what, found in gaps.measured.items()}
+    print_tables(dict(sorted(measured.items())), rate)
+
+
+@contextmanager
+def _ours(on: Stage, python: Path, rate: int, warm_up_s: int) -> Iterator[Gaps]:
+    pipeline, file = on.pipeline("life", PIPELINE)
+    with under_load(on, pipeline, pipeline.aggregate_job.name, rate) as gaps:
+        _command(on, python, "submit", file)
+        gaps.warm_up(warm_up_s)
+        for parallelism in (4, 2):
+            with gaps.measure(f"rescale to {parallelism}"):
+                _command(on, python, "rescale", file, "--parallelism", parallelism)
+        yield gaps
+    _command(on, python, "audit", file)
+
+
+@contextmanager
+def _sql(on: Stage, rate: int, warm_up_s: int) -> Iterator[Gaps]:
+    pipeline, _ = on.pipeline("life", PIPELINE)
+    results, times = pipeline.topics.results, (WINDOW_MS, OUT_OF_ORDERNESS_MS, CHECKPOINT_MS)
+    with under_load(on, pipeline, results, rate, bad=0) as gaps:  # a bad record would fail the job
+        with closing(FlinkSql(on)) as peer:
+            peer.start(Work(on.stack.bootstrap_servers, pipeline.source.topics[0], results, on.folder, 2, *times))
+        gaps.warm_up(warm_up_s)
+        yield gaps
+
+
+@contextmanager
+def _stage(python: Path) -> Iterator[Stage]:
+    if not python.exists():
+        raise SurecountError(f"{python} does not exist", "run `make setup` in that checkout")
+    with tempfile.TemporaryDirectory(prefix="surecount-bench-") as folder:
+        on = Stage(Stack(Path(folder, "stack")), Path(folder))
+        try:
+            _command(on, python, "up", "--ha", "--taskmanagers=2", "--slots=2", "--kafka-port=0", "--flink-port=0")
+            yield on
+        finally:
+            on.stack.down(purge=True)
+
+
+def _command(on: Stage, python: Path, *arguments: object) -> None:
+    command = [python, "-P", "-m", "surecount.cli.main", *arguments, "--dir", on.stack.directory]
+    done = subprocess.run([*map(str, command)], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SurecountError(f"`surecount {arguments[0]}` failed:\n{done.stdout}{done.stderr}", exit_code=1)
