@@ -136,4 +136,6 @@ class _Partitions(_Run):
         """What ``status --flink`` says, without the age of past restarts."""
         problems, jobs = health.of_cluster(self._flink)
         problems += [text for job in jobs if job.name.startswith(f"{self._pipeline.name}.") for text in job.problems]
+        # If an earlier fault stalled the spool beyond idle_after, its events were late. That is reported for minutes.
+        problems = [text for text in problems if "came too late" not in text]
         return {past[1] if (past := _PAST_RESTART.match(text)) else text for text in problems}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import signal
 import traceback
@@ -91,6 +92,7 @@ def _serve(host: str, cluster_id: str, plugin: Path, clock_library: str) -> None
         clock = {"LD_PRELOAD": clock_library, "SHIFTED_CLOCK_FILE": str(network.clock_file(host))}
         stack = StackSpec(cluster_id, 0, (), (), processes=(replace(process, env=process.env | clock),))
         save_stack(layout.stack_file, stack)
+        logging.basicConfig(handlers=[logging.StreamHandler(), logging.FileHandler(layout.log("supervisor"))])
         Supervisor(layout, stack).run()
     signal.pause()
 

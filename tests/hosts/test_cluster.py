@@ -8,6 +8,7 @@ import pytest
 
 from tests.hosts import operations, partitions, servers
 from tests.hosts.faults import CLOCKS, NETWORK
+from tests.hosts.network import BROKERS, TASKMANAGERS
 from tests.hosts.sandbox import sandbox
 from tests.support.pipelines import FAILED, KEPT_LOGS
 from tests.support.postgres import needs_postgres
@@ -25,6 +26,9 @@ def hosts(tmp_path_factory, request):
         yield running
     if request.session.stash.get(FAILED, False):
         shutil.copytree(logs, KEPT_LOGS / "hosts", dirs_exist_ok=True)
+    # A JobManager without ZooKeeper ends by design.
+    for host in (*TASKMANAGERS, *BROKERS):
+        assert "died" not in (logs / host / "supervisor.log").read_text()
 
 
 @pytest.mark.soak

@@ -18,7 +18,8 @@ import org.slf4j.LoggerFactory;
  * Fails a task when a channel to one of its Python workers is lost. Beam would let the task or the worker wait forever.
  *
  * <p>A thread looks at the channels, so records pay nothing. It never measures how long Python takes: a function may
- * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end.
+ * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end. So
+ * it also closes their {@link StateGate} in time.
  */
 final class ChannelWatch {
 
@@ -34,6 +35,8 @@ final class ChannelWatch {
     private final Thread thread = new Thread(this::run, "surecount-channel-watch");
     private final Set<PythonWorker> workers = ConcurrentHashMap.newKeySet();
     private final Set<PythonWorker> lost = ConcurrentHashMap.newKeySet();
+    private final Set<Object> guarded = ConcurrentHashMap.newKeySet();
+    private final StateGate gate = new StateGate();
     private volatile boolean isClosed;
 
     private ChannelWatch(StreamTask<?, ?> task) {
@@ -77,6 +80,7 @@ final class ChannelWatch {
         isClosed = true;
         OPEN.remove(this);
         thread.interrupt();
+        gate.close();
         try {
             findWorkers();
             for (PythonWorker worker : workers) {
@@ -118,11 +122,12 @@ final class ChannelWatch {
         }
     }
 
-    private void findWorkers() {
+    private synchronized void findWorkers() {
         OperatorChain<?, ?> chain = Internals.get(task, "operatorChain");
         if (chain != null) {
             for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
                 PythonWorker.of(operator.getStreamOperator()).ifPresent(workers::add);
+                PythonWorker.stateHandler(operator.getStreamOperator()).filter(guarded::add).ifPresent(gate::guard);
             }
         }
     }

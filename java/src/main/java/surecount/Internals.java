@@ -15,6 +15,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -95,7 +96,7 @@ public final class Internals {
         return (T) value;
     }
 
-    /** Sets a field of an object, which no other thread may know yet. Throws like {@link #get}. */
+    /** Sets a field of an object. Unless it is final, no other thread may know the object. Throws like {@link #get}. */
     public static void set(Object owner, String name, Object value) {
         try {
             listed(owner, name, type -> type.getDeclaredField(name)).set(owner, value);
@@ -119,6 +120,26 @@ public final class Internals {
             }
         };
         return type.cast(Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, handler));
+    }
+
+    interface Around {
+        Object run(Callable<Object> call) throws Exception;
+    }
+
+    /** Returns an object with the interfaces of {@code target}, which lets {@code around} make each call. */
+    static Object around(Object target, Around around) {
+        List<Class<?>> types = new ArrayList<>();
+        for (Class<?> type = target.getClass(); type != null; type = type.getSuperclass()) {
+            types.addAll(List.of(type.getInterfaces()));
+        }
+        InvocationHandler handler = (proxy, method, arguments) -> {
+            try {
+                return around.run(() -> method.invoke(target, arguments));
+            } catch (InvocationTargetException e) {
+                throw e.getCause();
+            }
+        };
+        return Proxy.newProxyInstance(target.getClass().getClassLoader(), types.toArray(Class<?>[]::new), handler);
     }
 
     private interface Lookup<M> {

@@ -30,11 +30,19 @@ final class PythonWorker {
 
     /** Returns the worker of an operator. Empty unless it is a Python operator, and open. */
     static Optional<PythonWorker> of(Object operator) {
+        return runner(operator).flatMap(runner -> Optional.ofNullable(Internals.at(runner, "stageBundleFactory"))
+                .map(stage -> new PythonWorker(runner, stage)));
+    }
+
+    /** Returns what answers an operator's requests for state. Empty like {@link #of}. */
+    static Optional<Object> stateHandler(Object operator) {
+        return runner(operator).map(runner -> Internals.get(runner, "stateRequestHandler"));
+    }
+
+    private static Optional<Object> runner(Object operator) {
         for (Class<?> type = operator.getClass(); type != null; type = type.getSuperclass()) {
             if (type.getName().equals(OPERATOR)) {
-                Object runner = Internals.get(operator, "pythonFunctionRunner");
-                return Optional.ofNullable(Internals.at(runner, "stageBundleFactory"))
-                        .map(stage -> new PythonWorker(runner, stage));
+                return Optional.ofNullable(Internals.get(operator, "pythonFunctionRunner"));
             }
         }
         return Optional.empty();
