@@ -8,9 +8,10 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
+from functools import cache
 from subprocess import PIPE
 from tempfile import TemporaryFile
 from typing import Any
@@ -30,7 +31,7 @@ SAVEPOINT_DIR, CHECKPOINT_DIR = "execution.checkpointing.savepoint-dir", "execut
 
 _READY = "ready"
 _Ask = Callable[[list[str]], list[dict[str, Any]]]
-_kept: ContextVar[_Ask | None] = ContextVar("reader", default=None)
+_kept: ContextVar[Callable[[], _Ask] | None] = ContextVar("reader", default=None)
 
 _COMMITTED = -3
 """The connector's marker for a partition that starts at the offset committed by its consumer group."""
@@ -169,7 +170,8 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
     """
     known: dict[str, Snapshot] = {}
     missing: set[str] = set()
-    with kept_reader(environment) as ask:
+    with kept_reader(environment) as started:
+        ask = started()
         for _ in range(_MAX_LISTINGS):
             paths = find_paths()
             new = [path for path in paths if path not in known and path not in missing]
@@ -235,17 +237,12 @@ def _is_gone(snapshot: Folder, newest: int) -> bool:
 
 
 @contextmanager
-def kept_reader(environment: Mapping[str, str]) -> Iterator[_Ask]:
-    """Let all reads in the block share one JVM, so that none has to start while a job is stopped."""
-    if (ask := _kept.get()) is not None:
-        yield ask
-        return
-    with _reader(environment) as ask:
-        _kept.set(ask)
-        try:
-            yield ask
-        finally:
-            _kept.set(None)
+def kept_reader(environment: Mapping[str, str]) -> Iterator[Callable[[], _Ask]]:
+    """Let all reads in the block share the first one's JVM, so that none has to start while a job is stopped."""
+    with ExitStack() as stack:
+        started = _kept.get() or cache(lambda: stack.enter_context(_reader(environment)))
+        stack.callback(_kept.reset, _kept.set(started))
+        yield started
 
 
 @contextmanager
