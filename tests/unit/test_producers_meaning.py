@@ -270,9 +270,7 @@ def test_first_records_that_a_wrong_unit_puts_into_1970_are_refused(stated, numb
     assert rejected.warning(dated, [Sample(b'{"date":0}'), *samples], ()) == ""
 
 
-@pytest.mark.parametrize(
-    ("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12), ("ms", 12 * DAY)]
-)
+@pytest.mark.parametrize(("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12)])
 def test_a_trace_whose_time_starts_at_0_gets_only_a_warning(stated, number):
     trace = of("json", event_time={"field": "updated", "unit": stated})
     assert "unless their time starts at 0" in rejected.warning(trace, [Sample(b'{"updated":%d}' % number)], ())

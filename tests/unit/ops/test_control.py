@@ -55,4 +55,5 @@ FORMER_PLACES = {
 
 @pytest.mark.parametrize("module", FORMER_PLACES)
 def test_names_that_moved_are_importable_at_their_former_place(module: str) -> None:
-    assert set(FORMER_PLACES[module].split()) <= set(vars(import_module(f"surecount.{module}")))
+    former = import_module(f"surecount.{module}")
+    assert [name for name in FORMER_PLACES[module].split() if not hasattr(former, name)] == []
