@@ -33,15 +33,24 @@ def with_pathways(meters: str) -> str:
     return meters.replace('topics = ["meters.events"]\n', "").replace("[[aggregate]]", PATHWAYS, 1)
 
 
+def inline_and_running(meters: str) -> str:
+    inline = with_pathways(meters).replace("[source]\n", '[source]\ndeduplicate = "inline"\n')
+    return inline.replace("[[aggregate]]\n", '[[aggregate]]\nrunning = "1 s"\n')
+
+
+SOAKED = [pytest.param(inline_and_running, seed, 100, marks=pytest.mark.soak) for seed in (601, 602, 603)]
+
+
 @pytest.mark.timeout(1_800)
-def test_each_record_counts_once_through_each_kind_of_kill(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("variant", "seed", "rate"), [(with_pathways, 5, 200), *SOAKED])
+def test_each_record_counts_once_through_each_kind_of_kill(tmp_path, monkeypatch, variant, seed, rate):
     file = tmp_path / "meters.toml"
-    file.write_text(with_pathways((EXAMPLES / "meters.toml").read_text()))
+    file.write_text(variant((EXAMPLES / "meters.toml").read_text()))
     # The run ends after one round of faults, so that a slow machine meets them all, too.
     monkeypatch.setattr(run, "schedule", lambda seed, faults: islice(schedule(seed, faults), len(faults)))
-    options = ("--seed", 5, "--minutes", 15, "--rate", 200, "--keys", 20, "--brokers", 1, "--faults", ",".join(FAULTS))
+    options = ("--minutes", 15, "--rate", rate, "--keys", 20, "--brokers", 1, "--faults", ",".join(FAULTS))
 
-    report = json.loads(invoke("chaos", file, *options, "--json", "--to", KEPT_LOGS / "chaos"))
+    report = json.loads(invoke("chaos", file, "--seed", seed, *options, "--json", "--to", KEPT_LOGS / "chaos"))
 
     assert report["passed"]
     assert sorted(event["what"] for event in report["happened"] if event["kind"] == "recovered") == sorted(FAULTS)
