@@ -1,6 +1,5 @@
 package surecount;
 
-import java.util.List;
 import java.util.concurrent.Callable;
 
 /**
@@ -15,9 +14,9 @@ final class StateGate {
 
     /** Puts the gate into PyFlink's {@code BeamStateRequestHandler}, also for a bundle that has begun. */
     void guard(Object handler) {
-        for (String field : List.of("keyedStateStore", "bagStateHandler", "mapStateHandler")) {
-            Internals.set(handler, field, guarded(Internals.get(handler, field)));
-        }
+        Internals.set(handler, "keyedStateStore", guarded(Internals.get(handler, "keyedStateStore")));
+        Internals.set(handler, "bagStateHandler", guarded(Internals.get(handler, "bagStateHandler")));
+        Internals.set(handler, "mapStateHandler", guarded(Internals.get(handler, "mapStateHandler")));
     }
 
     /** Returns an object with the interfaces of {@code target}, whose calls pass this gate. */
