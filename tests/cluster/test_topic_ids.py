@@ -18,7 +18,7 @@ from surecount.errors import SurecountError
 from surecount.history.ledger import history
 from surecount.kafka import clients, topics
 from surecount.waiting import wait_until
-from tests.support.pipelines import PIPELINE, Running, life_of, send, wait_for_checkpoint
+from tests.support.pipelines import PIPELINE, Running, changed, life_of, send, wait_for_checkpoint
 
 
 def recreate(run: Running, topic: str) -> None:
@@ -59,6 +59,8 @@ def cancel_after_failure(run: Running, job: str, cause: str) -> None:
 def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     # No window closes, so the job writes nothing to the recreated output topic.
     run = make(PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 min"'), partitions=1)
+    prompt_fetches = '[kafka]\nproperties = { "fetch.min.bytes" = "1" }'
+    run = changed(run, run.file.read_text().replace("[kafka]", prompt_fetches))
     output, source = run.pipeline.topics.corrections, run.pipeline.source.topics[0]
     at_ms = time.time_ns() // 1_000_000 // 5_000 * 5_000
     send(run, 100, at_ms)

@@ -53,7 +53,7 @@ def stack(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureReque
     """A broker that is capped at 8 MiB, elects unclean leaders by default, and refuses two settings."""
     broker = Stack(tmp_path_factory.mktemp("restricted"), is_owned=True)
     with restricted(tmp_path_factory.mktemp("policy"), CAP) as settings:
-        settings |= {"unclean.leader.election.enable": "true", "policy.refused": "min.insync.replicas,segment.ms"}
+        settings |= {"unclean.leader.election.enable": "true", "policy.refused": "min.insync.replicas,flush.ms"}
         with running_stack(broker, request, settings, flink=False):
             yield broker
 
@@ -93,7 +93,7 @@ def test_a_setting_that_the_broker_does_not_allow_is_refused(stack: Stack, tmp_p
         topics.ensure_outputs(pipeline)
     assert "lower or remove that setting" in refusal("topics", file, "--apply")
     with pytest.raises(SurecountError, match="the platform does not allow this") as refused:
-        Admin(pipeline.kafka).create([Topic("t", 1, 1, {"segment.ms": "3600000"})])
+        Admin(pipeline.kafka).create([Topic("t", 1, 1, {"flush.ms": "3600000"})])
     assert "`surecount topics PIPELINE` prints" in refused.value.hint
 
 
