@@ -36,7 +36,6 @@ def test_an_operator_needs_no_folder_of_the_cluster(hosts):
     hosts.call(operations.run, "inline")
 
 
-@pytest.mark.soak
 def test_each_event_counts_once_through_a_few_partitions(hosts):
     names = ["coordinator-alone", "taskmanager-without-jobmanager", "commit-of-sink", "commit-of-spool"]
     hosts.call(partitions.run, "inline", 0, names, len(names))

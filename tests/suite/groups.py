@@ -88,7 +88,7 @@ REST = (
     Group("company", 11, THIRD, "cluster/test_company", is_platform=True),
     Group("stock-flink", 11, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
     Group("s3", 9, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
-    Group("hosts", 1, THIRD, "hosts/*", is_platform=True),
+    Group("hosts", 5, 2 * THIRD, "hosts/*", is_platform=True),
 )
 """The groups that `make test-all` adds."""
 # fmt: on
