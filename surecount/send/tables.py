@@ -101,7 +101,6 @@ def lines(
         if special is not None:
             row = special.added(row, as_read, number)
         yield orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
-    other_tables.end()
     _refuse_totals(last_number, last, before, layout)
     if special is not None and last and special.unseen:
         raise UnreadableError(f"it has no column {min(special.unseen)!r}", f"its columns: {', '.join(names[:40])}")
@@ -112,21 +111,19 @@ def _with_point(cell: str | None) -> str | None:
 
 
 class _SuspectRow(NamedTuple):
-    """A row that has ``names`` in the place of values, and the rows with values around it."""
+    """A row that has ``names`` in the place of values."""
 
     number: int
     line: str
     names: list[str]
-    is_set_apart: bool
-    before: list[list[str]]
-    after: list[list[str]]
+    is_refused: bool
 
 
 class _OtherTables:
     """Notices the header of another table: new names where the rows around it have numbers or dates.
 
-    It is refused if it is set apart, or if it has several such names and no text of the rows before it comes again.
-    Otherwise it may as well be a bad record, and gets a warning.
+    It is refused if it is set apart, or if it has several such names. Otherwise it may as well be a bad record, and
+    gets a warning. A row that no values follow is a bad record.
     """
 
     def __init__(self, delimiter: str, nulls: set[str], warnings: list[str]) -> None:
@@ -142,7 +139,7 @@ class _OtherTables:
     def check(self, kind: str, number: int, line: str, cells: list[str], names: list[str]) -> None:
         """Take the next row, with its first line. Raises UnreadableError."""
         if kind == "header":
-            self.end()
+            self._suspect = None
             self._recent.clear()
         elif kind == "blank":
             self._follows_blank = True
@@ -150,30 +147,21 @@ class _OtherTables:
             self._recent.append(cells)
             self._follows_blank = False
             if self._suspect is not None:
-                self._suspect.after.append(cells)
-                if len(self._suspect.after) == _RECENT_ROWS:
-                    self.end()
+                self._report(self._suspect)
+                self._suspect = None
         elif self._recent and (for_values := self._names_for_values(cells)):
-            self.end()
             shares_a_name = not {*map(str.casefold, names)}.isdisjoint(cell.strip().casefold() for cell in cells)
             is_set_apart = len(names) > 1 and (self._follows_blank or shares_a_name or cells[0].startswith("\ufeff"))
-            self._suspect = _SuspectRow(number, line, for_values, is_set_apart, [*self._recent], [])
+            if self._suspect is None or not self._suspect.is_refused:
+                self._suspect = _SuspectRow(number, line, for_values, is_set_apart or len(for_values) > 1)
 
-    def end(self) -> None:
-        """Decide about the last row that may be a header. Raises UnreadableError."""
-        row, self._suspect = self._suspect, None
-        if row is None or not row.after:
-            return
+    def _report(self, row: _SuspectRow) -> None:
         problem = f"line {row.number:,} looks like the header of another table: {row.line.strip()[:80]!r}"
         fix = "split the file there, or give both tables one header"
-        if row.is_set_apart or (len(row.names) > 1 and not self._texts(row.before) & self._texts(row.after)):
+        if row.is_refused:
             raise UnreadableError(problem, f"{fix}; if it is a row, give --null {quote(row.names[0][:80])}")
         if len(self._warnings) < _MOST_WARNINGS:
             self._warnings.append(f"{problem}; it and the lines after it are read as rows\n  → if it is one, {fix}")
-
-    def _texts(self, rows: list[list[str]]) -> set[tuple[int, str]]:
-        filled = {(column, cell) for cells in rows for column, cell in enumerate(cells) if not _NO_NAME.fullmatch(cell)}
-        return {(column, cell) for column, cell in filled if not self._begins_with_value(cell)}
 
     def _names_for_values(self, cells: list[str]) -> list[str]:
         filled = [cell for cell in cells if cell.strip()]

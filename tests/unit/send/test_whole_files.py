@@ -179,11 +179,10 @@ def test_a_title_may_have_dated_amounts(title):
     [
         ("k,n\na,1\nproduct,stock\nb,500\n", 3, "line 3 looks like the header"),
         ("n\n1\nstock\n500\n", 3, "line 3 looks like the header"),
-        (ROWS + "soon,somebody,many\n2024-03-01,b,1\n2024-03-01,a,1\n", 63, "line 62 looks like the header"),
         ("who,sum\na,1\nb,2\n" + ROWS, 60, "lines 1 to 3 are skipped"),
         ("Account,17\nBalance,2024-03-01,1\n\n" + ROWS + "the,very,end\n", 61, ""),
     ],
-    ids=["one numeric column", "one column", "junk", "undated title", "no doubt"],
+    ids=["one numeric column", "one column", "undated title", "no doubt"],
 )
 def test_a_line_that_may_be_of_two_kinds_gets_a_warning(content, records, said):
     with detected(io.BytesIO(content.encode()), "a.csv", Reading(), Expected()) as form:
@@ -201,3 +200,8 @@ def test_a_row_with_most_names_of_the_header_has_an_option():
 def test_a_dated_table_is_no_title_whatever_follows_it(between):
     with pytest.raises(SurecountError, match="--header-line 5"):
         read("day,rate\n2024-03-01,1\n2024-03-02,2\n" + between + ROWS)
+
+
+def test_another_table_is_refused_although_it_has_the_same_keys():
+    with pytest.raises(SurecountError, match="line 62 looks like the header"):
+        read(ROWS + "since,customer,limit\n2024-03-01,b,500\n2024-03-01,a,500\n")
