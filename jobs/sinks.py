@@ -77,7 +77,7 @@ def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict
 
 _GUARANTEE = "EXACTLY_ONCE"
 
-_QUICK_START = {"retry.backoff.ms": "20", "enable.metrics.push": "false", "metric.reporters": ""}
-"""A restart makes four Kafka clients for each sink and subtask, one after the other. Flink reports their metrics."""
+_QUICK_START = {"retry.backoff.ms": "20"}
+"""A restart makes four Kafka clients for each sink and subtask, one after the other."""
 
 _SINKS_OF_RESULTS = ("results", "corrections", "running")
