@@ -38,12 +38,6 @@ _MAX_BATCH_BYTES = 16 << 20
 Values that stay in the JVM count as a quarter of their size.
 """
 
-_BATCH_TIMES = 4
-"""Batches may wait this many times ``performance.batch_time``.
-
-Each batch visits each bucket, so small ones would keep the workers busy. A checkpoint ends a batch at once.
-"""
-
 _GATHERED_FETCHES = {"fetch.min.bytes": str(64 << 10), "fetch.max.wait.ms": "100"}
 """By default, a broker answers a fetch for each request of a producer."""
 
@@ -74,7 +68,7 @@ def read_batches(
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), uid)
     source.uid(with_recovery_number(uid, arguments))
     # A partition must not count as idle while its records wait in a batch.
-    longest_ms = min(_BATCH_TIMES * pipeline.performance.batch_time, pipeline.source.idle_after // 8)
+    longest_ms = min(pipeline.performance.kafka_batch_time, pipeline.source.idle_after // 8)
     gather = batcher(pipeline, max(batch_time_ms, longest_ms))
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")

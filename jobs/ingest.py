@@ -32,10 +32,6 @@ from surecount.udfs.rows import ADMITTED
 
 _SOURCE, _REPLAY_SOURCE = "1_kafka", "replayed"
 
-_BATCH_TIMES = 4
-"""Batches may wait this many times ``performance.batch_time``. Clean records become readable only at checkpoints, and
-larger batches write state less often."""
-
 
 def main() -> None:
     """Build the job of a pipeline file and submit it to Flink."""
@@ -48,7 +44,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     spec = replace(spec, max_copy_bytes=largest_record(pipeline, topics.clean, topics.duplicates))
     input_topics, replay_topics = sources(pipeline.source_topics), [topics.replay]
     java = get_gateway().jvm.surecount
-    batch_time_ms = _BATCH_TIMES * pipeline.performance.batch_time
+    batch_time_ms = pipeline.performance.kafka_batch_time
 
     # No IdleClock: no window waits for this watermark, and after a long silence, the clock would put new records beyond
     # the horizon.
@@ -95,7 +91,7 @@ def bundles(pipeline: Pipeline) -> Mapping[str, Bundle]:
     Decoding gets one batch at a time: it returns whole records, which wait on the JVM's heap. ``deduplicate`` gets the
     records of two batches at once.
     """
-    time_ms = _BATCH_TIMES * pipeline.performance.batch_time
+    time_ms = pipeline.performance.kafka_batch_time
     one_batch = Bundle(1, time_ms)
     if not pipeline.performance.replace_internals:
         # PyFlink's own operators share one configuration.

@@ -40,6 +40,11 @@ class Performance(Model):
     """Whether to replace parts of PyFlink with faster ones. Set it to false if a new version of PyFlink breaks them."""
 
     @property
+    def kafka_batch_time(self) -> int:
+        """Maximum time to gather a batch from Kafka, in ms. Each batch visits each bucket, so small ones cost most."""
+        return int(4 * self.batch_time)
+
+    @property
     def bundle_time(self) -> int:
         """Maximum time that a bundle waits for its next batch, in ms."""
         return int(2 * self.batch_time)

@@ -187,7 +187,8 @@ def state_bytes(pipeline: Pipeline, load: Load) -> int:
     total = 0.0
     for aggregate in pipeline.spec().aggregates:
         keys, row = _keys(load, aggregate), measure_sizes.row_bytes(aggregate, load.key_bytes) + _LABEL_BYTES
-        in_batch = min(keys, load.rate * pipeline.performance.batch_time / 1000)
+        records = load.rate * pipeline.performance.kafka_batch_time / 1000
+        in_batch = keys * (1 - (1 - 1 / max(keys, 1)) ** records)  # the different keys among random records
         unmerged = min(_NODE_BYTES * pipeline.state.buckets, _NODE_SEGMENTS * in_batch * row)
         # A leaf holds about twice its merged rows.
         total += _windows(aggregate, pipeline.source.out_of_orderness) * 2 * keys * row + unmerged

@@ -64,9 +64,9 @@ def test_the_state_of_open_windows_is_as_large_as_the_jobs_code_makes_it() -> No
     one_window, chance = pipeline(window="1 h", out_of_orderness="0 s"), np.random.default_rng(1)
     operator, sizes = WindowsOperator(replace(one_window.spec(), buckets=1)), []
     for _ in range(200):
-        keys = pa.array([f"{key:010}" for key in chance.integers(0, 625, 125)])
-        fields = {"key": keys, "amount": pa.array(np.ones(125, np.int64))}
-        operator.send_columns(Columns(np.arange(125), np.zeros(125, np.int64), fields))
+        keys = pa.array([f"{key:010}" for key in chance.integers(0, 625, 500)])
+        fields = {"key": keys, "amount": pa.array(np.ones(500, np.int64))}
+        operator.send_columns(Columns(np.arange(500), np.zeros(500, np.int64), fields))
         sizes.append(16 * sum(map(len, operator.stores[0].values())))
     assert max(sizes) <= sizing.state_bytes(one_window, replace(LOAD, keys=10_000)) <= 1.3 * max(sizes)
 
