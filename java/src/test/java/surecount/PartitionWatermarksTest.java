@@ -379,6 +379,10 @@ class PartitionWatermarksTest {
             restored.tick(ms, false);
         }
         assertTrue(restored.isSilent());
-        assertFalse(fresh.isSilent());
+        for (long ms = 1_200; ms <= PartitionWatermarks.UNASSIGNED_MS; ms += Decoded.TICK_MS) {
+            assertFalse(fresh.isSilent());
+            fresh.tick(ms, false);
+        }
+        assertTrue(fresh.isSilent());
     }
 }
