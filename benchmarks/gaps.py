@@ -148,7 +148,7 @@ class _Results:
                     end_ms = (start if isinstance(start, int) else times.from_rfc3339(start)) + WINDOW_MS
                     self.latest_end_ms = max(self.latest_end_ms, end_ms)
                     came = True
-                elif not error.retriable():  # the client retries if a broker is away
+                elif not error.retriable():  # the client retries if a broker is down
                     raise KafkaException(error)
             if came:
                 self._came.append(time.monotonic())

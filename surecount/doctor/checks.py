@@ -311,7 +311,7 @@ CHECKS: tuple[Check, ...] = (
         "outcome and age of the last checkpoint",
         "results become readable only at checkpoints, and a restart returns to the last one",
         "see the JobManager's log for the cause; slow checkpoints need faster storage, more memory, or a longer "
-        "checkpoint.timeout",
+        "checkpoint.interval and checkpoint.timeout",
         job_rules.checkpoints,
     ),
     Check(
