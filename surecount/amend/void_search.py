@@ -81,7 +81,9 @@ def search(
     records = [one for one in found.records if one.counted and (one.event_id in void_ids or one.origin in void_origins)]
     records.sort(key=lambda record: record.position)
     # A recount tells of its own windows only.
-    in_doubt = {one.event_id for one in found.records if any(event.account == "unknown" for event in one.events)}
+    events = [(one.event_id, event) for one in found.records for event in one.events if event.account != "filtered"]
+    counted_in = {(event_id, event.aggregate) for event_id, event in events if event.counts}
+    in_doubt = {one for one, event in events if event.account == "unknown" or (one, event.aggregate) not in counted_in}
     counting = {record.event_id for record in records} - in_doubt
     if deleted and (uncounted := [id_text(one) for one in new_ids if one not in counting]):
         on_note(

@@ -49,6 +49,13 @@ def test_each_fault_can_be_planted(fault):
 
 
 SHORT_PLANS = {
+    "a void says that a deleted record may stay in an aggregate that was not recounted": replace(
+        plan_of(2525162096),
+        steps=(
+            *(Step("days", 174, days=9), Step("days", 957, days=1), Step("upgrade", 520), Step("backfill", 444)),
+            *(Step("days", 372, days=240), Step("dispute", 634)),
+        ),
+    ),
     "an event after the cut of a recount is partial": Plan(
         169,
         Rules(),
