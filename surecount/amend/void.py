@@ -98,6 +98,11 @@ class Voided:
         """The number of records that were taken out of the counts."""
         return sum(len(entry.taken) for entry in self.entries)
 
+    @property
+    def may_stay(self) -> tuple[str, ...]:
+        """The ids that have become void, but that a record which Kafka has deleted may keep in a total."""
+        return tuple(id_text(event_id) for plan in self.plans for event_id in plan.targets.may_stay)
+
     def to_dict(self, pipeline: Pipeline) -> dict[str, Any]:
         """The JSON object of ``surecount void --json``."""
         entries = [
@@ -118,7 +123,13 @@ class Voided:
             | {"can_be_settled": span not in self.lasting}
             for span in self.unsettled
         ]
-        return {"dry_run": self.is_dry_run, "entries": entries, "already": self.already, "unsettled": unsettled}
+        return {
+            "dry_run": self.is_dry_run,
+            "entries": entries,
+            "already": self.already,
+            "unsettled": unsettled,
+            "may_stay": [*self.may_stay],
+        }
 
 
 def _nothing(*_: object) -> None:

@@ -22,6 +22,7 @@ MOST = 10_000
 """The ids and origins of one command. They are all in one record of the journal."""
 MOST_REASON = 500
 NOT_FOUND = "not_found"
+RECORDS_GONE = "records_gone"
 
 GivenId = str | int | Sequence[str | int]
 
@@ -36,6 +37,7 @@ class Request:
     """Events to void, each once. With ``accepts_unknown``, an id needs no record.
 
     The ids are of events ``between`` two times, in ms since 1970, if that is given.
+    With ``accepts_gone``, an id becomes void even if its event cannot be subtracted.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -43,6 +45,7 @@ class Request:
     reason: str = ""
     accepts_unknown: bool = False
     between: tuple[int, int] | None = None
+    accepts_gone: bool = False
 
 
 def request(
@@ -62,8 +65,10 @@ def request(
         raise SurecountError(what, f"give up to {MOST:,} at a time; for more, add a filter and run `surecount recount`")
     if not reason.strip() or len(reason) > MOST_REASON or not _is_unicode(reason):
         raise SurecountError(f"a void needs a reason of up to {MOST_REASON} characters", "give --reason TEXT")
-    if unknown := [code for code in accept if code != NOT_FOUND]:
-        raise SurecountError(f"--accept {unknown[0]}: void has no such refusal", f"it has only {NOT_FOUND}")
+    if unknown := [code for code in accept if code not in (NOT_FOUND, RECORDS_GONE)]:
+        raise SurecountError(
+            f"--accept {unknown[0]}: void has no such refusal", f"it has only {NOT_FOUND} and {RECORDS_GONE}"
+        )
     fields = pipeline.source.id_fields
     if ids and not fields:
         raise SurecountError(
@@ -76,6 +81,7 @@ def request(
         reason,
         NOT_FOUND in accept,
         between,
+        RECORDS_GONE in accept,
     )
 
 

@@ -8,10 +8,11 @@ from functools import partial
 
 import pyarrow as pa
 
-from surecount.amend.void_request import NOT_FOUND, Request, id_text, origin_text
+from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE, Request, id_text, origin_text
 from surecount.config import Pipeline
 from surecount.engine.ids import of_fields
 from surecount.errors import SurecountError
+from surecount.explain.accounts import is_untraced
 from surecount.explain.trail import Found, Traced, Trail
 from surecount.history.kept import scan_kept
 from surecount.history.partitions import Partitions, between
@@ -30,6 +31,7 @@ class Targets:
     - ``ids``, ``origins``: what becomes void. ``unknown``: those of the ids that no record has.
     - ``already``: how many of the named events are void already.
     - ``records``: the records that count, and must not. ``slipped``: how many of them belong to earlier voids.
+    - ``may_stay``: those of the ids that a deleted record may keep in a total.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -38,6 +40,7 @@ class Targets:
     already: int = 0
     records: Sequence[Traced] = ()
     slipped: int = 0
+    may_stay: tuple[EventId, ...] = ()
 
 
 def may_slip(pipeline: Pipeline, journal: Journal) -> bool:
@@ -48,7 +51,7 @@ def may_slip(pipeline: Pipeline, journal: Journal) -> bool:
 def search(
     pipeline: Pipeline, journal: Journal, cut: Cut, trail: Trail, request: Request, on_note: Callable[[str], object]
 ) -> Targets:
-    """Find the targets at a cut. Raises SurecountError if a named event has no record."""
+    """Find the targets at a cut. Raises SurecountError if a named event has no record, or cannot be subtracted."""
     taken = {one.origin for void in journal.voids for one in void.taken}
     ids = [one for one in request.ids if one not in journal.void_ids]
     origins = [one for one in request.origins if one not in journal.void_origins and one not in taken]
@@ -80,19 +83,34 @@ def search(
     void_ids, void_origins = {*new_ids, *journal.void_ids}, {*origins, *late_origins}
     records = [one for one in found.records if one.counted and (one.event_id in void_ids or one.origin in void_origins)]
     records.sort(key=lambda record: record.position)
-    # A recount tells of its own windows only.
-    events = [(one.event_id, event) for one in found.records for event in one.events if event.account != "filtered"]
-    counted_in = {(event_id, event.aggregate) for event_id, event in events if event.counts}
-    in_doubt = {one for one, event in events if event.account == "unknown" or (one, event.aggregate) not in counted_in}
-    counting = {record.event_id for record in records} - in_doubt
-    if deleted and (uncounted := [id_text(one) for one in new_ids if one not in counting]):
+    may_stay, staying = _left_in_totals(found, [*new_ids]) if deleted else ((), ())
+    if staying and not request.accepts_gone:
+        raise SurecountError(
+            f"{_listed([*map(id_text, staying)])} would stay in the numbers: Kafka has deleted early records of"
+            f" {deleted}, which tell what was counted",
+            f"nothing was changed; to void it all the same, for later copies and recounts, add --accept {RECORDS_GONE}",
+            exit_code=1,
+        )
+    if may_stay:
         on_note(
-            f"Kafka has deleted early records of {deleted}: if {_listed(uncounted)} was counted by one of these, it"
-            " stays in the numbers"
+            f"Kafka has deleted early records of {deleted}: if {_listed([*map(id_text, may_stay)])} was counted by one"
+            " of these, it stays in the numbers"
         )
     slipped = sum(one.event_id in journal.void_ids or one.origin in journal.void_origins for one in records)
     without_id = tuple(origin for origin in origins if id_at[origin] is None)
-    return Targets(tuple(new_ids), without_id, unknown, already, records, slipped)
+    return Targets(tuple(new_ids), without_id, unknown, already, records, slipped, may_stay)
+
+
+def _left_in_totals(found: Found, ids: Sequence[EventId]) -> tuple[tuple[EventId, ...], tuple[EventId, ...]]:
+    """The ids that a deleted record may keep in a total, and those of them for which a remaining record shows it."""
+    # By aggregate, since a recount tells of its own windows only.
+    events = [(one.event_id, event) for one in found.records for event in one.events if event.account != "filtered"]
+    counted_in = {(event_id, event.aggregate) for event_id, event in events if event.counts}
+    uncounted = [(event_id, event) for event_id, event in events if (event_id, event.aggregate) not in counted_in]
+    unknown = {event_id for event_id, event in events if event.account == "unknown"}
+    taken_out = {event_id for event_id, _ in counted_in} - {event_id for event_id, _ in uncounted} - unknown
+    untraced = {event_id for event_id, event in uncounted if is_untraced(event)}
+    return tuple(one for one in ids if one not in taken_out), tuple(one for one in ids if one in untraced)
 
 
 def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], between: tuple[int, int] | None) -> Found:
@@ -105,7 +123,8 @@ def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], betwe
         }:
             return found
         found = trail.of_events(ids, origins, since_ms=between[0])
-        if not any(event.account in ("unknown", "rejected") for record in found.records for event in record.events):
+        events = (event for record in found.records for event in record.events)
+        if not any(event.account in ("unknown", "rejected") or is_untraced(event) for event in events):
             return found
     return trail.of_events(ids, origins)
 

@@ -13,7 +13,7 @@ from rich.status import Status
 
 from surecount import config
 from surecount.amend.void import Plan, Voiding
-from surecount.amend.void_request import NOT_FOUND, id_text, origin_text, read_ids, request
+from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE, id_text, origin_text, read_ids, request
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, Trimmed, err, out, print_json, table
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -50,7 +50,7 @@ def void(
     ] = False,
     wait: Annotated[str, typer.Option(help="Wait for unsettled windows that close within this time, or 0.")] = "1 min",
     accept: Annotated[
-        list[str] | None, typer.Option(metavar="CODE", help=f"With {NOT_FOUND}: void ids that no record has yet.")
+        list[str] | None, typer.Option(metavar="CODE", help=f"Void despite a refusal: {NOT_FOUND}, {RECORDS_GONE}.")
     ] = None,
     timeout: Annotated[str, typer.Option(help="Wait this long for the running jobs to catch up.")] = "2 min",
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,

@@ -234,6 +234,11 @@ class Accountant:
                 event.detail = f"void by {void.id}, but not taken out yet: run `surecount void --settle`"
 
 
+def is_untraced(event: Event) -> bool:
+    """Whether deduplication has read a valid record, and the copy that it has passed was not found."""
+    return _lacks_original(event) or (event.account, event.detail) == _FATES[dropped.UNKNOWN]
+
+
 def _lacks_original(event: Event) -> bool:
     return (event.account, event.detail) in (_NOT_CLEAN, _UNNAMED)
 

@@ -192,6 +192,7 @@ class Owner:
         arguments = [f"--id={name}" if by_id else f"--origin={self._producer.origins[name]}" for name in names]
         if by_id and self._random.random() < 0.5:
             arguments += ["--from", iso(min(event["ts"] for event in chosen)), "--to", iso(self._stage.now_ms + DAY)]
+        arguments += ["--accept=records_gone"] * bool(self._desk.deleted)
         if self._amend("void", *arguments, "--reason", self._reason, "--yes"):
             self._model.make_void(names)
             for listed in re.findall(r"if (.*) was counted by one of these, it stays", self._desk.said):

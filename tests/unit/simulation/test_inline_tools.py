@@ -272,5 +272,7 @@ def test_a_recovery_with_moved_offsets_does_not_believe_the_old_list(meter):
     assert "shop.dropped" in meter.refusal("explain", *OF_ADA)
     assert meter.ask(*RECOUNT)["adjustments"] == 0
     assert {amount for amount, account in accounts(run).items() if account == "duplicate"} == {2, 20}
-    assert "stays in the numbers" in meter.command("void", "--id", "b", "--reason", "a test", "--yes")  # of the month
+    void = ("void", "--id", "b", "--reason", "a test", "--yes")
+    assert "b would stay in the numbers" in meter.refusal(*void)  # of the month
+    assert "stays in the numbers" in meter.command(*void, "--accept", "records_gone")
     assert meter.ask("audit")["balanced"]
