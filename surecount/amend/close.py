@@ -32,7 +32,7 @@ from surecount.history.versions import NO_PAST, History
 from surecount.journal.entries import Close, Cut
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_parts, write_statement
-from surecount.journal.reading import end_of_journal, read_journal
+from surecount.journal.reading import read_journal
 from surecount.journal.writing import append, retried
 from surecount.kafka.reader import DeletedError
 from surecount.periods.bounds import Period, RefusedError, check_closed, check_fits, check_same, shown
@@ -238,8 +238,6 @@ class Closer:
             pass
         self.on_step("writing the entry")
         append(self.pipeline, journal, entry, on_produced=lambda: self.on_step("committing"))
-        with suppress(SurecountError):  # Kafka shows a transaction a moment after its commit, and a query may follow
-            read_journal(self.pipeline, since=end_of_journal(self.pipeline))
         for name, rows in draft.left_out.items():
             self.on_note(f"{rows:,} rows of an earlier {name} with another key are left out, as in `surecount query`")
         if draft.last_end > entry.end:

@@ -10,6 +10,7 @@ import math
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import TypeVar
 
 from confluent_kafka import KafkaException
@@ -22,16 +23,17 @@ from surecount.journal.entries import Close, Entry, encode
 from surecount.journal.log import Journal
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.kafka import clients
-from surecount.kafka.transactional_producer import FENCED, Record, TransactionalProducer
+from surecount.kafka.transactional_producer import FENCED, Offsets, Record, TransactionalProducer
 
 T = TypeVar("T")
 
 _PATIENCE_S = 50.0
+"""Shorter than the timeout, since a broker fences the producer of a transaction that timed out."""
 _GRACE_S = 5.0
 _ATTEMPTS = 6
 _TIMEOUT_MS = 60_000
 _RECORDS_PER_MS = 5
-_DEFAULTS = {"socket.timeout.ms": 20_000, "batch.size": 256 << 10}
+_BATCH_BYTES = 256 << 10
 _AGAIN = "run the same command again: it changes only what is still to be changed"
 
 
@@ -87,14 +89,14 @@ def _append(
 ) -> None:
     """Commit ``records`` and ``last``. ``entry`` is the first new entry among them."""
     topics.ensure(pipeline, [last.topic])
-    transaction = _Transaction(pipeline, on_produced, timeout_ms)
+    transaction = Transaction(pipeline, on_produced, timeout_ms)
     try:
         transaction.producer.connect()
         present = read_journal(pipeline, since=end_of_journal(pipeline))
         if len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1:
             raise OvertakenError(f"another command has written entry {len(present.entries)} of the journal meanwhile")
         check()
-        transaction.commit(records, last)
+        transaction.commit(chain(records, [last]), [])
         # A broker confirms a commit before readers see it, and the next command has to.
         with suppress(SurecountError):
             read_journal(pipeline, since=end_of_journal(pipeline))
@@ -118,7 +120,7 @@ def _append(
 def take_over(pipeline: Pipeline) -> None:
     """Abort the open transaction of another command, if there is one. Raises SurecountError."""
     try:
-        _Transaction(pipeline, lambda: None).producer.connect()
+        Transaction(pipeline).producer.connect()
     except KafkaException as error:
         raise SurecountError(f"the transaction of another command cannot be ended: {clients.reason(error)}") from error
 
@@ -141,17 +143,25 @@ def retried(attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:
     return attempt()
 
 
-class _Transaction:
-    """A producer that gives up when it has made no progress for a while."""
+class Transaction:
+    """The producer of replays and amendments. It gives up when it has made no progress for a while."""
 
-    def __init__(self, pipeline: Pipeline, on_produced: Callable[[], object], timeout_ms: int = _TIMEOUT_MS) -> None:
+    def __init__(
+        self,
+        pipeline: Pipeline,
+        on_produced: Callable[[], object] = lambda: None,
+        timeout_ms: int = _TIMEOUT_MS,
+        batch_bytes: int = _BATCH_BYTES,
+    ) -> None:
         self._deadline = clock.monotonic() + _PATIENCE_S
         self._timeout_ms, self._due = min(timeout_ms, pipeline.sink.transaction_timeout), math.inf
+        # The client checks the timeout of a call only when a request has ended, at the latest after this time.
+        defaults = {"socket.timeout.ms": 20_000, "batch.size": batch_bytes}
         # No limit of the client: the topics have one.
         settings = {"message.max.bytes": 256 << 20, "transaction.timeout.ms": self._timeout_ms}
         self.producer = TransactionalProducer(
             pipeline.kafka, pipeline.group_id("replay"), self._check_deadline,
-            defaults=_DEFAULTS, settings=settings, stuck_s=_PATIENCE_S, on_produced=on_produced,
+            defaults=defaults, settings=settings, stuck_s=_PATIENCE_S, on_produced=on_produced,
         )  # fmt: skip
 
     @property
@@ -159,22 +169,22 @@ class _Transaction:
         """Whether it has been open for longer than its timeout."""
         return clock.monotonic() >= self._due
 
-    def commit(self, records: Iterable[Record], last: Record) -> None:
+    def commit(self, records: Iterable[Record], offsets: Offsets) -> None:
+        """Commit records and the offsets of groups together. Raises KafkaException and SurecountError."""
         self._due = clock.monotonic() + self._timeout_ms / 1000
         try:
-            self.producer.transact(self._paced(records, last), [])
+            self.producer.transact(self._paced(records), offsets)
         except BaseException:
             self._deadline = clock.monotonic() + _GRACE_S
             with suppress(SurecountError):
                 self.producer.abort()
             raise
 
-    def _paced(self, records: Iterable[Record], last: Record) -> Iterator[Record]:
+    def _paced(self, records: Iterable[Record]) -> Iterator[Record]:
         for record in records:
             self._deadline = clock.monotonic() + _PATIENCE_S
             yield record
         self._deadline = clock.monotonic() + _PATIENCE_S
-        yield last
 
     def _check_deadline(self, why: str) -> None:
         if clock.monotonic() >= self._deadline:

@@ -19,16 +19,18 @@ from confluent_kafka import KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount import clock
-from surecount.config import Kafka, Pipeline
+from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.history.versions import History
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided, read_journal
+from surecount.journal.writing import Transaction
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
+from surecount.kafka.consumer_groups import consumer_of
 from surecount.kafka.patterns import resolved
 from surecount.kafka.reader import Ranges
-from surecount.kafka.transactional_producer import FENCED, Offsets, Record, TransactionalProducer
+from surecount.kafka.transactional_producer import FENCED, Offsets, Record
 from surecount.rejects.amended import is_recounted, open_amended
 from surecount.rejects.duplicates import EXPLANATIONS, REPEATED, open_duplicates
 from surecount.rejects.raw_topics import RawTopics
@@ -48,16 +50,9 @@ _VERSION = 1
 # A chunk is one transaction.
 _CHUNK_RECORDS = 2_000
 _CHUNK_BYTES = 8 << 20
-# Shorter than transaction.timeout.ms, since a broker fences the producer of a transaction that timed out.
 _TIMEOUT_S = 50.0
-_GRACE_S = 5.0
-
-_DEFAULTS = {
-    # The client checks the timeout of a call only when a request has ended, at the latest after this time.
-    "socket.timeout.ms": 20_000,
-    # max.message.bytes of a topic limits whole batches. A record that is larger than this has its own batch.
-    "batch.size": 16 << 10,
-}
+# max.message.bytes of a topic limits whole batches. A record that is larger than this has its own batch.
+_BATCH_BYTES = 16 << 10
 
 
 @dataclass
@@ -124,8 +119,10 @@ def replay(
     codec = str(pipeline.kafka.properties.get("compression.type", "lz4"))
     summary = Summary(dry_run)
     try:
-        # Before offsets are read: this aborts the open transaction of an earlier replay.
-        transactions = None if dry_run else _Transactions(pipeline.kafka, pipeline.group_id("replay"))
+        transaction = None if dry_run else Transaction(pipeline, batch_bytes=_BATCH_BYTES)
+        if transaction is not None:  # before offsets are read: this aborts the open transaction of an earlier replay
+            with _as_surecount_error(transaction):
+                transaction.producer.connect()
         # From here on, a recount or void can commit only by ending this replay: they share the transactional id.
         journal = read_journal(pipeline, if_allowed=True) if dry_run else read_decided(pipeline)
         ranges = committed_ranges(pipeline)
@@ -143,7 +140,7 @@ def replay(
             return read(pipeline.kafka, ranges, on_progress)
 
         for chunk in _searched_chunks(pipeline, journal, rejects, record_of, summary, on_progress, history):
-            chunk.send(transactions, positions, summary)
+            chunk.send(transaction, positions, summary)
     except SurecountError as error:
         raise SurecountError(
             f"{error.message}\nat least {summary.replayed.total():,} rejects were replayed before that",
@@ -233,10 +230,11 @@ class _Chunk:
         self._records.append(record)
         self._bytes += len(record.value or b"") + key_and_header_bytes(record.key, record.headers or ())
 
-    def send(self, transactions: _Transactions | None, positions: _Positions, summary: Summary) -> None:
-        """Send the records, unless this is a dry run (``transactions`` is None), and count them."""
-        if transactions is not None and self._ends:
-            transactions.send(self._records, positions.at(self._ends))
+    def send(self, transaction: Transaction | None, positions: _Positions, summary: Summary) -> None:
+        """Send the records, unless this is a dry run (``transaction`` is None), and count them."""
+        if transaction is not None and self._ends:
+            with _as_surecount_error(transaction):
+                transaction.commit(self._records, positions.at(self._ends))
         summary.replayed.update(self._replayed)
 
 
@@ -272,13 +270,6 @@ class _Positions:
         return self._known[reason]
 
     def _ask(self, group: str) -> tuple[Any, dict[int, int]]:
-        config: dict[str, Any] = {
-            **clients.properties(self._pipeline.kafka),
-            "group.id": group,
-            "enable.auto.commit": False,
-            "isolation.level": self._isolation,
-        }
-        consumer = clients.consumer(config)
         failure: list[str] = []
 
         def committed() -> list[ClientPartition]:
@@ -290,11 +281,9 @@ class _Positions:
             failure[:] = [partition.error.str() for partition in found if partition.error is not None]
             return [] if failure else found
 
-        try:
+        with consumer_of(self._pipeline.kafka, group, self._isolation) as consumer:
             found = wait_until(committed, _TIMEOUT_S, f"the position of group {group}", seen=lambda: failure[0])
             return consumer.consumer_group_metadata(), _offsets_of(group, found)
-        finally:
-            consumer.close()
 
 
 def _offsets_of(group: str, committed: Collection[ClientPartition]) -> dict[int, int]:
@@ -305,49 +294,14 @@ def _offsets_of(group: str, committed: Collection[ClientPartition]) -> dict[int,
     return {position.partition: position.offset for position in committed if position.offset >= 0}
 
 
-class _Transactions:
-    """Send chunks of rejects, each in a transaction with the offsets after it.
-
-    The start aborts the open transaction of an earlier replay of this pipeline.
-    """
-
-    def __init__(self, kafka: Kafka, name: str) -> None:
-        self._begin()
-        # No limit of the client: the topic has one.
-        settings = {"message.max.bytes": 256 << 20}
-        self._producer = TransactionalProducer(
-            kafka, name, self._check_deadline, defaults=_DEFAULTS, settings=settings, stuck_s=_TIMEOUT_S
-        )
-        with self._as_surecount_error():
-            self._producer.connect()
-
-    def send(self, records: Iterable[Record], offsets: Offsets) -> None:
-        """Commit records and offsets together, or raise SurecountError."""
-        self._begin()
-        with self._as_surecount_error():
-            try:
-                self._producer.transact(records, offsets)
-            except BaseException:
-                self._deadline = clock.monotonic() + _GRACE_S
-                with suppress(SurecountError):
-                    self._producer.abort()
-                raise
-
-    def _begin(self) -> None:
-        self._deadline = clock.monotonic() + _TIMEOUT_S
-
-    def _check_deadline(self, why: str) -> None:
-        if clock.monotonic() >= self._deadline:
-            raise SurecountError(f"gave up after {_TIMEOUT_S:g} s: {why or 'no answer'}")
-
-    @contextmanager
-    def _as_surecount_error(self) -> Iterator[None]:
-        try:
-            yield
-        except KafkaException as error:
-            why = clients.reason(error)
-            if error.args[0].code() in FENCED:
-                why = f"another replay has taken over, or a recount, void or close; or this one paused too long ({why})"
-            elif self._producer.refusal is not None:
-                why = f"Kafka refuses a record: {self._producer.refusal.str()}"
-            raise SurecountError(why) from error
+@contextmanager
+def _as_surecount_error(transaction: Transaction) -> Iterator[None]:
+    try:
+        yield
+    except KafkaException as error:
+        why = clients.reason(error)
+        if error.args[0].code() in FENCED:
+            why = f"another replay has taken over, or a recount, void or close; or this one paused too long ({why})"
+        elif transaction.producer.refusal is not None:
+            why = f"Kafka refuses a record: {transaction.producer.refusal.str()}"
+        raise SurecountError(why) from error

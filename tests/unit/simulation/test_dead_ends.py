@@ -79,12 +79,12 @@ def test_adjustments_that_take_minutes_to_write_are_committed(simulate, monkeypa
     meter = Meter(simulate, KEPT)
     event = meter.send(5)
     meter.live_until("2025-01-02")
-    begin = writing._Transaction.__init__
+    begin = writing.Transaction.__init__
 
     def slowly(transaction, pipeline, _, timeout_ms):
         begin(transaction, pipeline, lambda: meter.run.world.advance(seconds * 1_000), timeout_ms)
 
-    monkeypatch.setattr(writing._Transaction, "__init__", slowly)
+    monkeypatch.setattr(writing.Transaction, "__init__", slowly)
     seconds = 2 * meter.run.pipeline.sink.transaction_timeout // 1_000
     assert "that a transaction may last" in meter.refusal("void", "--id", event, "--reason", "a test", "--yes")
     seconds = 100
