@@ -18,6 +18,7 @@ from surecount.errors import SurecountError
 from surecount.view.database import Database, RefusedDataError, TooLongError, UnavailableError
 from surecount.view.former import read_former
 from surecount.view.layout import read_entries
+from surecount.view.places import stores_of
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.snapshots import (
     Answer,
@@ -59,9 +60,8 @@ class Answers:
         """``timeout_s`` is the limit of a question at each database."""
         view = pipeline.view
         self.pipeline = pipeline
-        settings = {"primary": view} | ({"alternate": view.alternate} if view.alternate else {})
         self._members = []
-        for name, setting in settings.items():
+        for name, setting in stores_of(pipeline).items():
             database = Database(pipeline.name, setting, read_only=True, timeout_s=timeout_s)
             tables = Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres))
             breaker = Breaker(view.open_after, view.probe_every / 1000)

@@ -19,7 +19,7 @@ from surecount.history.scope import Scope
 from surecount.outputs.values import format_ms
 from surecount.view.database import Database
 from surecount.view.layout import read_entries
-from surecount.view.places import located
+from surecount.view.places import located, stores_of
 from surecount.view.positions import read_missing, read_positions
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
@@ -29,11 +29,8 @@ _ROWS_AT_ONCE = 10_000
 
 def databases_of(pipeline: config.Pipeline, file: Path, between: tuple[int, int] | None) -> list[Open]:
     """The databases of a pipeline's view, as the audit opens them for the windows that start between two times."""
-    view, scope = located(pipeline, file).view, between and Scope(*between)
-    settings = {"primary": view, "alternate": view.alternate}
-    return [
-        partial(read_contents, pipeline.name, store, setting, scope) for store, setting in settings.items() if setting
-    ]
+    stores, scope = stores_of(located(pipeline, file)), between and Scope(*between)
+    return [partial(read_contents, pipeline.name, store, setting, scope) for store, setting in stores.items()]
 
 
 @contextmanager

@@ -100,40 +100,22 @@ class Total(_Sql):
         super().__init__(sum_sql(scale), column)
 
 
-class Sortable(FunctionElement[Any]):
+class Sortable(_Sql):
     """A number as the database can sort it. NULL counts as 0."""
 
     type = Exact()
     inherit_cache = True
 
-
-@compiles(Sortable)
-def _sortable_in_sqlite(element: Sortable, compiler: Any, **how: Any) -> str:
-    return f"exact_order({compiler.process(element.clauses, **how)})"
+    def __init__(self, *clauses: ColumnElement[Any]) -> None:
+        super().__init__(("exact_order({0})", "coalesce({0}, 0)"), *clauses)
 
 
-@compiles(Sortable, POSTGRES)
-def _sortable_in_postgres(element: Sortable, compiler: Any, **how: Any) -> str:
-    return f"coalesce({compiler.process(element.clauses, **how)}, 0)"
-
-
-class Span(FunctionElement[Any]):
+class Span(_Sql):
     """The start of the minute, hour, day, month or year of a time, in UTC."""
 
     type = Moment()
     inherit_cache = True
 
     def __init__(self, unit: str, column: ColumnElement[Any]) -> None:
-        super().__init__(literal_column(f"'{unit}'"), column)
-
-
-@compiles(Span)
-def _span_in_sqlite(element: Span, compiler: Any, **how: Any) -> str:
-    unit, value = (compiler.process(part, **how) for part in element.clauses)
-    length = _LENGTHS[unit.strip("'")]
-    return f"substr({value}, 1, {length}) || '{_REST[length:]}'"
-
-
-@compiles(Span, POSTGRES)
-def _span_in_postgres(element: Span, compiler: Any, **how: Any) -> str:
-    return f"date_trunc({compiler.process(element.clauses, **how)})"
+        in_sqlite = f"substr({{0}}, 1, {_LENGTHS[unit]}) || '{_REST[_LENGTHS[unit] :]}'"
+        super().__init__((in_sqlite, f"date_trunc('{unit}', {{0}})"), column)

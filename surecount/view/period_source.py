@@ -10,7 +10,6 @@ from typing import Any
 from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false, or_, select
 
 from surecount import config
-from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.kafka.partition import TopicPartition
@@ -21,6 +20,7 @@ from surecount.outputs.values import format_ms, ms_of, shown_text
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
 from surecount.view.layout import check_version, read_entries
+from surecount.view.places import stores_of as stores_of
 from surecount.view.positions import Position, read_missing, read_positions
 from surecount.view.records import Missing, shown_key
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
@@ -71,12 +71,6 @@ class Source:
     def _stored(self, table: Table, begin: int, end: int, *more: ColumnElement[bool]) -> Iterator[RowMapping]:
         rows = select(table).where(table.c[START] >= format_ms(begin), table.c[START] < format_ms(end), *more)
         yield from self._connection.execute(rows, execution_options={"yield_per": _ROWS_AT_ONCE}).mappings()
-
-
-def stores_of(pipeline: Pipeline) -> dict[str, config.Store]:
-    """The settings of the databases by name, the primary one first."""
-    view = pipeline.view
-    return {"primary": view} | ({"alternate": view.alternate} if view.alternate else {})
 
 
 @contextmanager

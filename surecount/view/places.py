@@ -24,10 +24,15 @@ def find(path: Path, file: Path, *, above: bool = True) -> Path:
     return next((one for one in candidates if os.path.exists(one)), path)  # noqa: PTH110
 
 
+def stores_of(pipeline: Pipeline) -> dict[str, Store]:
+    """The settings of the databases by name, the primary one first."""
+    view = pipeline.view
+    return {"primary": view} | ({"alternate": view.alternate} if view.alternate else {})
+
+
 def sqlite_files(pipeline: Pipeline) -> list[Path]:
     """The files of those databases that are SQLite's."""
-    settings = [setting for setting in (pipeline.view, pipeline.view.alternate) if setting is not None]
-    return [path for setting in settings if (path := _path(pipeline.name, setting)) is not None]
+    return [path for setting in stores_of(pipeline).values() if (path := _path(pipeline.name, setting)) is not None]
 
 
 def located(pipeline: Pipeline, file: Path, *, above: bool = True) -> Pipeline:

@@ -422,9 +422,5 @@ def check_replaceable(pipeline: str, database: Database) -> None:
 
 def drop_spare(pipeline: str, database: Database) -> None:
     """Drop what an interrupted rebuild has left."""
-    connection = database.connect()
-    try:
-        with database.begin(connection):
-            layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=True)))
-    finally:
-        connection.close()
+    with database.connect() as connection, database.begin(connection):
+        layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=True)))

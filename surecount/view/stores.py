@@ -16,6 +16,7 @@ from surecount.breaker import Breaker, State
 from surecount.config import Pipeline
 from surecount.view.database import Database
 from surecount.view.fill import fill
+from surecount.view.places import stores_of
 from surecount.view.reports import Reporter
 
 _END_S = 10.0
@@ -34,9 +35,8 @@ class Member:
 def members(pipeline: Pipeline, tell: Callable[[str], None] = lambda _: None) -> tuple[Member, ...]:
     """The databases for writing, the primary one first. ``tell`` gets a line for each change of a breaker."""
     view = pipeline.view
-    settings = {"primary": view} | ({"alternate": view.alternate} if view.alternate else {})
     found = []
-    for name, setting in settings.items():
+    for name, setting in stores_of(pipeline).items():
         database = Database(pipeline.name, setting)
         reporter = Reporter(pipeline, name, str(database))
 
