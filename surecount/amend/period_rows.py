@@ -133,8 +133,7 @@ def _gaps(period: Period, cut: Cut, journal: Journal, source: Source) -> list[Mi
     older: dict[tuple[str, int], int] = {}
     for entry in journal.entries:
         if entry.at < period.begin - DAY_MS:
-            same = {topic for topic in cut.outputs if entry.cut.topic_ids.get(topic) == cut.topic_ids.get(topic)}
-            older |= {at: end for at, end in offsets(entry.cut.outputs).items() if at[0] in same}
+            older |= entry.cut.still_valid(entry.cut.outputs, cut.topic_ids)
     return [
         gap
         for gap in source.missing

@@ -143,7 +143,7 @@ def _replays(pipeline: Pipeline, ranges: Ranges) -> Callable[[Reject], bool]:
 
 
 def _records(pipeline: Pipeline, ranges: Ranges, on_progress: OnProgress) -> Iterator[tuple[TopicPartition, Message]]:
-    for messages in read_messages(pipeline.kafka, ranges, on_progress) if ranges else ():
+    for messages in read_messages(pipeline.kafka, ranges, on_progress):
         at = str(messages[0].topic()), partition_of(messages[0])
         for message in messages:
             yield at, message

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from surecount.config import Pipeline
-from surecount.engine.headers import ORIGIN_HEADERS, RELAYED_HEADER
 from surecount.engine.spec import Field
 from surecount.errors import SurecountError
 from surecount.explain import records
+from surecount.explain.collecting import Topics
 from surecount.history.log import KafkaLog
 from surecount.journal.entries import EventId, Origin
 from surecount.kafka import topics
@@ -166,20 +166,9 @@ def _of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Ori
     begin, end = topics.offsets(pipeline.kafka, [topic]).get((topic, partition), (0, 0))
     ranges = {(topic, partition): (offset, offset + 1)} if begin <= offset < end else {}
     for message in KafkaLog(pipeline.kafka).messages(ranges):
-        headers = {name: _decoded(value) for name, value in dict(message.headers() or ()).items()}
-        stated = [headers.get(name, "") for name in ORIGIN_HEADERS]
-        if (relayed := pipeline.ingested_topics.get(topic)) and len(
-            parts := headers.get(RELAYED_HEADER, "").split()
-        ) > 3:
-            stated = [relayed.name, parts[3], *parts[:2]]
-        if stated[2].isdecimal() and stated[3].isdecimal():
-            origin = Origin(stated[0], stated[1], int(stated[2]), int(stated[3]))
+        if (origin := Topics(pipeline).origin_of(message))[1:] != (topic, partition, offset):
             # A replay of the aggregate job's reject names its first position in the clean topic.
             is_returned = origin[1:3] == (topic, partition) and origin.offset < offset
             return _of_copy(pipeline, *origin[1:]) if is_returned else origin
     what = f"{topic} has no record with an origin at offset {offset} of partition {partition}"
     raise SurecountError(what, "`surecount explain` shows origins", exit_code=1)
-
-
-def _decoded(value: str | bytes | None) -> str:
-    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""

@@ -153,8 +153,7 @@ def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId
     if not (events := [one for one in journal.void_ids if len(one) == len(pipeline.source.id_fields)]):
         return []
     last = _searched_until(journal)
-    same = {topic for topic in cut.inputs if last.topic_ids.get(topic) == cut.topic_ids.get(topic)}
-    since = {at: offset for at, offset in offsets(last.inputs).items() if at[0] in same}
+    since = last.still_valid(last.inputs, cut.topic_ids)
     begins = {at: max(low, since.get(at, 0)) for at, low in Partitions(pipeline.kafka, cut.inputs).begins().items()}
     # The first word of the hash is enough: the trail decides.
     firsts = of_fields([pa.array(column, pa.string()) for column in zip(*events, strict=True)])[:, 0].tolist()

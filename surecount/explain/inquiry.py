@@ -24,6 +24,7 @@ from surecount.explain.reading import Moment, Reading
 from surecount.explain.records import Gap, Question, Traced
 from surecount.explain.search import Interval, Intervals, Search, Steps, merged, within
 from surecount.explain.written import Outputs, closed_end
+from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.journal.entries import EventId, offsets
 from surecount.kafka.alignment import Run
@@ -174,10 +175,9 @@ class Inquiry:
     def _since(self, ms: int, topics: Collection[str]) -> Intervals:
         """The offsets from the first record with a timestamp on."""
         bounds = self._now.of(topics)
-        if ms <= 0 or sum(end - begin for begin, end in bounds.values()) <= self._steps.whole:
+        if sum(end - begin for begin, end in bounds.values()) <= self._steps.whole:
             return self._now.whole(topics)
-        firsts = self._reading.log.at_time(bounds, ms)
-        return {one: [(min(end, max(begin, firsts.get(one, end))), end)] for one, (begin, end) in bounds.items()}
+        return {partition: [later] for partition, later in since(self._reading.log, bounds, ms).items()}
 
     def _read_outputs(self, wanted: Intervals) -> None:
         def take(run: Run) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import Annotated, Any, Literal, NamedTuple
@@ -81,6 +81,10 @@ class Cut:
     def read(self) -> Positions:
         """The input of the job that reads the raw topics. If it deduplicates, that includes the replay topic."""
         return self.raw or self.inputs
+
+    def still_valid(self, known: Positions, topic_ids: Mapping[str, str]) -> dict[TopicPartition, int]:
+        """Some of its positions, without those in topics that have other ``topic_ids`` now."""
+        return {at: end for at, end in offsets(known).items() if self.topic_ids.get(at[0]) == topic_ids.get(at[0])}
 
 
 @dataclass(frozen=True)

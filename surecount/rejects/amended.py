@@ -90,7 +90,7 @@ class Amended:
             self._add_chosen(part, origins, ids, windows, voids)
             since_ms = min(since_ms, ids.earliest_ms(part))
         searched = since(KafkaLog(pipeline.kafka), self._searched(), since_ms)
-        for messages in read_messages(pipeline.kafka, searched, on_progress) if searched else ():
+        for messages in read_messages(pipeline.kafka, searched, on_progress):
             self._add_raw(messages, ids)
 
     def explain(self, reject: Reject, *, is_counted: bool = False) -> str | None:

@@ -319,7 +319,7 @@ def _read_results(
     ranges = {}
     for at, (low, _) in topics.offsets(pipeline.kafka, [pipeline.topics.results]).items():
         begin = max(low, offsets[at[1]] if at[1] < len(offsets) else 0)
-        if at in positions and begin < positions[at].next_offset:
+        if at in positions:
             ranges[at] = begin, positions[at].next_offset
     for message in KafkaLog(pipeline.kafka).messages(ranges):
         yield partition_of(message), offset_of(message), message.value()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from contextlib import closing
 from dataclasses import dataclass, replace
 
@@ -58,7 +58,7 @@ def deleted_from(
     # Deleted outputs were appended before the first that remains, and before each cut that is past them.
     firsts = {at: first.timestamp()[1] for at, (first, *_) in log.sample(ranges).items()}
     ids = log.ids(names) if journal.entries else {}
-    seen = [Moment(entry.at, _in_topics(entry.cut, ids)) for entry in journal.entries]
+    seen = [Moment(entry.at, entry.cut.still_valid(entry.cut.outputs, ids)) for entry in journal.entries]
     appended = {at: passed_at(seen, at, low, firsts.get(at, now)) for at, (low, _) in ranges.items()}
     began = [*(entry.at for entry in journal.entries[:1]), *(ms - DAY_MS for ms in firsts.values())]
     expired = _expired(pipeline, log, names, _began_ms(history, min(began, default=now)), now)
@@ -72,12 +72,6 @@ def voided_times(voids: Iterable[Void], lows: Offsets) -> frozenset[int]:
     """The event times of the voids that may have lost adjustments, if the corrections begin at ``lows``."""
     lost = (void for void in voids if any(offsets(void.cut.outputs).get(at, 0) < low for at, low in lows.items()))
     return frozenset(taken.event_time for void in lost for taken in void.taken)
-
-
-def _in_topics(earlier: Cut, ids: Mapping[str, str]) -> Offsets:
-    """The output offsets of an earlier cut, without topics that were recreated since."""
-    same = {topic for topic in earlier.outputs if earlier.topic_ids.get(topic) == ids.get(topic)}
-    return {at: end for at, end in offsets(earlier.outputs).items() if at[0] in same}
 
 
 def _began_ms(history: History | None, otherwise: int) -> int:
