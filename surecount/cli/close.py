@@ -9,7 +9,7 @@ import typer
 
 from surecount import config
 from surecount.amend.close import CODES, Closed, Closer
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.cli.periods import print_period
 from surecount.config import parse_duration
 from surecount.errors import SurecountError
@@ -52,7 +52,7 @@ def close(
     """
     loaded = places.located(config.load(pipeline), pipeline)
     period = bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())
-    timeout_s = parse_duration(timeout) / 1000
+    timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if audit is not None and not audit.is_dir():
         raise SurecountError(
             f"--audit {audit}: no such folder", "name the --state folder of `surecount audit --follow`"

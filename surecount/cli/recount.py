@@ -23,6 +23,7 @@ from surecount.cli.console import (
     Trimmed,
     err,
     out,
+    parsed_option,
     print_json,
     progress,
     table,
@@ -69,10 +70,7 @@ def recount(
     Windows that the bounds cut are taken whole. If the command is killed, run it again: the numbers change once.
     """
     loaded = config.load(pipeline)
-    try:
-        timeout_s = config.parse_duration(timeout) / 1000
-    except ValueError as error:
-        raise SurecountError(f"--timeout: {error}") from error
+    timeout_s = parsed_option("--timeout", config.parse_duration, timeout) / 1000
     options = Options(since, until, reason, aggregate or (), zone, dry_run, trust_timestamps, parallelism, timeout_s)
     recounting.check_options(loaded, options)
     if as_json and not (yes or dry_run):

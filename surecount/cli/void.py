@@ -14,7 +14,18 @@ from rich.status import Status
 from surecount import config
 from surecount.amend.void import Plan, Voiding
 from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE, id_text, origin_text, read_ids, request
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, Trimmed, err, out, print_json, table
+from surecount.cli.console import (
+    AsJson,
+    Directory,
+    FlinkUrl,
+    PipelineFile,
+    Trimmed,
+    err,
+    out,
+    parsed_option,
+    print_json,
+    table,
+)
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
@@ -112,10 +123,7 @@ def void(
 
 
 def _seconds(option: str, text: str) -> float:
-    try:
-        return 0.0 if text == "0" else config.parse_duration(text) / 1000
-    except ValueError as error:
-        raise SurecountError(f"{option}: {error}") from error
+    return 0.0 if text == "0" else parsed_option(option, config.parse_duration, text) / 1000
 
 
 @dataclass

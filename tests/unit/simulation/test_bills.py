@@ -175,3 +175,7 @@ def test_what_is_not_in_the_numbers_is_told_with_its_causes(simulate):
     meter.send("one")
     causes = "1 duplicates, 1 filtered, 1 rejected as mistyped_field"
     assert next(left_out(audit(meter.run.pipeline))) == f"3 of 4 records are not in the numbers of daily: {causes}"
+
+
+def test_a_wrong_timeout_is_a_usage_error(simulate):
+    assert "--timeout: 'soon'" in Meter(simulate).command("close", *JANUARY, "--name=jan", "--timeout=soon", expect=2)
