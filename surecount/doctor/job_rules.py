@@ -50,6 +50,11 @@ def _because(cause: str) -> str:
     return f": {cause}" if cause else ""
 
 
+def stalled_after_ms(interval_ms: int, timeout_ms: int, grace_ms: int = _STALLED_MS) -> int:
+    """After how long without a checkpoint a job is stalled: three intervals and ``grace_ms``, or when one times out."""
+    return min(3 * interval_ms + grace_ms, interval_ms + timeout_ms)
+
+
 def check_checkpoints(job: JobFacts, now_ms: int) -> Finding:
     """The last checkpoint succeeded, not long ago."""
     if job.interval_ms is None or job.timeout_ms is None:
@@ -66,7 +71,7 @@ def check_checkpoints(job: JobFacts, now_ms: int) -> Finding:
         else "has completed no checkpoint yet"
     )
     message = f"{job.name} {when}; the interval is {format_duration(job.interval_ms)}"
-    if age > min(job.interval_ms + job.timeout_ms, 3 * job.interval_ms + _STALLED_MS):
+    if age > stalled_after_ms(job.interval_ms, job.timeout_ms):
         return Finding("fail", message)
     if age > 3 * job.interval_ms + 10_000:
         return Finding("warn", message)

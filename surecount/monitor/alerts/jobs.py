@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from surecount.config import Pipeline, format_duration
+from surecount.doctor.job_rules import stalled_after_ms
 from surecount.monitor import catalog
 from surecount.monitor.alerts.alert import (
     CLUSTER,
@@ -28,6 +29,8 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
     restarts = select(pipeline, catalog.JOB_RESTARTS)
     age = f"time() - {select(pipeline, catalog.CHECKPOINT_TIME)}"
     longest_ms = checkpoint.interval + checkpoint.timeout
+    # More grace than `status` gives: a planned restart or one failed checkpoint must wake nobody.
+    stalled_ms = stalled_after_ms(checkpoint.interval, checkpoint.timeout, grace_ms=RESTART_MS)
     transaction = select(pipeline, catalog.OLDEST_TRANSACTION)
     return [
         Alert(
@@ -57,8 +60,8 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
             "SurecountNoCheckpoint",
             "page",
             f"{runs} == 1\nunless {age} < {seconds(checkpoint.interval + SEEN_MS)}\nunless {expected} == 0",
-            longest_ms,
-            f"{name}: {JOB} has completed no checkpoint for {format_duration(longest_ms)}, so new results cannot be "
+            stalled_ms,
+            f"{name}: {JOB} has completed no checkpoint for {format_duration(stalled_ms)}, so new results cannot be "
             "read",
         ),
         Alert(

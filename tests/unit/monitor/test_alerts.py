@@ -119,7 +119,7 @@ def test_a_lacking_right_and_a_hiccup_raise_no_alert(tmp_path: Path) -> None:
 
 
 def test_thresholds_of_jobs_follow_from_the_pipeline_file() -> None:
-    assert (holds(SHOP)["SurecountNoCheckpoint"], holds(SLOW)["SurecountNoCheckpoint"]) == (310, 21 * 60)
+    assert (holds(SHOP)["SurecountNoCheckpoint"], holds(SLOW)["SurecountNoCheckpoint"]) == (310, 8 * 60)
     for name, default, changed in (
         ("SurecountReadersBlocked", "> 310", "> 1260"),
         ("SurecountTransactionTimeoutNear", "> 450", "> 1800"),
