@@ -23,6 +23,8 @@ from surecount.waiting import wait_until
 
 _CHECKPOINTS = 2
 _CANCEL_TIMEOUT_S = 60.0
+_LONGEST_SUBMISSION_MS = 120_000
+"""A job that began so long after its run was taken over by another JobManager, or submitted by a later command."""
 
 
 @dataclass(frozen=True)
@@ -139,9 +141,15 @@ class Upgrade:
             return f"another command has started {job.name} meanwhile"
         return f"{job.name} runs again as it did in run {old.number}, as job {again[old_job]}"
 
-    def _downtime(self, running: FlinkJob, run: Run) -> Downtime:
+    def _downtime(self, running: FlinkJob, run: Run) -> Downtime | None:
+        """Estimate the downtime. None if Flink no longer knows how long the run took to start."""
+        if running.started_ms - run.started_ms > _LONGEST_SUBMISSION_MS:
+            return None
+        details = self.flink.get(f"/jobs/{running.id}")
+        # A restart replaces the start times of the vertices, but not that of the job.
+        has_restarted = details["timestamps"].get("RESTARTING")
+        began = running.started_ms if has_restarted else max(vertex["start-time"] for vertex in details["vertices"])
         latest = self.flink.checkpoints(running.id)["latest"]["completed"]
-        began = max(vertex["start-time"] for vertex in self.flink.vertices(running.id))
         checkpoint_ms = latest["end_to_end_duration"] if latest else 0
         return Downtime(checkpoint_ms / 1000, max(0, began - run.started_ms) / 1000)
 

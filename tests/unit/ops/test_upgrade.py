@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+from unittest.mock import Mock
+
 import pytest
 
 from surecount.errors import SurecountError
+from surecount.flink.rest import Flink, FlinkJob
 from surecount.ops.restore_rules import Refusal
-from surecount.ops.upgrade import as_json, refused
-from surecount.ops.upgrade_plan import Plan
+from surecount.ops.upgrade import Upgrade, as_json, refused
+from surecount.ops.upgrade_plan import Downtime, Plan
 from tests.support.healthy_pipeline import RELAYED
 
 RELAY, INGEST, AGGREGATE = RELAYED.jobs
@@ -24,3 +28,24 @@ def test_the_refusals_of_all_jobs_are_raised_together() -> None:
 def test_the_json_has_the_ids_of_the_started_jobs_only() -> None:
     found = as_json([Plan(job, None, ()) for job in (RELAY, INGEST)], {RELAY: "abc"})
     assert [(one["job"], one["started"]) for one in found] == [("relay.west", "abc"), ("ingest", None)]
+
+
+@pytest.mark.parametrize(
+    ("job_ms", "restarted_ms", "vertex_ms", "expected"),
+    [
+        (8_000, 0, 9_000, Downtime(0.5, 9)),
+        (8_000, 3_600_000, 3_601_000, Downtime(0.5, 8)),
+        (3_600_000, 0, 3_601_000, None),
+    ],
+    ids=["first start", "restart", "another JobManager"],
+)
+def test_the_time_that_a_job_has_run_is_no_downtime(
+    job_ms: int, restarted_ms: int, vertex_ms: int, expected: Downtime | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answers = {
+        "/jobs/abc": {"timestamps": {"RESTARTING": restarted_ms}, "vertices": [{"start-time": vertex_ms}]},
+        "/jobs/abc/checkpoints": {"latest": {"completed": {"end_to_end_duration": 500}}},
+    }
+    monkeypatch.setattr(Flink, "get", lambda _, path: answers[path])
+    upgrade = Upgrade(RELAYED, Path("shop.toml"), Flink("http://flink.invalid"), {})
+    assert upgrade._downtime(FlinkJob("abc", AGGREGATE.name, "RUNNING", job_ms), Mock(started_ms=0)) == expected
