@@ -20,7 +20,7 @@ from surecount.engine.own_decode import resolve
 from surecount.engine.spec import Format
 from surecount.errors import SurecountError
 
-__getattr__ = _released.names(flink_code="beside")
+__getattr__ = _released.names(flink_code="beside package")
 
 PROJECT = Path(__file__).resolve().parents[2]
 _SHIPPED = (
@@ -74,11 +74,6 @@ def package_for(target: Path, pipeline_file: Path, pipeline: Pipeline) -> None:
     _package(target, users_files(pipeline_file, pipeline))
 
 
-def package(target: Path, pipeline_file: Path, decode: str | None) -> None:
-    """Copy our code into the folder ``target``, and the user's for one function. Jobs need :func:`package_for`."""
-    _package(target, user_modules.files_of(pipeline_file.resolve().parent, [_module(decode)] if decode else []))
-
-
 def _package(target: Path, theirs: Mapping[str, Path]) -> None:
     # Without an __init__.py, any other package of that name on a worker would hide the user's.
     tops = {name.partition("/")[0] for name in theirs}
@@ -102,7 +97,7 @@ def _bytecode(name: str, path: Path, source: bytes) -> tuple[str, bytes]:
 
 
 def program(folder: Path, kind: JobKind) -> Path:
-    """The program of a job in a folder of :func:`package`. The code of earlier releases has it in ``jobs``."""
+    """The program of a job in a folder of :func:`package_for`. The code of earlier releases has it in ``jobs``."""
     ours = folder / "surecount" / "jobs"
     return (ours if ours.is_dir() else folder / "jobs") / f"{kind}.py"
 
