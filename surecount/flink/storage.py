@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from pathlib import Path
@@ -74,29 +75,18 @@ class Folder:
 
     def read(self, name: str) -> bytes:
         """The content of the file ``name``."""
-        system, path = self._system()
-        try:
-            with system.open_input_stream(f"{path}/{name}") as stream:
-                return bytes(stream.read())
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
+        with self._reached() as (system, path), system.open_input_stream(f"{path}/{name}") as stream:
+            return bytes(stream.read())
 
     def read_part(self, name: str, start: int, size: int) -> bytes:
         """``size`` bytes of the file ``name``, from the position ``start``."""
-        system, path = self._system()
-        try:
-            with system.open_input_file(f"{path}/{name}") as file:
-                return bytes(file.read_at(size, start))
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
+        with self._reached() as (system, path), system.open_input_file(f"{path}/{name}") as file:
+            return bytes(file.read_at(size, start))
 
     def modified_ms(self, name: str) -> int:
         """When the file ``name`` was written, in ms since 1970."""
-        system, path = self._system()
-        try:
+        with self._reached() as (system, path):
             entry = system.get_file_info(f"{path}/{name}")
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
         if entry.mtime_ns is None:
             raise self._unreachable(FileNotFoundError(f"{name} is missing"))
         return int(entry.mtime_ns) // 1_000_000
@@ -120,11 +110,8 @@ class Folder:
         name = _draft_name("probe")
         self.write(name, name.encode())
         is_there = any(entry.base_name == name for entry in self._entries()) and self.read(name) == name.encode()
-        system, path = self._system()
-        try:
+        with self._reached() as (system, path):
             system.delete_file(f"{path}/{name}")
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
         if not is_there:
             raise SurecountError(
                 f"{self.uri} does not show a file that was just written",
@@ -132,9 +119,8 @@ class Folder:
             )
 
     def _put(self, name: str, content: bytes, *, only_new: bool) -> bool:
-        system, path = self._system()
         draft = _draft_name(name)
-        try:
+        with self._reached() as (system, path):
             if system.type_name == "s3":
                 if s3.allows(self.uri, "allow_bucket_creation"):
                     system.create_dir(path.partition("/")[0])
@@ -157,8 +143,6 @@ class Folder:
                     system.delete_file(f"{path}/{draft}")
                     return False
                 raise
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
         return not only_new or self.read(name) == content
 
     def copy(self, to: Folder, *, private: bool = False) -> None:
@@ -201,22 +185,23 @@ class Folder:
 
         ``_metadata`` goes first: if the process is killed, what remains of a snapshot does not count as complete.
         """
-        system, path = self._system()
         entries = self._entries(recursive=True)
-        try:
+        # Flink or another command may have removed it meanwhile.
+        with self._reached() as (system, path), suppress(FileNotFoundError):
             for entry in entries:
                 if entry.base_name == "_metadata":
                     system.delete_file(entry.path)
             system.delete_dir(path)
-        except FileNotFoundError:  # Flink or another command has removed it meanwhile
-            pass
-        except (OSError, ArrowException) as error:
-            raise self._unreachable(error) from error
 
     def _entries(self, *, recursive: bool = False) -> list[Any]:
-        system, path = self._system()
-        try:
+        with self._reached() as (system, path):
             return list(system.get_file_info(fs.FileSelector(path, allow_not_found=True, recursive=recursive)))
+
+    @contextmanager
+    def _reached(self) -> Iterator[tuple[Any, str]]:
+        """The file system and this folder's path in it. Its errors in the block become SurecountError."""
+        try:
+            yield self._system()
         except (OSError, ArrowException) as error:
             raise self._unreachable(error) from error
 
