@@ -7,7 +7,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import wraps
@@ -23,6 +23,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
+from typer.core import TyperGroup
 
 from surecount.errors import SurecountError
 from surecount.flink import rest_tls
@@ -239,6 +240,26 @@ def table(*texts: str, numbers: Sequence[str] = ()) -> Table:
 def marked(mark: str, style: str, text: str) -> Text:
     """Return a line that begins with a coloured mark."""
     return Text.assemble((mark, style), f" {text}")
+
+
+def group_with_default(command: str) -> typer.Typer:
+    """Return a group of commands that runs ``command`` unless its first argument names another."""
+
+    class Group(TyperGroup):
+        def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+            if args and args[0] not in self.commands and args[0] not in ctx.help_option_names:
+                args = [command, *args]
+            return super().parse_args(ctx, args)
+
+    return typer.Typer(no_args_is_help=True, cls=Group)
+
+
+def parsed_option(option: str, parse: Callable[[str], int], text: str) -> int:
+    """Read the duration or size of an option. Raises SurecountError that names the option."""
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise SurecountError(f"{option}: {error}") from error
 
 
 def listen_address(listen: str, option: str = "--listen") -> tuple[str, int]:

@@ -13,7 +13,7 @@ from prometheus_client import generate_latest
 from surecount import config
 from surecount.cli.backup import folder_at
 from surecount.cli.clusters import find_cluster
-from surecount.cli.console import Directory, FlinkUrl, err, listen_address, out
+from surecount.cli.console import Directory, FlinkUrl, err, listen_address, out, parsed_option
 from surecount.config import parse_duration
 from surecount.errors import SurecountError
 from surecount.local.processes import owner_of_port
@@ -91,10 +91,7 @@ def monitor(
 
 
 def _seconds(every: str) -> float:
-    try:
-        every_ms = parse_duration(every)
-    except ValueError as error:
-        raise SurecountError(f"--every: {error}") from error
+    every_ms = parsed_option("--every", parse_duration, every)
     if every_ms < _LEAST_MS:
         raise SurecountError(f"--every {every}: too short", "write at least '1 s'")
     return every_ms / 1000

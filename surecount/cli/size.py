@@ -11,7 +11,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from surecount import config
-from surecount.cli.console import AsJson, PipelineFile, Trimmed, indented, out, print_json, table
+from surecount.cli.console import AsJson, PipelineFile, Trimmed, indented, out, parsed_option, print_json, table
 from surecount.errors import SurecountError
 from surecount.kafka.settings import KAFKA_RETENTION_MS
 from surecount.ops.sizing import Estimate, Load, Need, estimate
@@ -42,10 +42,7 @@ def size(
     """
     loaded = config.load(pipeline)
     stated_ms = KAFKA_RETENTION_MS if loaded.topics.retention is None else loaded.topics.retention
-    try:
-        retention_ms = stated_ms if retention is None else config.parse_duration(retention)
-    except ValueError as error:
-        raise SurecountError(f"--retention: {error}") from error
+    retention_ms = stated_ms if retention is None else parsed_option("--retention", config.parse_duration, retention)
     if not math.isfinite(rate):
         raise SurecountError(f"--rate {rate}: not a rate", "write 1000 for a thousand records a second")
     load = Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots, values)

@@ -8,10 +8,18 @@ from typing import Annotated, Any
 
 import typer
 from rich.text import Text
-from typer.core import TyperGroup
 
 from surecount.cli.clusters import flink_url
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, out, print_json, with_rest_tls
+from surecount.cli.console import (
+    AsJson,
+    Directory,
+    FlinkUrl,
+    PipelineFile,
+    group_with_default,
+    out,
+    print_json,
+    with_rest_tls,
+)
 from surecount.cli.life import OnlyJob, chosen_jobs, opened
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Snapshot
@@ -19,17 +27,7 @@ from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.life import Listed
 from surecount.ops.prune import find
 
-
-class _ListUnlessNamed(TyperGroup):
-    """``snapshots PIPELINE`` is short for ``snapshots list PIPELINE``."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        if args and args[0] not in self.commands and args[0] not in ctx.help_option_names:
-            args = ["list", *args]
-        return super().parse_args(ctx, args)
-
-
-app = typer.Typer(no_args_is_help=True, cls=_ListUnlessNamed)
+app = group_with_default("list")
 
 
 @app.command("list")

@@ -9,10 +9,18 @@ from typing import Annotated, Any
 
 import orjson
 import typer
-from typer.core import TyperGroup
 
 from surecount import config
-from surecount.cli.console import AsJson, PipelineFile, err, listen_address, out, print_json
+from surecount.cli.console import (
+    AsJson,
+    PipelineFile,
+    err,
+    group_with_default,
+    listen_address,
+    out,
+    parsed_option,
+    print_json,
+)
 from surecount.config import Pipeline, parse_duration, parse_size
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
@@ -25,17 +33,7 @@ from surecount.spool.folder import Folder
 from surecount.spool.reader import Lost
 from surecount.spool.run import Options, Spool
 
-
-class _RunUnlessNamed(TyperGroup):
-    """``spool PIPELINE`` is short for ``spool run PIPELINE``."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        if args and args[0] not in self.commands and args[0] not in ctx.help_option_names:
-            args = ["run", *args]
-        return super().parse_args(ctx, args)
-
-
-app = typer.Typer(no_args_is_help=True, cls=_RunUnlessNamed)
+app = group_with_default("run")
 
 Directory = Annotated[Path, typer.Option("--dir", metavar="FOLDER", help="Keep the events in this folder.")]
 _COPIES = "copies"
@@ -73,8 +71,8 @@ def run(
     loaded = config.load(pipeline)
     options = Options(
         folder=directory, follow=[path.absolute() for path in follow or ()], reads_stdin=stdin,
-        max_bytes=_parsed("--max-bytes", parse_size, max_bytes),
-        drain_s=_parsed("--drain", parse_duration, drain) / 1000, accept_copies=_accepts_copies(accept),
+        max_bytes=parsed_option("--max-bytes", parse_size, max_bytes),
+        drain_s=parsed_option("--drain", parse_duration, drain) / 1000, accept_copies=_accepts_copies(accept),
         listeners=_listeners(loaded, http if http or unix or stdin or follow else "127.0.0.1:9880", unix),
     )  # fmt: skip
     sys.setswitchinterval(_SWITCH_S)
@@ -97,7 +95,7 @@ def drain(
     Exits with 1 if some are left.
     """
     Stored.read(Folder(directory))  # a wrong name would make a new spool, which has nothing to send
-    options = Options(directory, drain_s=_parsed("--timeout", parse_duration, timeout) / 1000,
+    options = Options(directory, drain_s=parsed_option("--timeout", parse_duration, timeout) / 1000,
                       accept_copies=_accepts_copies(accept))  # fmt: skip
     with Spool(config.load(pipeline), options, _tell), err.status("sending"):
         pass
@@ -215,14 +213,6 @@ def _accepts_copies(accept: list[str] | None) -> bool:
     if unknown := [code for code in accept or () if code != _COPIES]:
         raise SurecountError(f"--accept {unknown[0]}: no such code", f"the spool accepts {_COPIES} only")
     return bool(accept)
-
-
-def _parsed(option: str, parse: Any, text: str) -> int:
-    try:
-        value: int = parse(text)
-    except ValueError as error:
-        raise SurecountError(f"{option}: {error}") from error
-    return value
 
 
 def _tell(problem: str) -> None:

@@ -10,7 +10,7 @@ import typer
 
 from surecount import config
 from surecount.cli.clusters import find_cluster
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.cli.life import Accept, OnlyJob, chosen_jobs, print_note
 from surecount.config import Job, parse_duration
 from surecount.errors import SurecountError
@@ -42,10 +42,7 @@ def upgrade(
     The plan is shown first: what changes, and for how long each job is down.
     """
     loaded = config.load(pipeline)
-    try:
-        within_s = parse_duration(within) / 1000 if within else default_within_s(loaded)
-    except ValueError as error:
-        raise SurecountError(f"--within: {error}") from error
+    within_s = parsed_option("--within", parse_duration, within) / 1000 if within else default_within_s(loaded)
     cluster, environment = find_cluster(directory, flink)
     if as_json_ and not (yes or dry_run):
         raise SurecountError("--json cannot ask for confirmation", "add --yes, or --dry-run for the plan only")
