@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, Field, model_serializer, model_validator
+from pydantic import AfterValidator, Field, model_validator
 
 from surecount.config.base import Model
 
@@ -198,6 +198,8 @@ class Security(Model):
 class Clients(Model):
     """Settings for the clients of one cluster."""
 
+    dumped_if_set = ("security",)
+
     properties: dict[str, str] = Field(default_factory=dict)
     """Further client properties, under librdkafka's names."""
     security: Security | None = None
@@ -211,11 +213,3 @@ class Clients(Model):
                 "use the `security` table (docs/security.md)"
             )
         return self
-
-    @model_serializer(mode="wrap")
-    def _omit_missing_security(self, serialize: Any) -> dict[str, Any]:
-        # An upgrade may go back to code of an earlier run that does not know this table.
-        content: dict[str, Any] = serialize(self)
-        if self.security is None:
-            content.pop("security", None)
-        return content

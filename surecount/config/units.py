@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Annotated, Any
 
 from pydantic import BeforeValidator, PlainSerializer, ValidationInfo, WithJsonSchema
@@ -46,15 +46,7 @@ def format_size(size: int) -> str:
 
 def duration(low: str, high: str) -> Any:
     """The type of a duration setting between ``low`` and ``high``: milliseconds in Python, text in files and JSON."""
-
-    def check(value: object, info: ValidationInfo) -> int:
-        ms = parse_duration(value)
-        if not parse_duration(low) <= ms <= parse_duration(high) and not is_stored(info):
-            raise ValueError(f"{value!r} is outside the range {low} to {high}")
-        return ms
-
-    schema = {"type": "string", "pattern": r"^\d+\s*(ms|s|min|h|d)$", "description": f"{low} to {high}"}
-    return Annotated[int, BeforeValidator(check), _as_text(format_duration), WithJsonSchema(schema)]
+    return _between(low, high, parse_duration, format_duration, _UNITS_MS)
 
 
 def duration_or_forever(low: str, high: str) -> Any:
@@ -78,15 +70,20 @@ def format_retention(ms: int) -> str:
 
 def size_between(low: str, high: str) -> Any:
     """The type of a size setting between ``low`` and ``high``: bytes in Python, text in files and JSON."""
+    return _between(low, high, parse_size, format_size, _SIZES)
 
+
+def _between(
+    low: str, high: str, parse: Callable[[object], int], text: Callable[[int], str], units: Iterable[str]
+) -> Any:
     def check(value: object, info: ValidationInfo) -> int:
-        size = parse_size(value)
-        if not parse_size(low) <= size <= parse_size(high) and not is_stored(info):
+        number = parse(value)
+        if not parse(low) <= number <= parse(high) and not is_stored(info):
             raise ValueError(f"{value!r} is outside the range {low} to {high}")
-        return size
+        return number
 
-    schema = {"type": "string", "pattern": r"^\d+\s*(B|KiB|MiB|GiB)$", "description": f"{low} to {high}"}
-    return Annotated[int, BeforeValidator(check), _as_text(format_size), WithJsonSchema(schema)]
+    schema = {"type": "string", "pattern": rf"^\d+\s*({'|'.join(units)})$", "description": f"{low} to {high}"}
+    return Annotated[int, BeforeValidator(check), _as_text(text), WithJsonSchema(schema)]
 
 
 def _as_text(text: Callable[[int], str]) -> PlainSerializer:
