@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException
@@ -21,24 +21,27 @@ _TIMEOUT_S = 2.0
 """Of one request, which is repeated for clients.TIMEOUT_S."""
 
 
+def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closing[Consumer]:
+    """A consumer for a group's offsets, as a context manager. It neither joins the group nor commits by itself."""
+    config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
+    return closing(clients.consumer(config | ({"isolation.level": isolation} if isolation else {})))
+
+
 def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str = "") -> None:
     """Commit offsets, each with ``metadata``, for a group that has no members."""
     if not offsets:
         return
-    config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
-    consumer = clients.consumer(config)
-    try:
-        wanted = [ClientPartition(*topic_partition, offset, metadata) for topic_partition, offset in offsets.items()]
-        found = consumer.commit(offsets=wanted, asynchronous=False)
-    except KafkaException as error:
-        failure = f"the offsets of group {group!r} can't be set"
-        if lacks_right(error.args[0]):
-            raise unauthorized(kafka, Right("group", group, ("Read",)), failure) from error
-        raise SurecountError(f"{failure}: {clients.reason(error)}") from error
-    finally:
-        consumer.close()
+    wanted = [ClientPartition(*topic_partition, offset, metadata) for topic_partition, offset in offsets.items()]
+    failure = f"the offsets of group {group!r} can't be set"
+    with consumer_of(kafka, group) as consumer:
+        try:
+            found = consumer.commit(offsets=wanted, asynchronous=False)
+        except KafkaException as error:
+            if lacks_right(error.args[0]):
+                raise unauthorized(kafka, Right("group", group, ("Read",)), failure) from error
+            raise SurecountError(f"{failure}: {clients.reason(error)}") from error
     if refused := next((one.error for one in found or () if one.error is not None), None):
-        raise SurecountError(f"the offsets of group {group!r} can't be set: {refused.str()}")
+        raise SurecountError(f"{failure}: {refused.str()}")
 
 
 def reported(consumer: Consumer) -> KafkaError | None:
@@ -76,12 +79,8 @@ def asking(
     ready, as on a cluster without any commits (https://github.com/confluentinc/librdkafka/issues/5040).
     """
     wanted = [ClientPartition(*topic_partition) for topic_partition in topic_partitions]
-    config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
-    consumer = clients.consumer(config)
-    try:
+    with consumer_of(kafka, group) as consumer:
         yield partial(_ask, kafka, group, consumer, wanted)
-    finally:
-        consumer.close()
 
 
 def _ask(

@@ -6,8 +6,8 @@ and the position, or neither. `surecount send` and `surecount spool` send in thi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from confluent_kafka import KafkaError, KafkaException
@@ -72,7 +72,7 @@ class RecordRefusedError(EndedError):
 def committed(kafka: Kafka, topic: str, group: str) -> OffsetAndMetadata | None:
     """Read the committed position of a consumer group; open transactions are ignored."""
     failure: list[str] = []
-    with _consumer(kafka, group, "read_uncommitted") as consumer:
+    with consumer_groups.consumer_of(kafka, group, "read_uncommitted") as consumer:
 
         def ask() -> tuple[OffsetAndMetadata | None] | None:
             try:
@@ -102,21 +102,6 @@ def _position(consumer: Consumer, topic: str) -> OffsetAndMetadata | None:
     if found.error is not None:
         raise KafkaException(found.error)
     return None if found.offset < 0 else OffsetAndMetadata(found.offset, found.metadata or "")
-
-
-@contextmanager
-def _consumer(kafka: Kafka, group: str, isolation: str) -> Iterator[Consumer]:
-    config = {
-        **clients.properties(kafka),
-        "group.id": group,
-        "enable.auto.commit": False,
-        "isolation.level": isolation,
-    }
-    consumer = clients.consumer(config)
-    try:
-        yield consumer
-    finally:
-        consumer.close()
 
 
 class PositionedProducer:
@@ -229,7 +214,7 @@ class PositionedProducer:
     def _connect(self) -> OffsetAndMetadata | None:
         """Connect a new producer, which fences older ones, and return the position that is committed then."""
         self._producer.connect()
-        with _consumer(self._kafka, self._name, "read_committed") as consumer:
+        with consumer_groups.consumer_of(self._kafka, self._name, "read_committed") as consumer:
             self._group = consumer.consumer_group_metadata()
             while True:
                 try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from surecount.config import Job, Pipeline
 from surecount.config.sink import LARGEST_RECORD
 from surecount.kafka.admin import Admin
+from surecount.kafka.rights import written_by as written_by
 from surecount.kafka.topic_rules import Cluster, largest_batches
 from surecount.kafka.topics import describe, with_defaults
 
@@ -29,8 +30,3 @@ def limits(pipeline: Pipeline, cluster: Cluster) -> dict[str, int]:
         if name in cluster.topics
         if (limit := min(cluster.topics[name].max_message_bytes, cluster.largest_batch)) < largest or name in unbounded
     }
-
-
-def written_by(pipeline: Pipeline, job: Job) -> list[str]:
-    """The topics that a job's sinks write. Behind ingest, the aggregate job writes rejects, too."""
-    return [*dict.fromkeys([*job.outputs, *([pipeline.topics.rejects] if "rejects" in job.sinks else [])])]

@@ -10,7 +10,6 @@ import re
 import socket
 import ssl
 from collections.abc import Sequence
-from contextlib import suppress
 
 from confluent_kafka import KafkaError
 
@@ -20,12 +19,12 @@ from surecount.kafka.rights import Kind, Right, principal
 from surecount.kafka.security import for_librdkafka
 from surecount.kafka.token_server import token_problem
 
-_UNAUTHORIZED = (
-    KafkaError.TOPIC_AUTHORIZATION_FAILED,
-    KafkaError.GROUP_AUTHORIZATION_FAILED,
-    KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-    KafkaError.CLUSTER_AUTHORIZATION_FAILED,
-)
+_KINDS: dict[int, Kind] = {
+    KafkaError.TOPIC_AUTHORIZATION_FAILED: "topic",
+    KafkaError.GROUP_AUTHORIZATION_FAILED: "group",
+    KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "transactional-id",
+}
+_UNAUTHORIZED = (*_KINDS, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
 _LOGIN_REFUSED = (KafkaError._AUTHENTICATION, KafkaError.SASL_AUTHENTICATION_FAILED)
 _NO_TOKEN = re.compile("Failed to acquire SASL OAUTHBEARER token|there is no token available")
 _TIMEOUT_S = 3.0
@@ -43,13 +42,6 @@ class RefusedError(DeniedError):
 def lacks_right(error: KafkaError | None) -> bool:
     """Whether the error means that an ACL is missing."""
     return error is not None and error.code() in _UNAUTHORIZED
-
-
-_KINDS: dict[int, Kind] = {
-    KafkaError.TOPIC_AUTHORIZATION_FAILED: "topic",
-    KafkaError.GROUP_AUTHORIZATION_FAILED: "group",
-    KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "transactional-id",
-}
 
 
 def check_allowed(kafka: Kafka, error: KafkaError | None, failure: str, rights: Sequence[Right]) -> None:
@@ -154,6 +146,4 @@ def _tls_problem(kafka: Kafka, text: str) -> str | None:
 def _address(text: str) -> tuple[str, int] | None:
     """Host and port of the broker in an error such as ``sasl_ssl://127.0.0.1:9093/bootstrap: …``."""
     found = re.match(r"\w+://(\[?[^/\]]+]?):(\d+)/", text)
-    with suppress(ValueError):
-        return (found[1].strip("[]"), int(found[2])) if found else None
-    return None
+    return (found[1].strip("[]"), int(found[2])) if found else None

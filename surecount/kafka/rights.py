@@ -119,7 +119,7 @@ def _jobs(pipeline: Pipeline) -> Iterator[Needed]:
         for topic in job.inputs:
             yield of(job.source, Right("topic", topic, ("Read",)), "reads it")
         yield of(job.source, Right("group", job.group_id, ("Read",)), "commits its offsets to it")
-        for topic in _sink_topics(pipeline, job):
+        for topic in written_by(pipeline, job):
             # A starting sink lists open transactions of the topic (DescribeProducers), which needs Read.
             yield of(pipeline.kafka, Right("topic", topic, ("Write", "Read")), "writes it")
         for kind in job.sinks:
@@ -250,7 +250,6 @@ def _output_topics(pipeline: Pipeline) -> list[str]:
     return [*written, *([pipeline.topics.replay] if pipeline.deduplicates else [])]
 
 
-def _sink_topics(pipeline: Pipeline, job: Job) -> list[str]:
-    """The topics that a job's sinks write, ``rejects`` included: with ingest, both jobs write it."""
-    rejects = [pipeline.topics.rejects] if "rejects" in job.sinks else []
-    return list(dict.fromkeys([*job.outputs, *rejects]))
+def written_by(pipeline: Pipeline, job: Job) -> list[str]:
+    """The topics that a job's sinks write. Behind ingest, the aggregate job writes rejects, too."""
+    return [*dict.fromkeys([*job.outputs, *([pipeline.topics.rejects] if "rejects" in job.sinks else [])])]

@@ -33,14 +33,14 @@ _BY_KEY = -1
 _NOW = 0  # librdkafka's value for "now"
 _STEP_S = 0.5
 _STUCK_S = 5.0
-# Errors of single records that a retry cannot mend.
-_REFUSALS = (
+RECORD_ERRORS = (
     KafkaError.MSG_SIZE_TOO_LARGE,
     KafkaError.INVALID_RECORD,
     KafkaError.INVALID_TIMESTAMP,
     KafkaError.POLICY_VIOLATION,
-    KafkaError.TOPIC_AUTHORIZATION_FAILED,
 )
+"""Errors that come again, however often the record is sent."""
+_REFUSALS = (*RECORD_ERRORS, KafkaError.TOPIC_AUTHORIZATION_FAILED)
 _DEFAULTS = {
     "compression.type": "lz4",
     "linger.ms": 20,

@@ -12,14 +12,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from confluent_kafka import KafkaError
-
 from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka.positioned_producer import EndedError, OffsetAndMetadata, RecordRefusedError
 from surecount.kafka.spool_positions import HEARTBEAT_MS, SpoolPosition, State
-from surecount.kafka.transactional_producer import Record
+from surecount.kafka.transactional_producer import RECORD_ERRORS, Record
 from surecount.spool.aside import Aside, dismissed
 from surecount.spool.events import Event
 from surecount.spool.log import Log
@@ -32,13 +30,6 @@ _GATHER_S = 0.1
 """Time between two transactions while few events come. Larger ones would hold Python's lock for longer, and requests
 would wait."""
 _SAVE_S = 1.0
-_OF_RECORDS = (
-    KafkaError.MSG_SIZE_TOO_LARGE,
-    KafkaError.INVALID_RECORD,
-    KafkaError.INVALID_TIMESTAMP,
-    KafkaError.POLICY_VIOLATION,
-)
-"""Errors that come again, however often the record is sent."""
 
 
 class StuckError(SurecountError):
@@ -216,7 +207,7 @@ class Forwarder:
         try:
             self._commit(route, records, end)
         except RecordRefusedError as refused:
-            if refused.error.code() not in _OF_RECORDS:
+            if refused.error.code() not in RECORD_ERRORS:
                 raise
             if len(events) > 1:
                 middle = len(events) // 2
