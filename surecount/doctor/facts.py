@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from surecount.config import Job, Pipeline
+from surecount.config import Job, Pathway, Pipeline
 from surecount.engine.samples import LikelyUnit
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Lost, Run
@@ -229,11 +229,13 @@ class Sampled:
 
     - ``unit``: a better unit for event times that count in 1970.
     - ``key_schemas``: the schema ids of one Kafka key that keeps its framing in results.
+    - ``misfits``: the fields and symbols that their schemas lack, if no topic has the subject TOPIC-value.
     """
 
     unit: LikelyUnit | None = None
     key_schemas: tuple[int, ...] = ()
     records: int = 0
+    misfits: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -300,6 +302,11 @@ class Facts:
     def cluster_of(self, job: Job) -> KafkaFacts | Unknown:
         """The cluster from which a job reads."""
         return self.kafka if job.pathway is None else self.remote.get(job.pathway.name, NOT_ASKED)
+
+    def raw_clusters(self) -> Iterator[tuple[Pathway, KafkaFacts | Unknown]]:
+        """Each pathway, with the cluster of its raw topics."""
+        for pathway in self.pipeline.pathways:
+            yield pathway, self.remote[pathway.name] if self.pipeline.is_relayed(pathway) else self.kafka
 
     def running_jobs(self) -> list[tuple[Job, JobFacts]]:
         """The jobs that run, each with its facts. Raises UnknownFactError if Flink's jobs are unknown."""

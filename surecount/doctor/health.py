@@ -141,9 +141,7 @@ def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: b
         findings.append(Finding("fail", f"{job.name} is {job.state}{f': {cause}' if cause else ''}"))
     ledger = cluster.ledger(job)
     if job.state in _CHECKED:
-        of_topics = topic_ids.check_listed_job(cluster.flink, job)
-        reaches_kafka = all(finding.state != "unknown" for finding in of_topics)
-        findings += [*_check_running(cluster, job, ledger, reaches_kafka=reaches_kafka), *of_topics]
+        findings += _check_running(cluster, job, ledger)
     elif not replaced and not isinstance(ledger, Unknown):
         lost = or_unknown(ledger.lost)
         findings.append(unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost))
@@ -157,7 +155,7 @@ def _check_recount(cluster: _Cluster, job: FlinkJob, *, replaced: bool) -> Itera
         yield Finding("warn", f"{job.name} is {job.state}, and has changed nothing{f': {cause}' if cause else ''}")
 
 
-def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown, *, reaches_kafka: bool) -> list[Finding]:
+def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -> list[Finding]:
     """Check a running job. A fact that is unknown is a finding.
 
     A job that the ledger does not know is another program's, so only the general rules apply.
@@ -169,11 +167,19 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown, *
         return check_job(cluster.facts(job), now_ms)
     if isinstance(pipeline, Unknown) or not isinstance(run, Run) or isinstance(ledger, Unknown):
         cause = pipeline if isinstance(pipeline, Unknown) else NOT_ASKED
-        return [*check_job(cluster.facts(job), now_ms), unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}")]
+        return [
+            *check_job(cluster.facts(job), now_ms),
+            unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}"),
+            Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
+        ]
     ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
     facts = with_lost_commits(ledger, cluster.facts(job, ours.inputs))
-    of_brokers = replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs}) if reaches_kafka else []
-    return [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms), *of_brokers]
+    findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
+    if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
+        ids = Unknown(ids.why)  # no alarm: the brokers may require client properties, which the ledger does not hold
+    else:
+        findings += replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs})
+    return [*findings, *topic_ids.check_job(job.name, run, ids)]
 
 
 def _run(ledger: Ledger, job: FlinkJob) -> Run | None:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import wraps
 
-from surecount.config import Pathway, format_duration
+from surecount.config import format_duration
 from surecount.doctor.facts import Facts, KafkaFacts, Unknown, require
 from surecount.doctor.findings import Finding, Rule, unchecked
 from surecount.doctor.formatting import first_few, rough_duration, topic_partitions
@@ -224,8 +224,7 @@ def outputs(facts: Facts) -> Iterator[Finding]:
     """Timestamps, clean-up, size limits and retention of output topics lose no records."""
     kafka = require(facts.kafka)
     raw = []
-    for pathway in facts.pipeline.pathways:
-        cluster = facts.remote[pathway.name] if facts.pipeline.is_relayed(pathway) else kafka
+    for pathway, cluster in facts.raw_clusters():
         if isinstance(cluster, Unknown):
             yield unchecked(cluster, f"how long copies from pathway {pathway.name} must be kept is unknown")
         else:
@@ -279,7 +278,7 @@ def _outputs_seen(facts: Facts, kafka: KafkaFacts) -> str:
 
 def raw_topics(facts: Facts) -> Iterator[Finding]:
     """Raw topics exist, and keep their records until they are read."""
-    for pathway, kafka in _raw_clusters(facts):
+    for pathway, kafka in facts.raw_clusters():
         if isinstance(kafka, Unknown):
             yield unchecked(kafka, f"pathway {pathway.name}")
             continue
@@ -291,12 +290,6 @@ def raw_topics(facts: Facts) -> Iterator[Finding]:
                 yield Finding("warn" if relayed else "fail", f"{name} at {kafka.address} does not exist")
                 continue
             yield from _raw(facts, topic)
-
-
-def _raw_clusters(facts: Facts) -> Iterator[tuple[Pathway, KafkaFacts | Unknown]]:
-    """Each pathway, with the cluster of its raw topics."""
-    for pathway in facts.pipeline.pathways:
-        yield pathway, facts.remote[pathway.name] if facts.pipeline.is_relayed(pathway) else facts.kafka
 
 
 def _raw(facts: Facts, topic: Topic) -> Iterator[Finding]:
@@ -325,7 +318,7 @@ def _raw(facts: Facts, topic: Topic) -> Iterator[Finding]:
 
 def timestamp_limit(facts: Facts) -> Iterator[Finding]:
     """Raw topics refuse timestamps far in the future, whose windows would stay open until then."""
-    for pathway, kafka in _raw_clusters(facts):
+    for pathway, kafka in facts.raw_clusters():
         if isinstance(kafka, Unknown):
             yield unchecked(kafka, f"pathway {pathway.name}")
             continue

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from surecount import _released
 from surecount.config import Job, Pipeline
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Facts, Unknown, require
 from surecount.doctor.findings import Finding, unchecked
-from surecount.errors import SurecountError
-from surecount.flink.rest import Flink, FlinkJob
-from surecount.flink.run_ledger import Ledger, Run
-from surecount.flink.snapshots import Folders
+from surecount.flink.run_ledger import Run
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.kafka import patterns, topics
+
+__getattr__ = _released.names(doctor_topic_ids="check_listed_job")
 
 
 def current_ids(pipeline: Pipeline, job: Job) -> Mapping[str, str] | Unknown:
@@ -28,24 +28,6 @@ def check_job(name: str, run: Run, found: Mapping[str, str] | Unknown) -> list[F
     was = {**run.output_ids, **run.topic_ids}
     wrong = [Finding("fail", f"{name}: {message}") for _, message in recreated_or_deleted(was, found, run.topic_ids)]
     return wrong or [Finding("ok", f"{name} has the same {len(was)} topics as at its start")]
-
-
-def check_listed_job(flink: Flink, job: FlinkJob) -> list[Finding]:
-    """Check the topics of a job in Flink's list. No findings if the ledger does not know the job.
-
-    The ledger holds no client properties. Brokers that require some cannot be asked, which is no alarm.
-    """
-    try:
-        runs = Ledger(Folders.of(flink).savepoints, job.name).runs()
-        run = next((run for run in runs if run.job_id == job.id), None)
-        if run is None:
-            return []
-        pipeline = run.pipeline()
-        ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
-    except SurecountError as error:
-        return [Finding("unknown", f"{job.name}: its topics are unknown: {error.message}")]
-    ids = current_ids(pipeline, ours)
-    return check_job(job.name, run, Unknown(ids.why) if isinstance(ids, Unknown) else ids)
 
 
 def same_topics(facts: Facts) -> Iterator[Finding]:

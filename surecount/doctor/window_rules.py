@@ -23,8 +23,7 @@ def retention(facts: Facts) -> Iterator[Finding]:
     open_ms = longest.window.length_ms + pipeline.source.out_of_orderness
     topics: list[Topic] = []
     are_known = True
-    for pathway in pipeline.pathways:
-        kafka = facts.remote[pathway.name] if pipeline.is_relayed(pathway) else facts.kafka
+    for pathway, kafka in facts.raw_clusters():
         if isinstance(kafka, Unknown):
             are_known = False
             yield unchecked(kafka, f"pathway {pathway.name}")
