@@ -25,11 +25,11 @@ def timestamp(ms: int) -> str:
     return datetime.fromtimestamp(min(ms, _LAST_MS) / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def first_few(names: Iterable[object]) -> str:
-    """The first five names, and the number of the others."""
+def first_few(names: Iterable[object], shown: int = _SHOWN) -> str:
+    """The first names, and the number of the others."""
     texts = [str(name) for name in names]
-    more = len(texts) - _SHOWN
-    return ", ".join(texts[:_SHOWN]) + (f" and {more} more" if more > 0 else "")
+    more = len(texts) - shown
+    return ", ".join(texts[:shown]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def topic_partitions(found: Iterable[TopicPartition]) -> str:

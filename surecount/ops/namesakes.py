@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from surecount.config import Job, Pipeline
+from surecount.doctor.formatting import first_few
 from surecount.errors import SurecountError
 from surecount.flink.accepted import NAMESAKE
 from surecount.flink.rest import Flink
@@ -12,7 +13,6 @@ from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders
 from surecount.flink.transactions import Transaction, transactions
 from surecount.kafka import consumer_groups, patterns, topics
-from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 from surecount.ops.restore_rules import Refusal
 
@@ -41,9 +41,8 @@ def refuse_namesakes(
 def _committed(job: Job) -> dict[TopicPartition, int]:
     kafka, names = patterns.reads(job)
     try:
-        there = Admin(kafka).metadata(names).topics
         # The clean topic does not exist before the first start.
-        topic_partitions = topics.offsets(kafka, [name for name in names if name in there])
+        topic_partitions = topics.offsets(kafka, topics.existing(kafka, names))
         return consumer_groups.committed(kafka, job.group_id, topic_partitions) if topic_partitions else {}
     except SurecountError:
         if not job.is_relay:
@@ -60,9 +59,9 @@ def unknown_to_ledger(
     offsets = [f"offset {offset} of {topic} partition {p}" for (topic, p), offset in sorted(committed.items())]
     known = []
     if offsets:
-        known.append(f"group {group} has committed {_first_few(offsets)}")
+        known.append(f"group {group} has committed {first_few(offsets, _SHOWN)}")
     if ids:
-        known.append(f"transactional ids {_first_few(ids)}")
+        known.append(f"transactional ids {first_few(ids, _SHOWN)}")
     if known:
         yield Refusal(
             NAMESAKE,
@@ -71,8 +70,3 @@ def unknown_to_ledger(
             "if it runs on another Flink cluster, stop it there or give this pipeline another name; to continue it, "
             "run `surecount start` on that cluster",
         )
-
-
-def _first_few(found: Sequence[str]) -> str:
-    more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
-    return ", ".join(found[:_SHOWN]) + more

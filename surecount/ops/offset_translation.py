@@ -6,7 +6,7 @@ beginning was deleted starts at 0. So an offset is found by its fingerprint: dig
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from hashlib import sha256
@@ -144,52 +144,29 @@ def translate(
     records. Raises SurecountError.
     """
     known = Admin(kafka).metadata().topics
-    there = [
-        fingerprint
-        for fingerprint in fingerprints
-        if fingerprint.topic in known and fingerprint.partition in known[fingerprint.topic].partitions
-    ]
-    bounds = KafkaLog(kafka).bounds({fingerprint.topic_partition for fingerprint in there})
-    inside = [
-        fingerprint
-        for fingerprint in there
-        if bounds[fingerprint.topic_partition][0] <= fingerprint.offset <= bounds[fingerprint.topic_partition][1]
-    ]
-    same = take_fingerprints(kafka, {fingerprint.topic_partition: fingerprint.offset for fingerprint in inside})
-    kept = [
-        fingerprint
-        for fingerprint in inside
-        if same[fingerprint.topic_partition] == fingerprint and not fingerprint.repeats
-    ]
-    found = {
-        fingerprint: Translation((fingerprint.offset,), bounds[fingerprint.topic_partition][0]) for fingerprint in kept
-    }
-    searches = {
-        fingerprint.topic_partition: Search(fingerprint, bounds[fingerprint.topic_partition][0])
-        for fingerprint in there
-        if fingerprint not in found
-    }
-    for topic_partition, offset, seen in _read(
-        kafka, {topic_partition: bounds[topic_partition] for topic_partition in searches}
-    ):
-        searches[topic_partition].add(offset, seen)
-    for fingerprint in there:
-        if fingerprint not in found:
-            search = searches[fingerprint.topic_partition]
-            found[fingerprint] = Translation(
-                tuple(search.found), bounds[fingerprint.topic_partition][0], search.records
-            )
-    if not count_after:
-        return found
-    after = dict.fromkeys((fingerprint.topic_partition for fingerprint in found), 0)
-    ranges = {
-        fingerprint.topic_partition: (one.at[0], bounds[fingerprint.topic_partition][1])
-        for fingerprint, one in found.items()
-        if len(one.at) == 1
-    }
-    for topic_partition, _, _ in _read(kafka, ranges):
-        after[topic_partition] += 1
-    return {fingerprint: replace(one, after=after[fingerprint.topic_partition]) for fingerprint, one in found.items()}
+    existing = {(topic, partition) for topic in known for partition in known[topic].partitions}
+    wanted = {one.topic_partition: one for one in fingerprints if one.topic_partition in existing}
+    bounds = KafkaLog(kafka).bounds(wanted)
+    offsets = {partition: fingerprint.offset for partition, fingerprint in wanted.items()}
+    # The fingerprint for an offset outside its partition has another offset, so it is not equal.
+    present = take_fingerprints(kafka, offsets)
+    found: dict[TopicPartition, Translation] = {}
+    searches: dict[TopicPartition, Search] = {}
+    for partition, fingerprint in wanted.items():
+        first, _ = bounds[partition]
+        if present[partition] == fingerprint and not fingerprint.repeats:
+            found[partition] = Translation((fingerprint.offset,), first)
+        else:
+            searches[partition] = Search(fingerprint, first)
+    for partition, offset, seen in _read(kafka, {partition: bounds[partition] for partition in searches}):
+        searches[partition].add(offset, seen)
+    for partition, search in searches.items():
+        found[partition] = Translation(tuple(search.found), bounds[partition][0], search.records)
+    after: Counter[TopicPartition] = Counter()
+    if count_after:
+        rests = {partition: (one.at[0], bounds[partition][1]) for partition, one in found.items() if len(one.at) == 1}
+        after.update(partition for partition, _, _ in _read(kafka, rests))
+    return {wanted[partition]: replace(one, after=after[partition]) for partition, one in found.items()}
 
 
 def _read(kafka: Kafka, ranges: Ranges) -> Iterator[tuple[TopicPartition, int, str]]:

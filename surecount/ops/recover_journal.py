@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 
 from surecount.config import Pipeline
+from surecount.doctor.formatting import first_few
 from surecount.errors import SurecountError
 from surecount.flink.accepted import JOURNAL_AHEAD, JOURNAL_MOVED
 from surecount.flink.storage import Folder
@@ -17,8 +18,6 @@ from surecount.ops import backup as backups
 from surecount.ops import backup_journal
 from surecount.ops.offset_translation import Fingerprint, Translation
 from surecount.ops.restore_rules import Refusal
-
-_SHOWN = 5
 
 
 def present(pipeline: Pipeline, kept: Journal) -> Journal | Refusal:
@@ -42,7 +41,7 @@ def ahead(pipeline: Pipeline, kept: Journal, there: Journal, adjusted_by: Collec
     if names := sorted(later | {*adjusted_by}, key=marks.number_of):
         yield Refusal(
             JOURNAL_AHEAD,
-            f"{_first_few(names)} came after the backup, and rest on records that the jobs would count again",
+            f"{first_few(names)} came after the backup, and rest on records that the jobs would count again",
             f"note them with `surecount journal PIPELINE`; restore {pipeline.journal_topics.journal}, "
             f"{pipeline.topics.corrections} and any replay topic up to the backup only; repeat these commands after "
             "the recovery",
@@ -63,11 +62,11 @@ def moved(pipeline: Pipeline, kept: Journal, places: Mapping[Fingerprint, Transl
         effects += ["a view may merge their adjustments wrongly"] if recounts else []
         effects += ["closed periods keep their totals, but may list other adjustments"] if kept.periods else []
     if by_origin := [void.id for void in kept.voids if void.origins]:
-        effects.append(f"the origins of {_first_few(by_origin)} may name other records")
+        effects.append(f"the origins of {first_few(by_origin)} may name other records")
     commands = "".join(f"\n    {command}" for command in recounts)
     yield Refusal(
         JOURNAL_MOVED,
-        f"the journal names offsets of {_first_few(sorted(names))}, which have moved: {'; '.join(effects)}",
+        f"the journal names offsets of {first_few(sorted(names))}, which have moved: {'; '.join(effects)}",
         "restore the topics with their offsets, from copies of the brokers' disks"
         + (f"; if you accept it, run after the recovery:{commands}" if commands else ""),
     )
@@ -76,7 +75,7 @@ def moved(pipeline: Pipeline, kept: Journal, places: Mapping[Fingerprint, Transl
 def notes(kept: Journal, there: Journal) -> Iterator[str]:
     """Say what a recovery does with the journal."""
     if missing := [entry.id for entry in kept.entries[len(there.entries) :]]:
-        yield f"the journal gets {_first_few(missing)} from the backup; recounts, voids and closes after it are lost"
+        yield f"the journal gets {first_few(missing)} from the backup; recounts, voids and closes after it are lost"
     for entry in there.entries[len(kept.entries) :]:
         if isinstance(entry, Close):
             yield f"period {entry.name} was closed after the backup: it stays closed, but may list other adjustments"
@@ -98,12 +97,8 @@ def restore_journal(pipeline: Pipeline, folder: Folder) -> list[str]:
     adjusted = backup_journal.later_adjustments(pipeline, dict.fromkeys(partitions, 0))
     if later := sorted({entry for entry, _ in adjusted if marks.number_of(entry) > known}, key=marks.number_of):
         raise SurecountError(
-            f"{topic} has adjustments of {_first_few(later)}, which the backup lacks",
+            f"{topic} has adjustments of {first_few(later)}, which the backup lacks",
             "use a newer backup, or restore the topic from a mirror",
             exit_code=1,
         )
     return backup_journal.restore(pipeline, folder, kept, there)
-
-
-def _first_few(names: Sequence[str]) -> str:
-    return ", ".join(names[:_SHOWN]) + (f" and {len(names) - _SHOWN:,} more" if len(names) > _SHOWN else "")
