@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 
 from surecount import clock
 from surecount.config import Pipeline
@@ -16,6 +16,7 @@ from surecount.flink.accepted import TIMES_IN_1970
 from surecount.history.log import KafkaLog
 from surecount.kafka import topics
 from surecount.registry.client import Client
+from surecount.registry.schemas import InvalidSchemaError, Registry, Schema
 
 _PARTITIONS, _RECORDS, _PATIENCE_S = 8, 10, 3.0
 """So many records are read at each end of the largest partitions."""
@@ -56,15 +57,40 @@ def ask_records(pipeline: Pipeline) -> Sampled | Unknown:
     """Look at the first and the last records of the raw topics on the pipeline's own cluster."""
     spec = pipeline.spec()
     names = [topic for pathway in pipeline.pathways if not pipeline.is_relayed(pathway) for topic in pathway.topics]
-    if not names or not (samples.has_unit(spec) or samples.groups_by_key(spec)):
+    registry = spec.format.registry if spec.format.kind in ("avro", "protobuf") else None
+    if not names or not (registry or samples.has_unit(spec) or samples.groups_by_key(spec)):
         return Sampled()
     try:
         first, last = _ends(pipeline, names)
         # Not the last ones alone: a trace that starts at 0 passes through the range of each unit.
         unit = samples.likely_unit(spec, first, names[0], clock.now_ms())
+        lacking = _misfits_of_records(pipeline, registry, first + last) if registry else ()
     except SurecountError as error:
         return Unknown(error.message)
-    return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}))
+    return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}), lacking)
+
+
+def _misfits_of_records(pipeline: Pipeline, registry: Registry, sampled: list[samples.Sample]) -> tuple[str, ...]:
+    """Where subjects have other names than :func:`ask_misfits` tries, the ids of records lead to them."""
+    from surecount.encoders.fit import misfits  # slow, and few pipelines need it
+
+    spec, schemas = pipeline.spec(), list[Schema]()
+    clients = {topic: Client(registry, topic=topic) for pathway in pipeline.pathways for topic in pathway.topics}
+    with suppress(SurecountError):  # ask_misfits reports it
+        if not sampled or any(client.latest(f"{topic}-value") for topic, client in clients.items()):
+            return ()
+    try:
+        for topic, client in clients.items():
+            ids = {samples.schema_id(sample) for sample in sampled if sample.topic == topic}
+            for schema in client.by_ids(ids).values():
+                if isinstance(schema, Schema) and schema.kind == spec.format.kind:
+                    latest = []
+                    with suppress(InvalidSchemaError):
+                        latest = [history[-1] for history in client.versions_of(schema, "")]
+                    schemas += latest or [schema]
+        return tuple(misfits(spec, [*dict.fromkeys(schemas)], "the latest schema of the sampled records"))
+    except SurecountError as error:
+        return (f"the fields were not compared with their schema: {error.message}",)
 
 
 def _ends(pipeline: Pipeline, names: list[str]) -> list[list[samples.Sample]]:
@@ -109,6 +135,7 @@ def decoding(facts: Facts) -> Iterator[Finding]:
         yield Finding("warn", f"source.registry.url sends the {secret} unencrypted", "use an https URL")
     else:
         yield Finding("ok", f"the schema registry at {registry.url} answers")
-    yield from (Finding("warn", text, "compare the pipeline file with the schema") for text in facts.misfits)
+    lacking = (*facts.misfits, *(facts.sampled.misfits if isinstance(facts.sampled, Sampled) else ()))
+    yield from (Finding("warn", text, "compare the pipeline file with the schema") for text in lacking)
     if not isinstance(facts.jobs, Unknown):
         yield from (finding for _, job in facts.running_jobs() for finding in check_waits(job))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 from surecount.engine.arrow_columns import to_list, to_mask
 from surecount.engine.spec import Place
 from surecount.engine.tokens import MISSING, NULL, STRING, UNREAD, TokenColumn
-from surecount.registry.schemas import IDS, PREFIX_BYTES, RAW_TOPIC_HEADER
+from surecount.registry.schemas import IDS, KEY_HEADER, PREFIX_BYTES, RAW_TOPIC_HEADER
 
 Bools = npt.NDArray[np.bool_]
 Int64s = npt.NDArray[np.int64]
@@ -86,12 +86,11 @@ class Envelopes:
         return self._header(name).contents if pc.any(pc.equal(self.headers.keys, name)).as_py() else None
 
     def with_decoded_keys(self) -> Envelopes:
-        """Replace the keys in Confluent's wire format by their texts."""
-        if not pc.any(pc.starts_with(self.keys, "\0")).as_py():
-            return self
-        coded = self.keys.dictionary_encode()
-        texts = pa.array([*map(text_of_key, coded.dictionary.to_pylist())], pa.binary())
-        return replace(self, keys=texts.take(coded.indices))
+        """Replace the keys in Confluent's wire format, or with a schema's id in a header, by their texts."""
+        keys = _mapped(self.keys, text_of_key) if pc.any(pc.starts_with(self.keys, "\0")).as_py() else self.keys
+        if (ids := self.rare_header(KEY_HEADER)) is not None:
+            keys = pc.if_else(ids.is_valid(), _mapped(self.keys, _avro_string), keys)
+        return replace(self, keys=keys)
 
     def _header(self, name: str) -> Contents:
         bounds = self.headers.offsets.to_numpy()
@@ -102,6 +101,11 @@ class Envelopes:
         return Contents(self.headers.items.take(pa.array(last, mask=is_missing)), is_missing)
 
 
+def _mapped(keys: pa.Array, convert: Callable[[bytes], bytes]) -> pa.Array:
+    coded = keys.dictionary_encode()
+    return pa.array([*map(convert, coded.dictionary.to_pylist())], pa.binary()).take(coded.indices)
+
+
 def is_framed(key: bytes) -> bool:
     """Whether a key begins with the id of a schema."""
     return len(key) > PREFIX_BYTES and int.from_bytes(key[:PREFIX_BYTES]) in IDS
@@ -109,12 +113,14 @@ def is_framed(key: bytes) -> bool:
 
 def text_of_key(key: bytes) -> bytes:
     """An Avro string is its length and its bytes. A record with only a string is the same. Other keys stay."""
-    if not is_framed(key):
-        return key
+    return _avro_string(key, PREFIX_BYTES) if is_framed(key) else key
+
+
+def _avro_string(key: bytes, start: int = 0) -> bytes:
     doubled = 0
-    for size, byte in enumerate(key[PREFIX_BYTES : PREFIX_BYTES + 4], 1):
+    for size, byte in enumerate(key[start : start + 4], 1):
         doubled |= (byte & 127) << 7 * (size - 1)
         if byte < 128:
-            text = key[PREFIX_BYTES + size :]
+            text = key[start + size :]
             return text if text and doubled == 2 * len(text) else key
     return key

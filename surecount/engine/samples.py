@@ -15,7 +15,7 @@ from surecount.engine.envelopes import Envelopes, is_framed, text_of_key
 from surecount.engine.headers import PREFIX
 from surecount.engine.spec import DAY_MS, MIN_KAFKA_MS, Aggregate, Field, Place, Spec, TimeUnit
 from surecount.engine.times import to_ms
-from surecount.registry.schemas import PREFIX_BYTES
+from surecount.registry.schemas import GUID_PREFIX_BYTES, HEADER, PREFIX_BYTES
 
 _YEAR_2000_MS = 946_684_800_000
 _UNITS: tuple[TimeUnit, ...] = ("d", "s", "ms", "us")
@@ -89,6 +89,13 @@ def likely_unit(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms:
             # A trace may begin after seconds or minutes, but not on its eleventh day.
             return LikelyUnit(unit, bool(is_declared or is_as_sent or columns.time_ms.min() > 10 * DAY_MS))
     return None
+
+
+def schema_id(sample: Sample) -> int:
+    """The number that names the schema of a value, if that is in the wire format."""
+    header = dict(sample.headers).get(HEADER) or b""
+    size = GUID_PREFIX_BYTES if header.startswith(b"\1") else PREFIX_BYTES
+    return int.from_bytes((header or sample.value or b"")[:size])
 
 
 def groups_by_key(spec: Spec) -> bool:

@@ -24,9 +24,9 @@ from surecount.registry.schemas import (
     GUIDS,
     HEADER,
     PREFIX_BYTES,
-    ForbiddenVersionsError,
     InvalidSchemaError,
     Schema,
+    UnclearVersionsError,
 )
 
 _FILE = 0
@@ -105,7 +105,7 @@ class Schemas:
                 self._readers[schema_id] = self._compiled(schema)
             except InvalidSchemaError as error:
                 self._invalid[schema_id] = error.message
-                if error is schema or isinstance(error, ForbiddenVersionsError):
+                if error is schema or isinstance(error, UnclearVersionsError):
                     self._incomplete.add(schema_id)
 
     def _compiled(self, schema: Schema) -> Reader | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -16,19 +15,19 @@ from surecount.registry.schemas import (
     GUIDS,
     IDS,
     TYPES,
-    ForbiddenVersionsError,
     InvalidSchemaError,
     Registry,
     Schema,
     SchemaKind,
     UnavailableError,
+    UnclearVersionsError,
 )
+from surecount.registry.subjects import CONTEXT, SubjectSearch, versions_path
 from surecount.registry.transport import Answer, Transport
 
 _NOT_FOUND = (40401, 40402, 40403)
 """A registry's codes for an unknown subject, version and schema."""
 _KINDS = {name: kind for kind, name in TYPES.items()}
-_CONTEXT = re.compile(r":\.[^:]*:")
 _MAX_REFERENCES = 500
 _AT_ONCE = 8
 """The number of requests at a time. For more ids than these, a list of all ids is quicker."""
@@ -48,7 +47,14 @@ class Client:
         self._known: dict[int, Schema] = {}
         self._contexts: dict[int, str] = {}
         """The prefix of the subjects in the context of each known id."""
-        self._versions: dict[str, Schema] = {}
+        self._versions: dict[str, Answer] = {}
+        """The answers with a version of a subject, by path."""
+        self._searched: dict[str, Answer] = {}
+        """The other answers of a search for versions that has failed. The next one continues it."""
+        self._references: dict[int | None, dict[str, dict[str, Any]]] = {}
+        """Likewise, the references that have arrived for each incomplete schema, by its id and their paths."""
+        self._complete: dict[str, Schema] = {}
+        """Versions with their references, by the text of their answers."""
         self._pending: set[int] = set()
         """The ids of a call that has failed. Another call for the same ones continues it."""
         self._denials: dict[int, Answer] = {}
@@ -96,7 +102,7 @@ class Client:
 
     def refusal_of(self, subject: str) -> UnavailableError | None:
         """The error if a subject is forbidden, or may be: newer versions of Karapace call it "not found", too."""
-        answer = self._ask(f"{_versions(subject)}/latest")
+        answer = self._ask(f"{versions_path(subject)}/latest")
         if answer.status == 403:
             return self._transport.unexpected(answer)
         if self._has_login and _is_unknown(answer) and self._is_karapace():
@@ -118,7 +124,7 @@ class Client:
         subjects = self._subjects()
         if not subjects or self._known:
             return subjects == []
-        content = self._ask(f"{_versions(str(subjects[0]))}/latest").content
+        content = self._ask(f"{versions_path(str(subjects[0]))}/latest").content
         if isinstance(content, dict) and isinstance(content.get("id"), int):
             content = self._ask(f"/schemas/ids/{content['id']}?fetchMaxId=true").content
         highest = content.get("maxId") if isinstance(content, dict) else None
@@ -131,41 +137,43 @@ class Client:
 
     def latest(self, subject: str) -> Schema | None:
         """Return the latest version of a subject; None if there is none. Raises InvalidSchemaError."""
-        content = self._get(f"{_versions(subject)}/latest")
-        return None if content is None else self._schema(content, content.get("id"))
+        content = self._get(f"{versions_path(subject)}/latest")
+        if content is None:
+            return None
+        return self._schema(content, content["id"] if isinstance(content.get("id"), int) else None)
 
-    def versions_of(self, schema: Schema, record: str) -> list[Schema]:
-        """Return all versions of a schema that this client got by id, as far as the user may read them.
+    def versions_of(self, schema: Schema, record: str) -> list[list[Schema]]:
+        """Return all versions of a schema that this client got by id: a history for each subject that holds it.
 
-        They are in the subjects that serializers name by the topic, by the full name of the ``record``, or by both.
-        Raises ForbiddenVersionsError if none can be read, and the topic's subject is forbidden.
+        The subjects that serializers name by the topic, by the full name of the ``record``, or by both, are one
+        history. Raises UnclearVersionsError if this user may not read them.
         """
         if schema.id not in self._contexts or not self._subject:
             return []
-        versions, is_forbidden = [], False
-        for subject in (self._subject, *((record, self._subject.removesuffix("value") + record) if record else ())):
-            path = _versions(self._contexts[schema.id] + subject)
-            status, numbers = self._if_allowed(f"{path}?deleted=true")
-            is_forbidden |= status == 403 and subject == self._subject
-            if isinstance(numbers, list):
-                versions += [self._version(f"{path}/{one}?deleted=true") for one in numbers if isinstance(one, int)]
-        if is_forbidden and not versions:
-            raise ForbiddenVersionsError(
-                f"it lacks a field of the pipeline, and only the subject {self._subject} can tell whether that was "
-                "renamed; let this user read it, then run `surecount rejects replay`"
-            )
-        return [version for version in versions if version is not None and version.kind == schema.kind]
+        usual = [self._subject, *((record, self._subject.removesuffix("value") + record) if record else ())]
+        try:
+            answers = SubjectSearch(self._if_allowed, schema, self._contexts[schema.id], usual).histories()
+        except UnclearVersionsError:
+            self._searched.clear()
+            raise
+        histories = [
+            [version for version in map(self._version, contents) if version and version.kind == schema.kind]
+            for contents in answers
+        ]
+        self._searched.clear()
+        return [*filter(None, histories)]
 
-    def _version(self, path: str) -> Schema | None:
-        if path not in self._versions and _is_schema(content := self._if_allowed(path).content):
+    def _version(self, content: dict[str, Any]) -> Schema | None:
+        if (text := repr(content)) not in self._complete and _is_schema(content):
             with suppress(InvalidSchemaError):
-                self._versions[path] = self._schema(content, None)
-        return self._versions.get(path)
+                self._complete[text] = self._schema(content, None)
+        return self._complete.get(text)
 
     def _if_allowed(self, path: str) -> Answer:
-        answer = self._ask(path)
+        answer = self._versions.get(path) or self._searched.get(path) or self._ask(path)
         if answer.status >= 500 or answer.status in (401, 408):
             raise self._transport.unexpected(answer)
+        (self._versions if _is_schema(answer.content) else self._searched)[path] = answer
         return answer if answer.status == 200 else Answer(answer.status, None)
 
     def register(
@@ -177,7 +185,7 @@ class Client:
         """
         named = [dict(zip(("name", "subject", "version"), reference, strict=True)) for reference in references]
         body = {"schema": text, "schemaType": TYPES[kind], "references": named}
-        answer = self._transport.ask(self._url + _versions(subject), body)
+        answer = self._transport.ask(self._url + versions_path(subject), body)
         if answer.status == 200 and isinstance(answer.content, dict) and isinstance(answer.content.get("id"), int):
             return int(answer.content["id"])
         if answer.status in (409, 422):
@@ -209,7 +217,7 @@ class Client:
             self._known[schema_id] = self._schema(self._content(answer), schema_id)
         except InvalidSchemaError as error:
             return error
-        context = _CONTEXT.match(str(answer.content.get("subject")))
+        context = CONTEXT.match(str(answer.content.get("subject")))
         self._contexts[schema_id] = context[0] if context else ""
         return self._known[schema_id]
 
@@ -238,28 +246,33 @@ class Client:
         if kind is None:
             raise InvalidSchemaError(f"it has the type {content['schemaType']!r}")
         texts: dict[str, str] = {}
-        self._add_references(content, texts, set())
+        arrived = self._references.pop(schema_id, {})
+        try:
+            self._add_references(content, texts, set(), arrived)
+        except UnavailableError:
+            self._references[schema_id] = arrived
+            raise
         return Schema(kind, content["schema"], tuple(texts.items()), schema_id)
 
-    def _add_references(self, content: dict[str, Any], texts: dict[str, str], seen: set[str]) -> None:
+    def _add_references(
+        self, content: dict[str, Any], texts: dict[str, str], seen: set[str], arrived: dict[str, dict[str, Any]]
+    ) -> None:
         for reference in content.get("references") or ():
             name, subject, version = reference["name"], reference["subject"], reference["version"]
-            if not _CONTEXT.match(subject) and (context := _CONTEXT.match(str(content.get("subject")))):
+            if not CONTEXT.match(subject) and (context := CONTEXT.match(str(content.get("subject")))):
                 subject = context[0] + subject
             if name in seen:
                 continue
             seen.add(name)
             if len(seen) > _MAX_REFERENCES:
                 raise InvalidSchemaError(f"it has more than {_MAX_REFERENCES} references")
-            inner = self._get(f"{_versions(subject)}/{'latest' if version == -1 else version}?deleted=true")
+            path = f"{versions_path(subject)}/{'latest' if version == -1 else version}?deleted=true"
+            inner = arrived.get(path) or self._get(path)
             if inner is None:
                 raise InvalidSchemaError(f"it refers to version {version} of {subject!r}, which the registry lacks")
-            self._add_references(inner, texts, seen)
+            arrived[path] = inner
+            self._add_references(inner, texts, seen, arrived)
             texts[name] = inner["schema"]
-
-
-def _versions(subject: str) -> str:
-    return f"/subjects/{quote(subject, safe='', errors='replace')}/versions"
 
 
 def _is_unknown(answer: Answer) -> bool:

@@ -15,6 +15,8 @@ PREFIX_BYTES = 5
 """In Confluent's wire format, a value begins with a zero byte and the id of its schema, 4 bytes big-endian."""
 HEADER = "__value_schema_id"
 """A header that has these bytes in the value's place, or else a byte 1 and the schema's GUID."""
+KEY_HEADER = "__key_schema_id"
+"""The same for the key."""
 RAW_TOPIC_HEADER = "surecount.raw_topic"
 """On a record that was replayed to the clean topic: the topic that it was produced to, which gives its subject."""
 GUID_PREFIX_BYTES = 17
@@ -70,5 +72,5 @@ class InvalidSchemaError(SurecountError):
     """A schema cannot be used: it does not compile, or the registry lacks one of its references."""
 
 
-class ForbiddenVersionsError(InvalidSchemaError):
-    """The other versions of a schema are needed, and this user may not read them. A new right changes that."""
+class UnclearVersionsError(InvalidSchemaError):
+    """The other versions of a schema are needed, but are forbidden or disagree. The registry may change that."""

@@ -316,3 +316,13 @@ def test_job_and_audit_read_what_confluents_deserializer_reads(registry, kind):
         name = order.schema[0] if kind == "protobuf" else "shop.R"
         expected = [(one["k"], name, (one["a"] or 0) * 100, (one["b"] or 0) * 100) for _, one in pairs]
         assert read(pipeline, [value for value, _ in pairs], topic=order.topic) == expected, order.topic
+
+
+def test_a_rename_in_a_subject_of_any_name(registry):
+    old_id, _ = (
+        registry.register("usage", "AVRO", json.dumps({"type": "record", "name": "Use", "fields": [member]}))
+        for member in ({"name": "n", "type": "long"}, {"name": "amount", "type": "long", "aliases": ["n"]})
+    )
+    sums = [{"field": "amount", "default": 0}]
+    pipeline = schemas.pipeline("avro", key=[], sums=sums, event_time="kafka", registry=registry.settings)
+    assert read(pipeline, [old_id.to_bytes(5) + b"\x0e"], topic="orders") == [(7,)]

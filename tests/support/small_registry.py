@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, quote, urlsplit
 
 
 def framed(schema_id: int, value: bytes) -> bytes:
@@ -42,6 +42,16 @@ class SmallRegistry(ThreadingHTTPServer):
         """Add a schema. Its subject is its id; ``references`` are ids by name."""
         named = [{"name": name, "subject": str(other), "version": 1} for name, other in references.items()]
         self.schemas[schema_id] = {"schema": text, "schemaType": kind, "references": named}
+
+    def hold(self, subject: str, *ids: int) -> None:
+        """Make schemas the versions of a subject, and name it among the subjects of their ids."""
+        path = f"/subjects/{quote(subject, safe='')}/versions"
+        self.routes[f"{path}?"] = 200, [*range(1, len(ids) + 1)]
+        self.routes.setdefault("/subjects?", (200, []))[1].append(subject)
+        for version, schema_id in enumerate(ids, 1):
+            self.routes[f"{path}/{version}?"] = 200, self.schemas[schema_id] | {"id": schema_id}
+            pairs = self.routes.setdefault(f"/schemas/ids/{schema_id}/versions", (200, []))[1]
+            pairs.append({"subject": subject, "version": version})
 
     def answer(self, target: str, authorization: str | None) -> tuple[int, Any]:
         url = urlsplit(target)

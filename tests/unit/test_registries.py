@@ -16,7 +16,7 @@ from surecount.explain.engine_judge import EngineReader
 from surecount.local import secure
 from surecount.ops.trial import Sample, rejects_of
 from surecount.registry.client import Client
-from surecount.registry.schemas import HEADER, Registry, UnavailableError
+from surecount.registry.schemas import HEADER, KEY_HEADER, Registry, UnavailableError
 from tests.support.both_readers import read
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
@@ -191,3 +191,85 @@ def test_a_lacking_field_is_refused_until_the_versions_may_be_read(registry):
     newer = {"schema": longs("amount").replace('"long"', '"long", "aliases": ["n"]')}
     registry.routes = {"/subjects/orders-value/versions?": (200, [2]), "/subjects/orders-value/": (200, newer)}
     assert job.judge_columns(*batch).verdicts()[0].values == audit.judge_all(*batch)[0].values == (7,)
+
+
+OLD_VALUE = framed(1, b"\x0e\x12")
+SUBJECTS_OF_OLD = "/schemas/ids/1/versions"
+
+
+@pytest.fixture
+def amounts(registry):
+    """A pipeline that sums ``amount``. Schema 2 has renamed ``n`` so, and schema 3 has added it."""
+    registry.add(2, "AVRO", longs("amount").replace('"long"', '"long", "aliases": ["n"]'))
+    registry.add(3, "AVRO", longs("n", "other", "amount"))
+    sums = [{"field": "amount", "default": 0}]
+    return pipeline("avro", key=[], sums=sums, event_time="kafka", registry={"url": registry.url})
+
+
+SUBJECTS = {
+    "renamed": ({"a/b": (1, 2)}, {}, (7,)),
+    "added": ({"a": (1, 3)}, {}, (0,)),
+    "one subject is behind": ({"a": (1,), "b": (1, 2)}, {}, (7,)),
+    "renamed for another topic": ({"orders-value": (1,), "b": (1, 2)}, {}, (0,)),
+    "the same in a context": ({":.c:orders-value": (1,), ":.c:b": (1, 2)}, {}, (0,)),
+    "subjects disagree": ({"a": (1, 3), "b": (1, 2)}, {}, "invalid_schema"),
+    "only subjects by id": (
+        {"a": (1, 2)},
+        {SUBJECTS_OF_OLD: (200, []), "/subjects?": FORBIDDEN, "/schemas/ids/1/subjects": (200, ["a"])},
+        (7,),
+    ),
+    "Redpanda": ({"a": (1, 2), "b": (3,)}, {SUBJECTS_OF_OLD: FORBIDDEN, "/subjects/": FORBIDDEN}, (7,)),
+    "no lists": ({"a": (1, 2)}, {SUBJECTS_OF_OLD: FORBIDDEN, "/subjects?": FORBIDDEN}, "invalid_schema"),
+    "too many": ({}, {"/subjects?": (200, [*map(str, range(101))])}, "invalid_schema"),
+    "deleted for good": ({}, {SUBJECTS_OF_OLD: (200, []), "/subjects?": (200, [*map(str, range(101))])}, (0,)),
+    "forbidden subject": ({"a": (1, 2)}, {"/subjects/a/versions?": FORBIDDEN}, "invalid_schema"),
+    "forbidden version": ({"a": (1,)}, {"/subjects/a/versions/1?": FORBIDDEN}, "invalid_schema"),
+    "another is forbidden": ({"a": (1, 2), "b": (1,)}, {"/subjects/b/versions?": FORBIDDEN}, (7,)),
+}
+
+
+@pytest.mark.parametrize(("subjects", "routes", "right"), SUBJECTS.values(), ids=SUBJECTS)
+def test_a_rename_in_a_subject_of_any_name(registry, amounts, subjects, routes, right):
+    for subject, ids in subjects.items():
+        registry.hold(subject, *ids)
+    registry.routes |= routes
+    assert read(amounts, [OLD_VALUE], topic="orders") == [right]
+    assert read(summing(registry), [OLD_VALUE], topic="orders") == [(7,)]
+
+
+def test_the_topics_own_subject_settles_a_disagreement(registry, amounts):
+    registry.hold("a", 1, 3)
+    registry.hold("b", 1, 2)
+    job, audit, batch = EngineReader(amounts.spec()), Truth(amounts), ([OLD_VALUE], [NOW], [Envelope(topic="orders")])
+    assert job.judge_columns(*batch).verdicts() == audit.judge_all(*batch) == ["invalid_schema"]
+    assert rejects_of(amounts, [Sample(OLD_VALUE)])[0][1].endswith("`surecount rejects replay`")
+    registry.hold("orders-value", 1, 2)
+    assert job.judge_columns(*batch).verdicts()[0].values == audit.judge_all(*batch)[0].values == (7,)
+
+
+def test_the_subjects_of_a_guid(registry, amounts):
+    registry.hold(":.c:a", 1, 2)
+    registry.routes[f"{SUBJECTS_OF_OLD}?deleted=true&subject=%3A.c%3A"] = registry.routes.pop(SUBJECTS_OF_OLD)
+    registry.routes[f"/schemas/guids/{GUID}/ids"] = 200, [{"context": ".c", "id": 1}]
+    registry.routes[f"/schemas/guids/{GUID}"] = 200, registry.schemas[1]
+    assert read(amounts, [OLD_VALUE[5:]], topic="orders", headers={HEADER: b"\1" + GUID.bytes}) == [(7,)]
+
+
+def test_references_and_versions_arrive_under_a_rate_limit(registry):
+    registry.schemas |= dict.fromkeys(range(10, 16), registry.schemas[1])
+    registry.add(2, "AVRO", longs(), **{f"r{number}": number for number in range(10, 16)})
+    registry.hold("a", 1, 2)
+    client, answer, histories = Client(Registry(registry.url), topic="orders"), registry.answer, []
+    registry.answer = lambda *request: answer(*request) if len(registry.asked) <= 3 else (429, {})
+    for _ in range(10):
+        registry.asked.clear()
+        with suppress(UnavailableError):
+            histories = histories or client.versions_of(client.by_id(2), "R")
+    assert [[len(version.references) for version in history] for history in histories] == [[0, 6]]
+
+
+def test_a_key_is_the_same_with_its_id_in_a_header(registry):
+    by_key = pipeline("avro", key=[{"kafka": "key"}], sums=[], event_time="kafka", registry={"url": registry.url})
+    envelopes = [Envelope(key, {KEY_HEADER: b"\1" + GUID.bytes}) for key in (b"\x08mill", b"mill", None)]
+    envelopes += [Envelope(framed(8, b"\x08mill")), Envelope(b"\x08mill", {KEY_HEADER: None})]
+    assert read(by_key, [OLD_VALUE] * 5, envelopes) == [("mill",), ("mill",), "null_field", ("mill",), ("\x08mill",)]

@@ -31,7 +31,7 @@ from surecount.audit.records.wanted import (
     decimal_of,
 )
 from surecount.engine.spec import SCHEMA_MEMBER, Format, PathUses
-from surecount.registry.schemas import ForbiddenVersionsError, InvalidSchemaError, Schema
+from surecount.registry.schemas import InvalidSchemaError, Schema, UnclearVersionsError
 
 _PARSER_ERRORS = (avro.errors.AvroException, ValueError, TypeError, AttributeError, RecursionError)
 _FREE_VALUES = 10_000
@@ -108,7 +108,7 @@ _PLAIN: dict[str, _Read] = {
 class AvroDocuments:
     """Reads the values of one schema. Raises InvalidSchemaError.
 
-    ``versions`` gives its other versions, by the name of its record. It is called if a wanted field is not there.
+    ``versions`` gives its versions in each subject, by the name of its record. It is called if a field is not there.
     """
 
     def __init__(
@@ -116,7 +116,7 @@ class AvroDocuments:
         schema: Schema,
         wanted: Wanted,
         format_: Format | None = None,
-        versions: Callable[[Schema, str], Sequence[Schema]] | None = None,
+        versions: Callable[[Schema, str], Sequence[Sequence[Schema]]] | None = None,
     ) -> None:
         self._schema, self._versions = schema, versions
         self._format = format_ or Format("avro")
@@ -183,39 +183,35 @@ class AvroDocuments:
         used, taken = here if self._format.uses else self._format.names, {field.name for field in record.fields}
         stated = {alias for field in record.fields for alias in field.get_prop(_ALIASES) or ()}
         try:
-            synonyms = self._synonyms(record) if used - {*taken, *stated, SCHEMA_MEMBER} else {}
-        except ForbiddenVersionsError:
+            subjects = self._records_by_subject if used - {*taken, *stated, SCHEMA_MEMBER} else []
+        except UnclearVersionsError:
             if here:
                 raise
-            synonyms = {}  # a draft shows what it can
+            subjects = []  # a draft shows what it can
+        tables = [_synonyms(record, versions) for versions in subjects]
         for field in record.fields:
             own = field.get_prop(_ALIASES) or ()
-            linked = sorted({other for name in (field.name, *own) for other in synonyms.get(name, ())})
+            known = {field.name, *own}
+            linked = sorted({other for table, _ in tables for name in known for other in table.get(name, ())})
             aliases = [alias for alias in (*own, *linked) if alias in used and alias not in taken]
             taken.add(name := aliases[0] if aliases and field.name not in used else field.name)
             if any(_below(uses, alias) != _below(uses, name) for alias in aliases):
                 raise InvalidSchemaError(f"the pipeline has several names for {field.name!r}")
+            if here and any(name in declared and known.isdisjoint(table[name]) for table, declared in tables):
+                raise UnclearVersionsError(f"in one of its subjects, {name!r} is not {field.name!r}")
             yield name
 
     @cached_property
-    def _records_of_versions(self) -> list[Any]:
-        records: list[Any] = []
+    def _records_by_subject(self) -> list[list[Any]]:
+        subjects: list[list[Any]] = []
         name = self._root.fullname if isinstance(self._root, avro.schema.RecordSchema) else ""
-        for version in self._versions(self._schema, name or "") if self._versions else ():
-            with suppress(*_PARSER_ERRORS):
-                _parsed(version, names := _Names(validate_names=False))
-                records += [one for one in names.names.values() if isinstance(one, avro.schema.RecordSchema)]
-        return records
-
-    def _synonyms(self, record: Any) -> dict[str, set[str]]:
-        """For each name of a field in any version of a record, all names of that field."""
-        synonyms: dict[str, set[str]] = {}
-        for version in self._records_of_versions:
-            for field in version.fields if _unqualified(version) & _unqualified(record) else ():
-                names = (field.name, *(field.get_prop(_ALIASES) or ()))
-                merged = {*names}.union(*(synonyms.get(name, ()) for name in names))
-                synonyms |= dict.fromkeys(merged, merged)
-        return synonyms
+        for versions in self._versions(self._schema, name or "") if self._versions else ():
+            subjects.append([])
+            for version in versions:
+                with suppress(*_PARSER_ERRORS):
+                    _parsed(version, names := _Names(validate_names=False))
+                    subjects[-1] += [one for one in names.names.values() if isinstance(one, avro.schema.RecordSchema)]
+        return subjects
 
     def _parts(self, schema: Any, wanted: Wanted, uses: PathUses) -> tuple[dict[str | int, _Read], _Read]:
         """The functions for single entries of an array or a map, and that for all others."""
@@ -253,6 +249,17 @@ class AvroDocuments:
 
 def _below(uses: PathUses, name: str) -> PathUses:
     return frozenset((path[1:], use) for path, use in uses if path[:1] == (name,))
+
+
+def _synonyms(record: Any, versions: Sequence[Any]) -> tuple[dict[str, set[str]], set[str]]:
+    """For each name of a field in any version of a record, all names of that field; and those not only aliases."""
+    synonyms: dict[str, set[str]] = {}
+    fields = [field for version in versions if _unqualified(version) & _unqualified(record) for field in version.fields]
+    for field in fields:
+        names = (field.name, *(field.get_prop(_ALIASES) or ()))
+        merged = {*names}.union(*(synonyms.get(name, ()) for name in names))
+        synonyms |= dict.fromkeys(merged, merged)
+    return synonyms, {field.name for field in fields}
 
 
 def _unqualified(record: Any) -> set[str]:

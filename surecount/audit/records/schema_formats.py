@@ -22,11 +22,12 @@ from surecount.registry.client import Client
 from surecount.registry.schemas import (
     GUID_PREFIX_BYTES,
     HEADER,
+    KEY_HEADER,
     PREFIX_BYTES,
     RAW_TOPIC_HEADER,
-    ForbiddenVersionsError,
     InvalidSchemaError,
     Schema,
+    UnclearVersionsError,
 )
 
 Content = dict[str, Any] | bytes | str
@@ -90,7 +91,7 @@ class SchemaFormat:
         if (schema, client) not in self._readers:
             try:
                 self._readers[schema, client] = self._compiled(schema, client)
-            except ForbiddenVersionsError:
+            except UnclearVersionsError:
                 return reasons.INVALID_SCHEMA
             except InvalidSchemaError:
                 self._readers[schema, client] = reasons.INVALID_SCHEMA
@@ -127,9 +128,10 @@ def _bytes(header: str | bytes | None) -> bytes:
 def with_decoded_key(envelope: Envelope) -> Envelope:
     """A key in the wire format stands for its Avro string. With any other content, it keeps its bytes."""
     key = envelope.key or b""
-    if not b"\0\0\0\0\1" <= key[:PREFIX_BYTES] < b"\0\x80":
+    has_header = envelope.headers.get(KEY_HEADER) is not None
+    if not has_header and not b"\0\0\0\0\1" <= key[:PREFIX_BYTES] < b"\0\x80":
         return envelope
-    match = _AVRO_STRING.fullmatch(key, PREFIX_BYTES)
+    match = _AVRO_STRING.fullmatch(key, 0 if has_header else PREFIX_BYTES)
     if match and sum(byte % 128 * 128**place for place, byte in enumerate(match[1])) == 2 * len(match[2]):
         return envelope._replace(key=match[2])
     return envelope

@@ -12,14 +12,14 @@ from typing import Any
 from surecount.engine import failures
 from surecount.engine.encodings import logical
 from surecount.engine.spec import SCHEMA_MEMBER, Format, PathUses
-from surecount.registry.schemas import InvalidSchemaError, Schema
+from surecount.registry.schemas import InvalidSchemaError, Schema, UnclearVersionsError
 
 MAX_DEPTH = 100
 FREE_VALUES = 10_000
 """A record may have so many values, and two more for each of its bytes."""
 
-Versions = Callable[[Schema, str], Sequence[Schema]]
-"""Gives the versions of a schema whose record has a full name."""
+Versions = Callable[[Schema, str], Sequence[Sequence[Schema]]]
+"""Gives the versions of a schema whose record has a full name: a history for each subject."""
 
 _PRIMITIVES = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {("int", "date"): ("d", "date")}
@@ -73,12 +73,9 @@ def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Versions 
     written = _parsed(schema)
 
     @cache
-    def of_versions() -> list[Type]:
-        records: list[Type] = []
-        for version in versions(schema, written.name if written.kind == "record" else "") if versions else ():
-            with suppress(InvalidSchemaError):
-                records += _records(_parsed(version))
-        return records
+    def of_versions() -> list[list[Type]]:
+        histories = versions(schema, written.name if written.kind == "record" else "") if versions else ()
+        return [[*_records_of(history)] for history in histories]
 
     @cache
     def as_read(outer: Type, uses: PathUses) -> Type:
@@ -123,22 +120,42 @@ def _records(root: Type) -> Iterator[Type]:
         seen |= new
 
 
-def _renamed(record: Type, below: dict[str, PathUses], versions: Sequence[Type]) -> dict[str, Type]:
+def _records_of(history: Sequence[Schema]) -> Iterator[Type]:
+    for version in history:
+        with suppress(InvalidSchemaError):
+            yield from _records(_parsed(version))
+
+
+def _linked(names: set[str], links: set[frozenset[str]]) -> set[str]:
+    while more := {name for link in links if link & names for name in link} - names:
+        names = names | more
+    return names
+
+
+def _renamed(record: Type, below: dict[str, PathUses], histories: Sequence[Sequence[Type]]) -> dict[str, Type]:
     """A record's fields by the pipeline's names, which aliases link them to, also over several renames.
 
     A pipeline that uses two names of a field side by side gets each value once, under one of them.
     """
-    alike = [version for version in versions if version.short_names & record.short_names]
-    links = {frozenset((name, *aliases)) for version in alike for name, aliases in version.aliases.items() if aliases}
+    alike = [[version for version in history if version.short_names & record.short_names] for history in histories]
+    links = [
+        {frozenset((name, *aliases)) for version in history for name, aliases in version.aliases.items() if aliases}
+        for history in alike
+    ]
     fields: dict[str, Type] = {}
     for own, inner in record.fields.items():
-        names = {own, *record.aliases[own]}
-        while more := {name for link in links if link & names for name in link} - names:
-            names |= more
+        by_history = [_linked({own, *record.aliases[own]}, of_history) for of_history in links]
+        names = {own}.union(*by_history)
         free = (name for name in (*record.aliases[own], *sorted(names)) if name not in record.fields)
         chosen, *others = [name for name in (own, *free) if name in below and name not in fields] or [own]
         if unlike := [name for name in others if below[name] != below[chosen]]:
             raise InvalidSchemaError(f"{chosen!r} and {unlike[0]!r} are one field; use one name in the pipeline file")
+        for history, linked in zip(alike, by_history, strict=True):
+            if chosen not in linked and any(chosen in version.fields for version in history):
+                raise UnclearVersionsError(
+                    f"its subjects disagree on whether {own!r} and {chosen!r} are one field; register the topic's "
+                    "versions in its subject TOPIC-value, then run `surecount rejects replay`"
+                )
         fields[chosen] = inner
     return fields
 

@@ -58,6 +58,16 @@ def test_the_doctor_finds_a_key_that_its_schema_ids_split(registry, simulate):
         assert state_of_records(run) == state
 
 
+def test_the_doctor_names_a_field_that_a_subject_of_any_name_lacks(registry, simulate):
+    run = simulate(WITH_SCHEMAS.replace("URL", registry.url).replace('["n"]', '[{ field = "others", default = 0 }]'))
+    run.command("submit")
+    run.produce("shop.in", framed(1, b"\2\2"), key=b"ada", headers=[("id", b"1")])
+    assert "has no field 'others'; did you mean 'other'?" in run.attempt("doctor", "--json").out
+    registry.add(2, "AVRO", longs("others"))
+    registry.hold("sales", 1, 2)
+    assert "has no field" not in run.attempt("doctor", "--json").out
+
+
 def test_a_reject_behind_ingest_is_replayed_with_the_context_of_its_topic(registry, simulate):
     answer, linked = registry.answer, (200, {"schema": longs("other", "n")})
     # Ingest gets the schema, and the aggregate job does not, also at the first replay.
