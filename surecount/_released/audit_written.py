@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from confluent_kafka import Message
 
 from surecount._released.audit_contents import output_content
+from surecount._released.audit_ingest import IngestJudge
 from surecount.audit.books.differences import Differences
-from surecount.audit.ingest import NO_WATERMARK, IngestJudge
+from surecount.audit.ingest import NO_WATERMARK
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.outputs.contents import PREFIX, header, header_ms, headers_of
 from surecount.audit.outputs.rejects import is_reject_of
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.outputs.written import malformed
 from surecount.kafka.alignment import Run
-from surecount.kafka.partition import TopicPartition
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
@@ -58,7 +58,6 @@ class OutputIntake:
         self._raw = raw
         self._pathway_partitions = pathway_partitions
         self._differences = differences
-        self._reached: dict[TopicPartition, int] = {}
 
     def take(self, run: Run) -> None:
         is_rejects, is_clean = (
@@ -80,10 +79,6 @@ class OutputIntake:
             except MalformedError as error:
                 self._differences.add(malformed(message, error))
                 continue
-            if is_clean and self._judge.held_from is not None:
-                # After a restore, the watermark starts again, but what was beyond the horizon stays there.
-                watermark = max(watermark, self._reached.get(run.topic_partition, NO_WATERMARK))
-                self._reached[run.topic_partition] = watermark
             content = output_content(message, timestamp_ms, headers)
             found.append(_Output(message, origin, content, watermark, _REPLAYED in headers, reason))
         are_before_cut = self._judge.are_before_cut([output.origin for output in found])

@@ -5,17 +5,18 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
 from xxhash import xxh3_128_digest
 
 from surecount.audit.books.differences import Difference, Differences, Kind
+from surecount.audit.books.report import Flow, IngestBooks
 from surecount.audit.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.offsets.matching import U64, Positions
-from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.spill import Rows
@@ -45,6 +46,24 @@ def id_digests(ids: Sequence[object]) -> Rows:
     return np.frombuffer(digests, _DIGEST)[["id", "check"]].astype(ID)
 
 
+class PathwayAccounts:
+    """Counts records by account, which is a field of ``Flow``, and by pathway."""
+
+    def __init__(self, pathway_partitions: PathwayPartitions) -> None:
+        self.pathway_partitions = pathway_partitions
+        self.records: defaultdict[str, Counter[str]] = defaultdict(Counter)
+
+    def add(self, account: str, origins: Origins) -> None:
+        """Add records to an account."""
+        self.records[account] += self.pathway_partitions.by_pathway(origins)
+
+    def books(self, pathways: Iterable[str], *, is_inline: bool = False) -> IngestBooks:
+        """The books of some pathways, and of all others that have records."""
+        names = [*pathways, *(name for counts in self.records.values() for name in counts)]
+        flows = {name: Flow(**{account: counts[name] for account, counts in self.records.items()}) for name in names}
+        return IngestBooks(flows, is_inline)
+
+
 @dataclass
 class EventJudge:
     """Judges events, and counts their records by pathway.
@@ -56,7 +75,7 @@ class EventJudge:
     - ``is_inline``: there is no clean topic, so differences speak of kept records
     """
 
-    pathway_partitions: PathwayPartitions
+    accounts: PathwayAccounts
     differences: Differences
     horizon_ms: int
     has_duplicates_topic: bool
@@ -66,8 +85,6 @@ class EventJudge:
     since_ms: int = NEVER
     void: U64 = field(default_factory=lambda: np.zeros(0, np.uint64))
     counted_again: int = 0
-    duplicates: Counter[str] = field(default_factory=Counter)
-    outputs_deleted: Counter[str] = field(default_factory=Counter)
     is_inline: bool = False
 
     def notes(self) -> list[str]:
@@ -93,7 +110,7 @@ class EventJudge:
         may_be_deleted = times <= max(self.deleted.clean, self.deleted.rejects)
         is_void = (~may_be_deleted | (found == DUPLICATES)) & np.isin(events["id"], self.void)
         is_missing = is_first & needs_clean & ~is_void & (times >= self.since_ms)
-        self.outputs_deleted += self.pathway_partitions.by_pathway(events["origin"][is_missing & may_be_deleted])
+        self.accounts.add("outputs_deleted", events["origin"][is_missing & may_be_deleted])
         detail = f"is not {'kept' if self.is_inline else 'in clean'}, nor is another record of its event"
         self._report("clean_missing", events, is_missing & ~may_be_deleted, detail)
 
@@ -101,7 +118,7 @@ class EventJudge:
         self._judge_repeated(events, ids, again - 1, again)
 
         is_duplicate = needs_clean & ~is_missing
-        self.duplicates += self.pathway_partitions.by_pathway(events["origin"][is_duplicate])
+        self.accounts.add("duplicates", events["origin"][is_duplicate])
         if self.has_duplicates_topic:
             unfound = is_duplicate & (found == NOWHERE) & (times > self.deleted.latest) & (times >= self.since_ms)
             self._report("duplicate_missing", events, unfound, "is a duplicate, but is not in the duplicates topic")
@@ -138,7 +155,7 @@ class EventJudge:
         self.differences.add_all(rows, lambda row: Difference(kind, detail, self._name(events, row)))
 
     def _name(self, events: Rows, row: int) -> str:
-        return self.pathway_partitions.name(int(events["origin"][row]))
+        return self.accounts.pathway_partitions.name(int(events["origin"][row]))
 
 
 def _in_question(events: Rows) -> Rows:

@@ -14,7 +14,7 @@ from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.events import CLEAN, DUPLICATES, ID, REJECTS, id_digests
-from surecount.audit.ingest import NO_WATERMARK, RAW, RawRecords
+from surecount.audit.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Beginnings
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
@@ -41,9 +41,6 @@ _SIZE, _OMITTED, _TIMESTAMP = f"{PREFIX}size", f"{PREFIX}omitted", f"{PREFIX}tim
 _REPLAYED, _RETURNED, _WATERMARK = f"{PREFIX}replayed", f"{PREFIX}returned", f"{PREFIX}watermark"
 _PLACE = (f"{PREFIX}pathway", f"{PREFIX}topic", f"{PREFIX}partition")
 
-OUTPUTS = np.dtype(
-    [("origin", "<u8"), ("content", "<u8"), ("watermark", "<i8"), ("found", "u1"), ("replayed", "?"), ("reason", "<u4")]
-)
 EARLY = np.dtype([*OUTPUTS.descr, *ID.descr, ("time", "<i8")])
 """An output whose raw record may be deleted, or was not read. It stands in for that record."""
 
@@ -55,7 +52,7 @@ class RawIntake:
         self,
         pipeline: Pipeline,
         versions: Sequence[ConfigVersion],
-        raw: RawRecords,
+        raw: RawVerdicts,
         spill: Spill,
         beginnings: Beginnings,
         differences: Differences,

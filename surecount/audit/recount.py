@@ -27,6 +27,7 @@ from surecount.audit.follow.state import State
 from surecount.audit.inline.listed import Listed
 from surecount.audit.inline.proof import ListProof
 from surecount.audit.offsets.deleted_records import judge_unread
+from surecount.audit.offsets.matching import among
 from surecount.audit.offsets.version_plans import Plans, spread_ms
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.put_right import PutRight
@@ -75,8 +76,7 @@ class _Focus:
             return self.only and self.only(aggregate, starts)
         if not len(wanted := self.windows[aggregate]):
             return np.zeros(len(starts), bool)
-        hashes = window_hashes(starts, keys)
-        chosen: Mask = wanted[np.searchsorted(wanted, hashes) % len(wanted)] == hashes
+        chosen = among(window_hashes(starts, keys), wanted)
         return chosen if self.only is None else chosen & self.only(aggregate, starts)
 
     def has_reject(self, reject: Reject, timestamp_ms: int) -> bool:

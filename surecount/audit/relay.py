@@ -5,15 +5,17 @@ Copies that ``surecount rejects replay`` wrote to relay topics, in versions with
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import numpy as np
 
+from surecount import _released
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.offsets.beginnings import Beginnings
-from surecount.audit.offsets.matching import Columns, Fault, Matcher
+from surecount.audit.offsets.matching import Fault, Matcher
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.outputs.contents import PREFIX, Headers
+from surecount.audit.spill import Rows
+
+__getattr__ = _released.names(audit_relay="RelayJudge")
 
 _FOUND = 1
 _NO_TIME = "0"
@@ -30,50 +32,19 @@ def is_replayed(headers: Headers) -> bool:
     return len(parts) == 4 and parts[2] in (_NO_TIME, _NO_TIME.encode())
 
 
-class RelayJudge:
-    """Compares a relay topic with its pathway's records. Each record takes 18 bytes.
+def judge_copies(
+    raw: Rows, copies: Rows, may_lack_copy: Beginnings, numbers: PathwayPartitions, differences: Differences
+) -> int:
+    """Compare all records of some origins with their copies. Both have the columns ``origin`` and ``content``.
 
-    ``raw`` has the records' ``origin`` and ``content``. ``raw_deleted`` tells which records may be deleted,
-    ``copies_deleted`` which records may have lost their copies.
+    Returns the number of records whose copies may be deleted.
     """
-
-    def __init__(
-        self,
-        raw: Columns,
-        pathway_partitions: PathwayPartitions,
-        differences: Differences,
-        raw_deleted: Beginnings,
-        copies_deleted: Beginnings,
-    ) -> None:
-        self.before_cut = 0
-        """Copies whose records are deleted."""
-        self.outputs_deleted = 0
-        """Records whose copies may be deleted."""
-        self._raw_deleted, self._copies_deleted = raw_deleted, copies_deleted
-        self._differences = differences
-        self._pathway_partitions = pathway_partitions
-        columns = raw.sorted()
-        self._records = Matcher(columns["origin"], columns["content"], np.zeros(len(columns["origin"]), np.uint8))
-
-    def find(self, origins: Sequence[int], contents: Sequence[int]) -> None:
-        """Add records of the relay topic."""
-        found = np.array(origins, np.uint64)
-        deleted = self._raw_deleted.deleted(found)
-        self.before_cut += int(deleted.sum())
-        found, verdicts = found[~deleted], np.zeros(len(origins) - int(deleted.sum()), np.uint8)
-        _, mismatches = self._records.match(found, np.array(contents, np.uint64)[~deleted], verdicts, _FOUND)
-        for mismatch in mismatches:
-            kind, detail = _KINDS[mismatch.fault]
-            self._differences.add(Difference(kind, detail, self._pathway_partitions.name(int(found[mismatch.row]))))
-
-    def close(self) -> None:
-        """Judge missing copies. Completes the differences."""
-        missing = self._records.origins[self._records.found == 0]
-        deleted = self._copies_deleted.deleted(missing)
-        self.outputs_deleted = int(deleted.sum())
-        self._differences.add_all(
-            missing[~deleted].tolist(),
-            lambda origin: Difference(
-                "relay_missing", "is not in the relay topic", self._pathway_partitions.name(origin)
-            ),
-        )
+    order, origins = np.argsort(raw["origin"], kind="stable"), copies["origin"]
+    records = Matcher(raw["origin"][order], raw["content"][order], np.zeros(len(raw), np.uint8))
+    _, mismatches = records.match(origins, copies["content"], np.zeros(len(copies), np.uint8), _FOUND)
+    for mismatch in mismatches:
+        differences.add(Difference(*_KINDS[mismatch.fault], numbers.name(int(origins[mismatch.row]))))
+    missing = records.origins[records.found == 0]
+    deleted, detail = may_lack_copy.deleted(missing), "is not in the relay topic"
+    differences.add_all(missing[~deleted].tolist(), lambda at: Difference("relay_missing", detail, numbers.name(at)))
+    return int(deleted.sum())

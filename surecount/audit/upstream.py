@@ -3,33 +3,32 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from surecount import clock
 from surecount.audit.books.differences import Differences
-from surecount.audit.books.report import Flow, IngestBooks, Report
-from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge
+from surecount.audit.books.report import Report
+from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from
-from surecount.audit.ingest import BEYOND_HORIZON, RAW, IngestJudge, RawRecords, with_events
+from surecount.audit.ingest import RAW, OriginJudge, RawVerdicts
 from surecount.audit.intake import CopyIntake, RawIntake
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Beginnings, Deleted
 from surecount.audit.offsets.deleted_records import deletion_notes, judge_unread
-from surecount.audit.offsets.matching import Columns
-from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.copies import contents_of, header_columns, timestamps_of
 from surecount.audit.outputs.given_up import given_up_notes
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.outputs.written import malformed
 from surecount.audit.records.times import NEVER
-from surecount.audit.relay import RelayJudge, is_replayed
+from surecount.audit.relay import is_replayed, judge_copies
 from surecount.audit.spill import Rows, Spill, rows_of
 from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
@@ -115,29 +114,30 @@ class Upstream:
         began = clock.monotonic()
         self._pipeline = self._pipeline.with_found(topic for topic, _ in cut.sources)
         pipeline, differences, earlier = self._pipeline, Differences(), earlier or Earlier()
-        raw, progress = RawRecords(earlier.pathway_partitions), self._progress(cut)
+        raw, accounts = RawVerdicts(earlier.pathway_partitions), PathwayAccounts(earlier.pathway_partitions)
         beginnings = self._beginnings(cut, raw.pathway_partitions, earlier)
         id_fields = (version.pipeline.source.id_fields for version in self._versions)
         with closing(Spill("origin")) as by_origin, closing(Spill("id")) as by_id:
             add_events = partial(by_id.add, "events")
             markers = Markers(self._journal_after_cut(), pipeline.topics.replay, id_fields, add_events)
             intake = RawIntake(pipeline, self._versions, raw, by_origin, beginnings, differences, markers)
-            self._read(pipeline.kafka, cut.sources, intake.take, progress)
+            self._read(pipeline.kafka, cut, intake.take)
             log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s) if self._has_kafka else None
             for difference in markers.checked(cut.sources, log):
                 differences.add(difference)
             events = EventJudge(
-                raw.pathway_partitions, differences, self._versions[-1].pipeline.source.horizon,
+                accounts, differences, self._versions[-1].pipeline.source.horizon,
                 pipeline.topics.duplicates is not None, earlier.deleted(self._deleted(cut, clean_read, beginnings)),
                 held_from(self._versions, cut.at_ms), earlier_horizons(self._versions, cut.at_ms), since_ms,
                 np.fromiter(markers.void_ids(), np.uint64),
             )  # fmt: skip
             copies = CopyIntake(pipeline, intake, earlier.reached, remembers=events.held_from is not None)
-            self._read(pipeline.kafka, cut.outputs, copies.take, progress)
+            self._read(pipeline.kafka, cut, copies.take, outputs=True)
 
-            matching = _Matching(raw, events, [*copies.reasons], markers.too_late(one.begin for one in self._versions))
+            too_late = np.fromiter(markers.too_late(one.begin for one in self._versions), np.uint64)
             for part in by_origin.parts():
-                add_events(matching.match(part))
+                judge = OriginJudge(raw, part.get("raw", np.zeros(0, RAW)), events)
+                add_events(_match(judge, part, [*copies.reasons], too_late))
             by_origin.close()
             for part in by_id.parts():
                 if part:
@@ -146,16 +146,15 @@ class Upstream:
         own = [*pipeline.copies, pipeline.topics.replay]
         unread, notes = judge_unread(cut.unread, cut.sources, intake.records, own)
         notes = [*cut.notes, *notes, *events.notes()]
-        flows = dict.fromkeys((pathway.name for pathway in pipeline.pathways), Flow()) | matching.flows
         return Report(
             pipeline=pipeline.name,
             books=(),
             differences=(*unread, *differences.named),
             difference_count=differences.count + len(unread),
-            rejected_by_reason=+matching.by_reason,
-            notes=(*notes, *given_up_notes(matching.given_up)),
+            rejected_by_reason=+raw.by_reason,
+            notes=(*notes, *given_up_notes(raw.given_up)),
             seconds=clock.monotonic() - began,
-            ingest=with_events(IngestBooks(flows), events),
+            ingest=accounts.books(pathway.name for pathway in pipeline.pathways),
         )
 
     def _journal_after_cut(self) -> Journal:
@@ -205,7 +204,6 @@ class Upstream:
         """Judge a pathway's relay."""
         began = clock.monotonic()
         pipeline, differences, pathway_partitions = self._pipeline, Differences(), PathwayPartitions()
-        progress = self._progress(cut)
         read: Counter[str] = Counter()
         beginnings, copies = (
             Beginnings(pathway_partitions),
@@ -238,15 +236,13 @@ class Upstream:
 
         before_cut = outputs_deleted = 0
         with closing(Spill("origin")) as spill:
-            self._read(pipeline.kafka_of(pathway), cut.sources, take_raw, progress)
-            self._read(pipeline.kafka, cut.outputs, take_copies, progress)
+            self._read(pipeline.kafka_of(pathway), cut, take_raw)
+            self._read(pipeline.kafka, cut, take_copies, outputs=True)
             for part in spill.parts():
                 raw, found = (part.get(table, np.zeros(0, _RELAYED)) for table in ("raw", "copies"))
-                judge = RelayJudge(Columns.of(raw), pathway_partitions, differences, beginnings, copies)
-                judge.find(*_columns(found, "origin", "content"))
-                judge.close()
-                before_cut, outputs_deleted = before_cut + judge.before_cut, outputs_deleted + judge.outputs_deleted
-
+                is_before = beginnings.deleted(found["origin"])
+                before_cut += int(is_before.sum())
+                outputs_deleted += judge_copies(raw, found[~is_before], copies, pathway_partitions, differences)
         unread, notes = judge_unread(cut.unread, cut.sources, read, own=())
         if trimmed({**cut.sources, **cut.outputs}) - cut.skipped:
             notes += deletion_notes(f"relay of pathway {pathway.name}", before_cut, outputs_deleted)
@@ -260,80 +256,36 @@ class Upstream:
             seconds=clock.monotonic() - began,
         )
 
-    def _read(
-        self, kafka: Kafka, ranges: Ranges, take: Callable[[Run], object], progress: Callable[[int], None]
-    ) -> None:
-        behind = 0
+    def _read(self, kafka: Kafka, cut: Cut, take: Callable[[Run], object], *, outputs: bool = False) -> None:
+        """Read the sources of a cut, or after them its ``outputs``."""
+        sizes = [sum(end - begin for begin, end in ranges.values()) for ranges in (cut.sources, cut.outputs)]
+        ranges, done = (cut.outputs, sizes[0]) if outputs else (cut.sources, 0)
         with rare_garbage_collection(), self._open_reader(kafka, ranges) as reader:
             while not reader.done:
                 for run in reader.poll():
                     take(run)
-                progress(reader.offsets_read - behind)
-                behind = reader.offsets_read
-
-    def _progress(self, cut: Cut) -> Callable[[int], None]:
-        """Make a function that is called with the number of offsets read since its last call."""
-        total = sum(end - begin for begin, end in (*cut.sources.values(), *cut.outputs.values()))
-        done = 0
-
-        def report(more: int) -> None:
-            nonlocal done
-            done += more
-            if self._on_progress is not None:
-                self._on_progress(done, total)
-
-        return report
+                if self._on_progress is not None:
+                    self._on_progress(done + reader.offsets_read, sum(sizes))
 
 
-class _Matching:
-    """Matches raw records and outputs, some origins at a time, and adds up the outcomes."""
-
-    def __init__(self, raw: RawRecords, rules: EventJudge, reasons: Sequence[str], too_late: Collection[int]) -> None:
-        self._raw, self._rules, self._reasons, self._too_late = raw, rules, reasons, too_late
-        self.flows: dict[str, Flow] = {}
-        self.by_reason = raw.by_reason.copy()
-        self.given_up: list[tuple[str, str, str | None]] = []
-
-    def match(self, part: Mapping[str, Rows]) -> Rows:
-        """Returns the accepted records. Clean records stand in for raw ones that were not read."""
-        rules, events = self._rules, []
-        judge = IngestJudge(
-            self._raw.part(part.get("raw", np.zeros(0, RAW))), rules.differences, horizon_ms=rules.horizon_ms,
-            has_duplicates_topic=rules.has_duplicates_topic, deleted=rules.deleted, held_from=rules.held_from,
-        )  # fmt: skip
-        # Clean comes first. A record that is also in a second topic is then reported for that topic.
-        for found, table in product((CLEAN, REJECTS, DUPLICATES), ("early", "outputs")):
-            if table not in part or not len(rows := part[table][part[table]["found"] == found]):
-                continue
-            if table == "early":
-                is_before = np.array(judge.are_before_cut(*_columns(rows, "origin")), bool)
-                before, rows = rows[is_before], rows[~is_before]
-                if found != DUPLICATES:  # these can only be counted from raw records
-                    judge.find_before_cut(*_columns(before, "origin"), is_clean=found == CLEAN)
-                if found == CLEAN:
-                    names = ("id", "check", "time", "watermark", "origin", "found", "replayed")
-                    events.append(rows_of(EVENTS, len(before), **{name: before[name] for name in names}))
-            if found == CLEAN:
-                judge.find_clean(*_columns(rows, "origin", "content", "watermark", "replayed"))
-            elif found == REJECTS:
-                reasons = [self._reasons[code] for code in rows["reason"].tolist()]
-                judge.find_rejects(rows["origin"].tolist(), rows["content"].tolist(), reasons)
-            else:
-                judge.find_duplicates(*_columns(rows, "origin", "content"))
-        judge.find_void((), self._too_late)
-        books, accepted = judge.close_origins(())
-        self.flows |= {name: self.flows.get(name, Flow()) + flow for name, flow in books.pathways.items()}
-        self.by_reason[BEYOND_HORIZON] += judge.beyond_horizon
-        for reason, _, verdict in judge.given_up:
-            self.by_reason[reason] += 1
-            if isinstance(verdict, str):
-                self.by_reason[verdict] -= 1
-        self.given_up += judge.given_up
-        return np.concatenate([accepted, *events]) if events else accepted
-
-
-def _columns(rows: Rows, *names: str) -> list[Any]:
-    return [rows[name] for name in names]
+def _match(judge: OriginJudge, part: Mapping[str, Rows], reasons: Sequence[str], too_late: Origins) -> Rows:
+    """Match the outputs of some origins. Returns the accepted records; clean ones stand in for unread raw ones."""
+    stand_ins = []
+    # Clean comes first. A record that is also in a second topic is then reported for that topic.
+    for topic, table in product((CLEAN, REJECTS, DUPLICATES), ("early", "outputs")):
+        if table not in part or not len(rows := part[table][part[table]["found"] == topic]):
+            continue
+        if table == "early":
+            is_before = judge.lacks(rows["origin"])  # another partition of a relay topic may still have the record
+            before, rows = rows[is_before], rows[~is_before]
+            judge.find_before_cut(topic, before["origin"])
+            if topic == CLEAN:
+                names = ("id", "check", "time", "watermark", "origin", "found", "replayed")
+                stand_ins.append(rows_of(EVENTS, len(before), **{name: before[name] for name in names}))
+        judge.find(topic, rows, reasons)
+    judge.find_void(too_late)
+    accepted = judge.close()
+    return np.concatenate([accepted, *stand_ins]) if stand_ins else accepted
 
 
 def _trimmed_partitions(ranges: Ranges) -> list[int]:

@@ -8,8 +8,8 @@ import numpy as np
 
 from surecount.audit.adjustments.records import Numbers
 from surecount.audit.offsets.matching import Columns
+from surecount.audit.offsets.matching import among as among
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
-from surecount.audit.records.wide_ints import Mask
 
 _BITS = np.uint64(OFFSET_BITS)
 
@@ -42,10 +42,3 @@ class Copies:
         ranks = np.argsort(sorted(range(len(names)), key=names.__getitem__))[of_records]
         order = np.lexsort((origins, ranks, timestamps, ~among(positions if by_position else origins, clean), events))
         return np.sort(positions[order][1:][events[order][1:] == events[order][:-1]])
-
-
-def among(values: Origins, known: Origins) -> Mask:
-    """Whether each value is one of the sorted ``known`` ones."""
-    if not len(known):
-        return np.zeros(len(values), bool)
-    return known.take(known.searchsorted(values), mode="clip") == values  # type: ignore[no-any-return]

@@ -9,7 +9,6 @@ The count of windows then shows that exactly the kept records have counted, and 
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -19,10 +18,9 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit.books.differences import Difference, Differences, Kind
-from surecount.audit.books.report import Flow, IngestBooks, Report
-from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge
+from surecount.audit.books.report import Report
+from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks
-from surecount.audit.ingest import with_events
 from surecount.audit.inline.arrivals import Arrivals
 from surecount.audit.intake import ids_of
 from surecount.audit.markers import Markers
@@ -67,7 +65,7 @@ class ListProof:
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "events"))
-        self._accounts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        self._accounts = PathwayAccounts(self._numbers)
         self._failed: list[int] = []
         self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER
         """No record moves the watermark further. So the list cannot make a record old by a wrong watermark."""
@@ -110,7 +108,7 @@ class ListProof:
             "outputs_deleted": accepted & (codes == UNKNOWN),
         }
         for account, chosen in accounts.items():
-            self._accounts[account] += self._numbers.by_pathway(origins[chosen])
+            self._accounts.add(account, origins[chosen])
 
         if is_too_old.any():
             needed = np.where(replayed, FOREVER, self._needed_watermarks(version, times))
@@ -149,12 +147,13 @@ class ListProof:
         if deleted_ms != NEVER:  # a copy may be later than its first record
             deleted_ms += max(source.horizon for source in self._sources)
         judge = EventJudge(
-            self._numbers, self._differences, self._sources[-1].horizon, False,
+            self._accounts, self._differences, self._sources[-1].horizon, False,
             self._earlier.deleted(Deleted(clean=deleted_ms)), held_from(versions, cut.at_ms),
             earlier_horizons(versions, cut.at_ms), since_ms, np.fromiter(markers.void_ids(), np.uint64), is_inline=True,
         )  # fmt: skip
         too_late = np.fromiter(markers.too_late(version.begin for version in versions), np.uint64)
         failed = np.array(self._failed, np.uint64)
+        uncovered = self._accounts.records["outputs_deleted"].total()
         for part in self._by_id.parts():
             if (old := part.get("too_old")) is not None:
                 is_held = np.minimum(old["watermark"], self._newest_ms) <= old["needed"]
@@ -165,12 +164,13 @@ class ListProof:
                 passed = events["origin"][np.isin(events["origin"], too_late) & (events["found"] == CLEAN)]
                 self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
                 judge.judge(self._earlier.joined(events, markers))
-        names = [*(pathway.name for pathway in pipeline.pathways), *self._accounts["raw_in"]]
-        flows = {name: Flow(**{account: its[name] for account, its in self._accounts.items()}) for name in names}
-        books, notes = with_events(IngestBooks(flows, is_inline=True), judge), judge.notes()
-        if number := self._accounts["outputs_deleted"].total():
-            notes.append(f"{number:,} records are taken for deleted, as {pipeline.dropped_topic} no longer covers them")
-        if number := judge.outputs_deleted.total():
+        books = self._accounts.books((pathway.name for pathway in pipeline.pathways), is_inline=True)
+        notes = judge.notes()
+        if uncovered:
+            notes.append(
+                f"{uncovered:,} records are taken for deleted, as {pipeline.dropped_topic} no longer covers them"
+            )
+        if number := books.total.outputs_deleted - uncovered:
             notes.append(f"{number:,} duplicates are not proven, as the first records of their events may be deleted")
         return Report(pipeline.name, (), self._differences.named, self._differences.count, {}, (*notes,), 0.0, books)
 
@@ -180,8 +180,8 @@ class ListProof:
             return events
         is_failed = np.isin(events["origin"], failed) & (events["found"] == CLEAN)
         moved = self._numbers.by_pathway(events["origin"][is_failed])
-        self._accounts["clean"] -= moved
-        self._accounts["rejected"] += moved
+        self._accounts.records["clean"] -= moved
+        self._accounts.records["rejected"] += moved
         return events.compress(~is_failed)
 
     def _report(self, kind: Kind, origins: Origins, detail: str) -> None:

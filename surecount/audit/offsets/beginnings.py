@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 import numpy as np
 import numpy.typing as npt
 
-from surecount.audit.offsets.matching import Columns
+from surecount import _released
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.records.times import NEVER
+
+__getattr__ = _released.names(audit_ingest="Orphans")
 
 NO_COPIES: Mapping[str, Collection[int]] = {}
 
@@ -61,27 +63,6 @@ class Beginnings:
             return self._begin[number]
         trimmed = self._trimmed.get(self._pathway_partitions.pathway(number << OFFSET_BITS), ())
         return max((self._first_copies.get((number, partition), _ALL) for partition in trimmed), default=0)
-
-
-class Orphans:
-    """Clean records whose raw records are deleted.
-
-    Duplicates of their events are recognised by the ids and times kept here.
-    """
-
-    def __init__(self) -> None:
-        self.columns = Columns(origin="Q", id="Q", time="q", watermark="q", replayed="B")
-
-    def add(
-        self,
-        origins: Iterable[int],
-        ids: Iterable[int],
-        times: Iterable[int],
-        watermarks: Iterable[int],
-        replayed: Iterable[bool],
-    ) -> None:
-        """Add clean records, with the ids and times of their events."""
-        self.columns.extend(origin=origins, id=ids, time=times, watermark=watermarks, replayed=map(int, replayed))
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ import numpy.typing as npt
 
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.outputs.contents import OMITTED
+from surecount.audit.records.wide_ints import Mask
 
 U64 = npt.NDArray[np.uint64]
 U8 = npt.NDArray[np.uint8]
@@ -22,14 +23,6 @@ class Columns:
 
     def __init__(self, **codes: str) -> None:
         self._columns: dict[str, array[int]] = {name: array(code) for name, code in codes.items()}
-
-    @classmethod
-    def of(cls, rows: npt.NDArray[np.void]) -> Columns:
-        """The columns of an array that has names for them."""
-        columns = cls()
-        for name in rows.dtype.names or ():
-            columns._columns[name] = array(rows.dtype[name].char, np.ascontiguousarray(rows[name]).tobytes())
-        return columns
 
     def extend(self, **values: Iterable[int]) -> None:
         """Append the same number of values to every column."""
@@ -120,3 +113,10 @@ class Matcher:
             return free[0], "other_verdict"
         same = [position for position in alike if content in (self._contents[position], OMITTED)]
         return (same[0], None) if same else (alike[0], "changed")
+
+
+def among(values: Origins, known: Origins) -> Mask:
+    """Whether each value is one of the sorted ``known`` ones."""
+    if not len(known):
+        return np.zeros(len(values), bool)
+    return known.take(known.searchsorted(values), mode="clip") == values  # type: ignore[no-any-return]
