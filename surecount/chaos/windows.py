@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import re
 from collections.abc import Mapping, Sequence
@@ -13,6 +12,7 @@ from typing import Any, Literal, NamedTuple
 
 import orjson
 
+from surecount.audit.outputs.results import MalformedError, load
 from surecount.audit.records import times
 from surecount.engine import window_bounds
 from surecount.engine.spec import Aggregate, Measure
@@ -22,8 +22,6 @@ from surecount.generator.field_types import type_of
 Number = int | Decimal | float
 
 _RESULT = ("aggregate", "key", "start", "end", "count", "sum")
-_STRING = re.compile(r'"(?:[^"\\]|\\.)*"')
-_WHITE_SPACE = re.compile(r"[ \t\n\r]")
 _DECIMAL = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.([0-9]+))?")
 _INT64 = range(-(1 << 63), 1 << 63)
 
@@ -70,9 +68,10 @@ class WindowReader:
 
     def read(self, output: Literal["results", "corrections"], value: bytes) -> Window:
         """Parse the value of a record; raise UnreadableError if its format is wrong."""
-        record = _load(value)
-        if not isinstance(record, dict):
-            raise UnreadableError(f"not an object with the fields {', '.join(_RESULT)}")
+        try:
+            record = load(value, "value")
+        except MalformedError as error:
+            raise UnreadableError(str(error)) from error
         name = record.get("aggregate")
         members = self._members.get(name, {}) if isinstance(name, str) else {}
         # The sums that have an answer need no rounding. The audit checks the remainders of the others.
@@ -175,36 +174,6 @@ def _lower_bound(record: Mapping[str, Any], with_sets: Sequence[Measure]) -> tup
 def rfc3339(ms: int) -> str:
     """Format ms since 1970 as in results."""
     return times.format_rfc3339(ms)
-
-
-def _load(value: bytes) -> Any:
-    try:
-        record = orjson.loads(value)
-        # If orjson writes the same bytes, there is no white space and no duplicate field, and integers are exact.
-        if orjson.dumps(record) == value:
-            return record
-    except (orjson.JSONDecodeError, TypeError):
-        pass  # The slower parser below also reads integers of more than 64 bits.
-    try:
-        text = value.decode()
-        record = json.loads(text, object_pairs_hook=_object, parse_constant=_constant)
-        json.dumps(record, ensure_ascii=False).encode()  # fails for lone surrogates
-    except (ValueError, RecursionError) as error:
-        raise UnreadableError("invalid JSON, a duplicate field, or a number with too many digits") from error
-    if _WHITE_SPACE.search(_STRING.sub("", text)):
-        raise UnreadableError("white space between fields")
-    return record
-
-
-def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    record = dict(pairs)
-    if len(record) < len(pairs):
-        raise ValueError("duplicate field")
-    return record
-
-
-def _constant(name: str) -> None:
-    raise ValueError(f"{name} is not JSON")
 
 
 def _time(value: object) -> int:
