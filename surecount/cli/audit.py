@@ -17,7 +17,7 @@ from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import Store
 from surecount.audit.view.tables import Open
 from surecount.cli.clusters import flink_url
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json, progress
 from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
@@ -70,6 +70,7 @@ def audit(
     """
     loaded = config.load(pipeline)
     check_decode(pipeline, loaded)
+    timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if follow:
         for option, given in (("--bounded", bounded), ("--view", with_view), ("--from", since), ("--to", until)):
             if given:
@@ -77,11 +78,10 @@ def audit(
         share = _share(sample, shard)
         store = Store(state or directory / "audit", loaded.name, share)
         past = partial(_past, loaded, directory, flink)
-        _follow(loaded, store, share, past, parse_duration(timeout) / 1000, as_json=as_json)
+        _follow(loaded, store, share, past, timeout_s, as_json=as_json)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
             raise SurecountError(f"{option} needs --follow", f"leave out {option}, or add --follow")
-    timeout_s = parse_duration(timeout) / 1000
     between = bounds.optional_range(loaded, since, until, zone)
     known, views = _history(loaded, directory, flink), _views(loaded, pipeline, between) if with_view else []
     report = run_audit(loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between)

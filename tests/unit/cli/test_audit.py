@@ -45,6 +45,7 @@ FOUND = Progress(Status(1_000, 25), Findings((LOST,), 21, ("something",)))
         (["--state", "STATE"], "--state needs --follow"),
         (["--sample", "0.5"], "--sample needs --follow"),
         (["--shard", "1/4"], "--shard needs --follow"),
+        (["--timeout", "soon"], "--timeout: "),
     ],
 )
 def test_invalid_arguments_are_refused(arguments: list[str], message: str, tmp_path: Path) -> None:
