@@ -99,3 +99,11 @@ def test_a_start_is_refused_while_the_unit_of_times_can_still_be_corrected(simul
     assert 'set unit = "s"' in run.command("submit", expect=1)
     assert not run.cluster.running
     run.command("submit", "--accept", "times_in_1970")
+
+
+def test_a_position_in_the_clean_topic_names_its_raw_record(simulate):
+    meter = Meter(simulate, KEPT)
+    event = meter.send(5)
+    [clean] = meter.run.read("shop.clean")
+    origin = f"shop.clean:{clean.partition()}:{clean.offset()}"
+    assert meter.ask("void", "--origin", origin, "--reason", "a test", "--yes")["entries"][0]["ids"] == [event]

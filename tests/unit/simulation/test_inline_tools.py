@@ -148,7 +148,9 @@ def test_answers_say_that_the_list_is_deleted(meter, has_later_records):
         meter.send(1)
 
     assert "Kafka has deleted the records of shop.dropped" in meter.refusal("explain", *OF_ADA)
-    voided = meter.run.attempt("void", "--id", "a", "--reason", "a test", "--dry-run", "--json")
+    void = ("void", "--id", "a", "--reason", "a test", "--dry-run", "--json")
+    assert "a would stay in the numbers" in meter.refusal(*void)
+    voided = meter.run.attempt(*void, "--accept", "records_gone")
     assert (voided.json()["entries"][0]["taken"], "shop.dropped" in voided.err) == ([], True)
     assert "shop.dropped" in meter.ask(*TOO_OLD, "--dry-run")["warnings"][0]
     assert meter.close("--accept", "beyond_horizon")["audit"]["unproven"]
