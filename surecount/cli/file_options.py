@@ -29,6 +29,12 @@ CommaNumbers = Annotated[
 Join = Annotated[str | None, _option("--join", "A,B", "Add a column 'A B', such as a date with its time.")]
 ShortRows = Annotated[bool, _option("--short-rows", None, "Read missing cells at the end of a row as null.")]
 HeaderLine = Annotated[int | None, _option("--header-line", "N", "Take this line for the header.", min=1)]
+SkipLines = Annotated[
+    list[str] | None, _option("--skip-lines", "LINES", "Leave out lines, such as 7,9-12,40-. Repeatable.")
+]
+KeepLines = Annotated[list[str] | None, _option("--keep-lines", "LINES", "Read doubtful lines as rows. Repeatable.")]
+Trim = Annotated[bool, _option("--trim", None, "Remove blanks around cells.")]
+FirstDate = Annotated[str | None, _option("--first-date", "COLUMN", "Read the first of two dates in its cells.")]
 
 
 def reading(
@@ -44,6 +50,10 @@ def reading(
     join: str | None = None,
     short_rows: bool = False,
     header_line: int | None = None,
+    skip_lines: list[str] | None = None,
+    keep_lines: list[str] | None = None,
+    trim: bool = False,
+    first_date: str | None = None,
 ) -> Reading:
     """Combine the options. Raises SurecountError if one is invalid."""
     names, joined = (() if text is None else tuple(map(str.strip, text.split(","))) for text in (columns, join))
@@ -51,4 +61,5 @@ def reading(
     return Reading(
         file_format, each, tuple(null or ()), names, delimiter, decimal_comma, encoding,
         tuple(numbers or ()), tuple(comma_numbers or ()), joined, short_rows, header_line,
+        ",".join(skip_lines or ()), ",".join(keep_lines or ()), trim, first_date,
     )  # fmt: skip

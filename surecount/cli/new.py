@@ -95,6 +95,10 @@ def new(
     join: files.Join = None,
     short_rows: files.ShortRows = False,
     header_line: files.HeaderLine = None,
+    skip_lines: files.SkipLines = None,
+    keep_lines: files.KeepLines = None,
+    trim: files.Trim = False,
+    first_date: files.FirstDate = None,
 ) -> None:
     """Write a pipeline file: for the records of a file or topic, or an example.
 
@@ -104,7 +108,7 @@ def new(
     For a topic of Avro, Protobuf or JSON Schema, give --registry. The schemas then decide types and optional fields.
     """
     config.check_name(name)
-    of_tables = numbers, comma_numbers, join, short_rows, header_line
+    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
     reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding, *of_tables)
     keys = () if no_key else tuple(key) if key else None
     wishes = Wishes(time, time_format, zone, keys, tuple(sums) if sums else None, window, tuple(event_id or ()))

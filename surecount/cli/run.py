@@ -69,6 +69,10 @@ def run(
     join: files.Join = None,
     short_rows: files.ShortRows = False,
     header_line: files.HeaderLine = None,
+    skip_lines: files.SkipLines = None,
+    keep_lines: files.KeepLines = None,
+    trim: files.Trim = False,
+    first_date: files.FirstDate = None,
     accept: Annotated[
         list[str] | None, typer.Option(metavar="CODE", help="Override the refusal with this code.")
     ] = None,
@@ -82,10 +86,12 @@ def run(
         raise SurecountError("--json and --csv: two formats", "choose one")
     if len({file.resolve() for file in inputs}) < len(inputs):
         raise SurecountError("a file is named twice, and would be counted twice", "name each file once")
+    if skip_lines and len(inputs) > 1:
+        raise SurecountError("--skip-lines names the lines of one file", "join the files, or count each alone")
     check_accepted(accept or ())
     loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
-    of_tables = numbers, comma_numbers, join, short_rows, header_line
+    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
     reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding, *of_tables)
     given = [None if file == Path("-") else file for file in inputs]
     encoder = encoder_of(loaded, loaded.first_topic, writing)

@@ -56,6 +56,10 @@ def send(
     join: files.Join = None,
     short_rows: files.ShortRows = False,
     header_line: files.HeaderLine = None,
+    skip_lines: files.SkipLines = None,
+    keep_lines: files.KeepLines = None,
+    trim: files.Trim = False,
+    first_date: files.FirstDate = None,
 ) -> None:
     """Send the records of a file or of standard input, each exactly once.
 
@@ -70,7 +74,7 @@ def send(
         give_up_ms = parse_duration(give_up_after)
     except ValueError as error:
         raise SurecountError(f"--give-up-after: {error}") from error
-    of_tables = numbers, comma_numbers, join, short_rows, header_line
+    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
     options = sending.Options(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,
         resume=resume, again=again, starts_at=starts_at, give_up_ms=give_up_ms, partitions=partitions,
@@ -90,12 +94,9 @@ def send(
 def run_send(pipeline: Pipeline, options: sending.Options) -> sending.Summary:
     """Send an input with a progress bar."""
     with progress("records" if options.file is None else "bytes", None) as bar:
-        summary = sending.send(
+        return sending.send(
             pipeline,
             options,
             lambda done, size: bar(done) if size is None else bar.both(done, size),
             lambda step: err.print(step, style="dim", soft_wrap=True),
         )
-    for warning in summary.warnings:
-        err.print(f"warning: {options.file or 'standard input'}: {warning}", style="yellow", soft_wrap=True)
-    return summary

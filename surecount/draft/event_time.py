@@ -89,6 +89,16 @@ def has_serial_dates(column: Column) -> bool:
     return column.is_numeric and all(_SERIAL_OF_2000 <= number <= last for number in column.numbers.values())
 
 
+def may_be_a_date(text: str) -> bool:
+    """Whether a text begins as dates do, after any blanks."""
+    return bool(_MAY_BE_A_DATE.match(text.strip()))
+
+
+def has_dates(column: Column) -> bool:
+    """Whether one of a field's first values may be a date."""
+    return any(may_be_a_date(text_of(value)) for value in column.values[:_PROBES])
+
+
 def has_time_name(column: Column) -> bool:
     """Whether the name of a field says that it is a time."""
     return not (_TIME_WORDS | _OTHER_TIMES).isdisjoint(column.words)

@@ -169,6 +169,12 @@ class _Guess:
         if (pair := table_options.date_and_clock(self._columns)) and pair[0] is column:
             source.remark("event_time", f"{pair[1].name} has the time of day, and is not read: records count at 00:00.")
         if style.zone and wishes.zone is None:
+            named = table_options.zone_beside(column, self._columns, self._sample.reading)
+            if named and self._sample.is_table:
+                raise SurecountError(
+                    f"{column.name} has no offset, and {named.name} has {text_of(named.values[0])[:40]!r}",
+                    "name the zone of these times, such as --zone America/Los_Angeles or --zone UTC",
+                )
             source.remark("event_time", "Assumed: times without an offset are in UTC. If not, change zone.")
         if "%y" in (style.format or "") and wishes.time_format is None:
             source.remark("event_time", f"Assumed: times are written as {style.format}. If not, give --time-format.")

@@ -20,6 +20,7 @@ _KEY_WORDS = (
 _AMOUNT_WORDS = {
     "amount", "cost", "price", "revenue", "fare", "fee", "tax", "tip", "total", "value", "cents", "quantity", "qty",
     "count", "units", "tokens", "bytes", "size", "duration", "seconds", "usage", "kwh", "clicks", "views",
+    "gross", "consumption",
 }  # fmt: skip
 _LABEL_WORDS = {
     "id", "uuid", "key", "code", "status", "type", "no", "nr", "number", "index", "column", "seq", "offset", "version",
@@ -30,6 +31,7 @@ _MOST_GROUPS = 10_000
 _FEW = 10
 _MOST_AMOUNTS = 6
 _MOST_OTHER_NUMBERS = 3
+_LONG_ID = 10**14
 _LARGEST_SCALE = 18
 _DOUBLE_DIGITS = 16
 _EXACT = Context(prec=1_000)
@@ -72,7 +74,9 @@ def sums(columns: Sequence[Column]) -> list[Column]:
     numbers = [one for one in columns if one.is_numeric and not is_label(one) and _RATIO_WORDS.isdisjoint(one.words)]
     # A text of digits is an amount only if its name says so.
     numbers = [one for one in numbers if one.declared_kind != "string" or is_amount(one)]
-    return [*filter(is_amount, numbers)][:_MOST_AMOUNTS] or numbers[:_MOST_OTHER_NUMBERS]
+    # Long integers are mostly ids. As a sum, one that is too long or has a letter would get its record rejected.
+    others = [one for one in numbers if one.scale or max(one.numbers.values(), default=0) < _LONG_ID] or numbers
+    return [*filter(is_amount, numbers)][:_MOST_AMOUNTS] or others[:_MOST_OTHER_NUMBERS]
 
 
 def key_settings(column: Column) -> tuple[dict[str, Any], bool]:

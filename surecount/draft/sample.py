@@ -32,8 +32,7 @@ _PATIENCE_S = 10.0
 class Sample:
     """The first records of a file or a topic; all of them if ``is_whole``.
 
-    - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give,
-      and name doubtful lines
+    - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give
     - ``objects``: how many records are JSON objects; only these are in ``columns``
     - ``partitions``, ``timestamps_ms``, ``envelopes``: of each record of a topic
     - ``format``, ``registry``: the settings for records in Confluent's wire format
@@ -70,11 +69,12 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
         sample = _of_form(form, reading)
         if not sample.is_table:
             return sample
-        better, notes = table_options.completed(sample.columns, reading)
-        if not notes:
-            return replace(sample, notes=(*form.warnings,))
-        with form_of(content, better, Expected()) as (again, _):
-            return replace(_of_form(again, better), notes=(*notes, *again.warnings))
+        for complete in (table_options.with_dates, table_options.completed):
+            better, notes = complete(sample.columns, sample.reading)
+            if notes:
+                with form_of(content, better, Expected()) as (again, _):
+                    sample = replace(_of_form(again, better), notes=(*sample.notes, *notes))
+        return sample
 
 
 def of_topic(kafka: Kafka, topic: str, registry: Registry | None = None) -> Sample:

@@ -13,7 +13,7 @@ from surecount.draft.columns import NULL_WORDS, Column, Value, text_of
 from surecount.errors import SurecountError
 from surecount.send import formatted_numbers
 from surecount.send.reading import Reading
-from surecount.send.tables import COMMA_NUMBER
+from surecount.send.tables import COMMA_NUMBER, first_date
 
 _CLOCK = re.compile(r" *\d\d?:\d\d(:\d\d([.,]\d+)?)?(\s?[AaPp][Mm])? *")
 _PROBES = 50
@@ -41,6 +41,24 @@ class _Numbers:
         return measures.is_amount(self.column) or 2 * shown > len(self.column.values)
 
 
+def with_dates(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tuple[str, ...]]:
+    """Add ``--trim`` and ``--first-date``, with the reason, if more rows then have a time."""
+    most = None
+    for column in filter(event_time.has_dates, columns):
+        dates = {text: first_date(text.strip()) for text in map(text_of, column.counts)}
+        if not (changed := [text for text, date in dates.items() if text != date]):
+            continue
+        if most is None:
+            most = max((ways[0].valid for ways in event_time.candidates(columns, "UTC", None)), default=0)
+        cleaned = Column(column.parts, values=[dates[text_of(value)] for value in column.values])
+        if any(way.valid > most for way in event_time.readings(cleaned, "UTC")):
+            trim = any(text != text.strip() for text in changed)
+            name = column.name if any(dates[text] != text.strip() for text in changed) else None
+            note = f"{column.name} has dates such as {changed[0]!r}: read with{Reading(trim=trim, first_date=name)}"
+            return replace(reading, trim=reading.trim or trim, first_date=reading.first_date or name), (note,)
+    return reading, ()
+
+
 def completed(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tuple[str, ...]]:
     """Add the options without which records would be rejected or misread, each with its reason.
 
@@ -64,15 +82,27 @@ def date_and_clock(columns: Sequence[Column]) -> tuple[Column, Column] | None:
     """The first column of dates that has a time of day beside it for each."""
     for date, clock in (pair for both in pairwise(columns) for pair in (both, both[::-1])):
         is_clock = clock.values and all(_CLOCK.fullmatch(text_of(value)) for value in clock.counts)
-        if not is_clock or date.rows != clock.rows or measures.is_amount(clock):
+        if not is_clock or measures.is_amount(clock):
             continue
-        if not any(":" in text_of(value) for value in date.counts):
+        # A remark below the table has neither.
+        days = dict(zip(date.rows, map(text_of, date.values), strict=True))
+        days = {row: day for row, day in days.items() if event_time.may_be_a_date(day)}
+        if [*days] == clock.rows and not any(":" in day for day in days.values()):
             probes: list[Value] = [
-                f"{text_of(day).strip()} {text_of(time).strip()}"
-                for day, time in zip(date.values, clock.values, strict=True)
+                f"{day.strip()} {text_of(time).strip()}" for day, time in zip(days.values(), clock.values, strict=True)
             ]
             if any(way.valid == len(probes) for way in event_time.readings(Column(("",), values=probes), "UTC")):
                 return date, clock
+    return None
+
+
+def zone_beside(time: Column, columns: Sequence[Column], reading: Reading) -> Column | None:
+    """The column after a time, if it names a zone other than UTC."""
+    parts = reading.join if time.name == " ".join(reading.join) else (time.name,)
+    for before, column in pairwise(columns):
+        is_zone = before.name in parts and "".join(column.words) in ("timezone", "tz", "zeitzone")
+        if is_zone and column.counts.keys() - {"UTC", "GMT", "Z", "Etc/UTC", "0", "+00:00"}:
+            return column
     return None
 
 

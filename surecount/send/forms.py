@@ -7,7 +7,7 @@ import re
 import shlex
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -62,8 +62,7 @@ class Form:
     """The form of a file.
 
     ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
-    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``warnings``
-    names those that may be of another.
+    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind.
     """
 
     name: str
@@ -72,7 +71,6 @@ class Form:
     convert: Callable[[], Iterator[bytes]]
     is_plain: bool = False
     tally: Counter[str] | None = None
-    warnings: Sequence[str] = ()
 
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
@@ -227,9 +225,9 @@ class _Detection:
             return None
         words = [f"CSV with {table_layout.DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"]
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
-        tally, warnings = Counter[str](), list[str]()
-        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, warnings))
-        return replace(form, tally=tally, warnings=warnings)
+        tally = Counter[str]()
+        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally))
+        return replace(form, tally=tally)
 
     def _unknown(self) -> Form:
         # A first line that is longer than the sample tells nothing about the others.

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import codecs
+import re
 import shlex
+import sys
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -17,6 +19,22 @@ SAMPLE_BYTES = 1 << 20
 """How much of an input is looked at to tell its form."""
 LONGEST = 32 << 20
 """The size of a line, row or array element above which a file is refused. No pipeline accepts such a record."""
+
+
+class LineNumbers:
+    """The lines that a text such as ``7,9-12,40-`` names. Raises SurecountError for any other text."""
+
+    def __init__(self, text: str) -> None:
+        self._ranges: list[range] = []
+        for part in text.split(",") if text else ():
+            if match := re.fullmatch(r"([1-9]\d{0,17})(-(\d{0,18}))?", part.strip()):
+                last = match[3] or (sys.maxsize if match[2] else match[1])
+                self._ranges.append(range(int(match[1]), int(last) + 1))
+            if not match or not self._ranges[-1]:
+                raise SurecountError(f"{part!r} names no lines", "give numbers and ranges, such as 7,9-12,40-")
+
+    def __contains__(self, number: object) -> bool:
+        return any(number in lines for lines in self._ranges)
 
 
 @dataclass(frozen=True)
@@ -39,8 +57,19 @@ class Reading:
     """Columns that make one more, with blanks between their cells and between their names."""
     short_rows: bool = False
     header_line: int | None = None
+    skip_lines: str = ""
+    """The lines of a table that are no rows, such as ``7,9-12,40-``."""
+    keep_lines: str = ""
+    """Those that are rows, although they look like totals or another table's header."""
+    trim: bool = False
+    first_date: str | None = None
+    """A column whose cells may have two dates, of which the first counts."""
 
     def __post_init__(self) -> None:
+        for text in (self.skip_lines, self.keep_lines):
+            LineNumbers(text)
+        if self.skip_lines and self.stated_format != "csv":
+            raise SurecountError("--skip-lines is for tables, but another option names another format", "choose one")
         if self.format not in (None, *get_args(Format)):
             raise SurecountError(f"--format {self.format}: no such format", f"choose {', '.join(get_args(Format))}")
         if self.each is not None and (self.format not in (None, "json") or self.columns or self.delimiter):
@@ -67,7 +96,7 @@ class Reading:
         """The format that the options name or imply."""
         if self.format is None and (self.columns or self.delimiter or self.header_line):
             return "csv"
-        return "json" if self.each is not None else self.format
+        return "json" if self.each is not None else self.format or ("csv" if self.skip_lines else None)
 
     @property
     def codec(self) -> str | None:
@@ -82,9 +111,11 @@ class Reading:
             ("--delimiter", "tab" if self.delimiter == "\t" else self.delimiter),
             *(("--number", name) for name in self.numbers), *(("--comma-number", name) for name in self.comma_numbers),
             ("--join", ",".join(self.join)), ("--header-line", str(self.header_line or "")),
+            ("--skip-lines", self.skip_lines), ("--keep-lines", self.keep_lines), ("--first-date", self.first_date),
         ]  # fmt: skip
         text = "".join(f" {option} {shlex.quote(value)}" for option, value in named if value)
-        return text + " --decimal-comma" * self.decimal_comma + " --short-rows" * self.short_rows
+        text += " --decimal-comma" * self.decimal_comma + " --short-rows" * self.short_rows
+        return text + " --trim" * self.trim
 
 
 class UnreadableError(SurecountError):

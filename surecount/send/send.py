@@ -39,7 +39,7 @@ from surecount.send.stop import Stop
 
 _ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
 _GIVE_UP_MS = range(1_000, 600_001)
-_NOT_FOR_SCRIPTS = ("elapsed_s", "stopped_by", "read_as", "lines", "warnings")
+_NOT_FOR_SCRIPTS = ("elapsed_s", "stopped_by", "read_as", "lines")
 
 OnProgress = Callable[[int, int | None], None]
 """Called with sent bytes and file size, or, for standard input, with sent records and None."""
@@ -74,7 +74,7 @@ class Summary:
     """The committed part of an input: the number of records and ``bytes``, and the ``position`` of its end.
 
     ``read_as`` describes an input that was converted to lines; the bytes are then those of the lines.
-    ``lines`` accounts for all lines of a table, also those that were sent before. ``warnings`` name doubtful ones.
+    ``lines`` accounts for all lines of a table, also those that were sent before.
     """
 
     topic: str
@@ -89,7 +89,6 @@ class Summary:
     stopped_by: int | None = None
     read_as: str = ""
     lines: dict[str, int] | None = None
-    warnings: tuple[str, ...] = ()
 
     @property
     def account(self) -> str:
@@ -109,7 +108,6 @@ class Summary:
         """Convert to the JSON object of ``--json``."""
         content = {name: value for name, value in asdict(self).items() if name not in _NOT_FOR_SCRIPTS}
         content |= {"lines": self.lines} if self.lines else {}
-        content |= {"warnings": [*self.warnings]} if self.warnings else {}
         return {**content, "read_as": self.read_as} if self.read_as else content
 
     def __str__(self) -> str:
@@ -185,7 +183,6 @@ def send(
         start = _start(known, source, options, run_id)
         resumed_from = known.byte if options.resume and known is not None else None
         summary = Summary(topic.name, run_id, start.byte, resumed_from, read_as=source.description, lines=source.tally)
-        summary.warnings = source.warnings
 
         def sent(chunk: Chunk) -> None:
             summary.add(chunk)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import csv
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice, pairwise
 from typing import Any
 
-from surecount.send.reading import LONGEST, Reading, UnreadableError, repeated
+from surecount.send import formatted_numbers
+from surecount.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated
 
 DELIMITERS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 BARE_NULLS = frozenset({"NULL", "null", "NA", "\\N"})
@@ -17,11 +19,15 @@ BARE_NULLS = frozenset({"NULL", "null", "NA", "\\N"})
 
 _ROWS = 200
 _TITLE_ROWS = 50
-# A number, a date or a time: no column is named so.
-_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,]*([eE][-+]?\d+)?|\d+[-/.:]\w+[-/.:]\d.*")
+# A number, a date, a time or JSON: no column is named so.
+_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,]*([eE][-+]?\d+)?|\d+[-/.:]\w+[-/.:]\d.*|\{\".*\}")
 _DATE = re.compile(r"\d+[-/.]\w+[-/.]\d\d.*|\d{10,}")
-_LABEL = re.compile(r"(?i)^#|:$|balance|saldo|solde|kontostand|\btotal\b|\bperiod\b")
-_DATED_IN_TITLE = 4
+_LABEL = re.compile(r"(?i)^#(?!\d)|:$|balance|saldo|solde|kontostand|\btotal\b|\bperiod\b")
+_PROPERTY = re.compile(
+    r"(?i)account|customer|meter|konto|blz|from|to|von|bis|year|month|version|rows|records|created|exported|generated"
+    r"|(first|last|opening|closing) \D+|\D*(\b(number|no|id|date|time|start|end)|nummer|nr|datum)\.?"
+)
+_QUOTED = '"[^"]*(?:""[^"]*)*"'
 _NO_TEXT = re.compile(r"|[-+.]?\d.*|(?i:true|false)")
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?\s*')
 
@@ -35,7 +41,7 @@ class Layout:
     - ``padded``: a blank follows each delimiter
     - ``has_quotes``: quotes enclose cells; otherwise they are characters like any other
     - ``quotes_texts``: every text has quotes, so that :data:`BARE_NULLS` are no texts
-    - ``warning``: names lines of the title that may be rows
+    - ``trims``: blanks around a cell, also outside of its quotes, are no part of it
     """
 
     delimiter: str
@@ -45,18 +51,28 @@ class Layout:
     padded: bool = False
     has_quotes: bool = True
     quotes_texts: bool = False
-    warning: str = ""
+    trims: bool = False
 
     def reader(self, lines: Iterable[str]) -> Any:
         """Return a ``csv.reader``."""
         csv.field_size_limit(max(csv.field_size_limit(), LONGEST))
         quoting: Any = csv.QUOTE_MINIMAL if self.has_quotes else csv.QUOTE_NONE
-        return csv.reader(lines, delimiter=self.delimiter, skipinitialspace=self.padded, quoting=quoting, strict=True)
+        padded, strict = self.padded or self.trims, not self.trims
+        return csv.reader(lines, delimiter=self.delimiter, skipinitialspace=padded, quoting=quoting, strict=strict)
+
+    def check_quotes(self, text: str) -> None:
+        """Raise csv.Error for a row's misplaced quote. With ``trims``, the reader does not."""
+        if self.has_quotes and '"' in text:
+            for cell in self.written_cells(text):
+                if cell.startswith('"') and not re.fullmatch(_QUOTED, cell):
+                    raise csv.Error(repr(cell[:40]))
 
     def written_cells(self, text: str) -> list[str]:
         """Split the text of a row into cells with their quotes."""
         other = f"[^{re.escape(self.delimiter)}]"
-        cell = f'{" *" if self.padded else ""}("[^"]*(?:""[^"]*)*"|{other}*){re.escape(self.delimiter)}'
+        before = " *" if self.padded or self.trims else ""
+        after = rf"[^\S{re.escape(self.delimiter)}]*" if self.trims else ""
+        cell = f"{before}({_QUOTED}|{other}*){after}{re.escape(self.delimiter)}"
         return re.findall(cell, text.rstrip("\r\n") + self.delimiter)
 
 
@@ -110,12 +126,15 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
     With ``is_table``, the options or the file's name say that they are one. Raises UnreadableError if there is no
     header, or if two delimiters fit.
     """
+    if reading.skip_lines:
+        skipped = LineNumbers(reading.skip_lines)
+        lines = ["\n" if number in skipped else line for number, line in enumerate(lines, start=1)]
     stated = _SEPARATOR_LINE.fullmatch(lines[0]) if lines else None
     first = reading.header_line - 1 if reading.header_line else 1 if stated else 0
     if reading.header_line and first >= len(lines):
         raise UnreadableError(f"--header-line {reading.header_line} is beyond its first {len(lines):,} lines")
     given = reading.delimiter or (stated and stated.group(1))
-    rows = {delimiter: _rows(lines, first, delimiter) for delimiter in ([given] if given else DELIMITERS)}
+    rows = {delimiter: _rows(lines, first, delimiter, reading.trim) for delimiter in ([given] if given else DELIMITERS)}
     fits = []
     for layout, found in rows.values():
         named = replace(layout, names=reading.columns, skipped=first) if reading.columns else _headed(layout, found)
@@ -134,12 +153,13 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
                 "choose one, such as --delimiter ';' or --delimiter tab",
             )
         layout = (tabs or chosen)[0]
-        layout = replace(layout, warning=_rows_in_title(layout, rows[layout.delimiter][1]))
+        _refuse_rows_in_title(layout, rows[layout.delimiter][1])
         return _with_style(layout, lines, rows[layout.delimiter][1])
     for _, found in rows.values():
         filled = [row for row in found if row.width]
         is_even = len({len(row.cells) for row in filled}) == 1 and (is_table or len(filled) > 1)
-        if not reading.columns and is_even and filled[0].width > 1 and filled[0].has_values:
+        is_split = is_table and min((row.width for row in filled), default=0) > 1
+        if not reading.columns and (is_even or is_split) and filled[0].width > 1 and filled[0].has_values:
             raise _no_header(filled[0])
     return _one_column(*next(iter(rows.values())), reading) if is_table else None
 
@@ -153,31 +173,52 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
             yield row.fits(len(names)) or (reading.short_rows and 1 < row.width < len(names))
 
 
-def _rows_in_title(layout: Layout, rows: list[_Row]) -> str:
-    """A warning if lines of the title may be rows. Raises UnreadableError if they are a table with dates."""
-    title = [row for row in rows if row.end <= layout.title and row.width]
-    valued = [row for row in title if row.width > 1 and row.has_values and not _LABEL.search(row.cells[0])]
-    dated = [
-        row
-        for row in valued
-        if any(map(_DATE.fullmatch, row.cells)) and len([*filter(_VALUE.fullmatch, row.cells)]) > 1
-    ]
-    if not dated and len(valued) < 2:
-        return ""
-    first = (dated or valued)[0]
-    problem = f"line {layout.title + 1:,} looks like the header, but line {first.start + 1:,} looks like a row"
-    fix = f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before"
-    if len(dated) > 1:
-        widths = {row.width for row in title[: title.index(first)][-1:] if not row.has_values}
-        has_header = any(row.fits(width) for row in dated for width in widths)
-        if has_header or len(dated) > _DATED_IN_TITLE or all(row.width == len(layout.names) for row in dated):
-            raise UnreadableError(problem, fix)
-    return f"lines 1 to {layout.title:,} are skipped as a title: {problem}\n  → {fix}"
+def _refuse_rows_in_title(layout: Layout, rows: list[_Row]) -> None:
+    title = [row for row in rows if row.end <= layout.title and row.width > 1]
+    if first := next(_rows_among(title, {*map(str.casefold, layout.names)}), None):
+        raise UnreadableError(
+            f"line {layout.title + 1:,} looks like the header, but line {first.start + 1:,} looks like a row",
+            f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before",
+        )
 
 
-def _rows(lines: Sequence[str], first: int, delimiter: str) -> tuple[Layout, list[_Row]]:
+def _rows_among(title: list[_Row], names: set[str]) -> Iterator[_Row]:
+    """The lines of a title that may be rows, and no properties such as ``Account,17``."""
+    labels = Counter(row.cells[0] for row in title)
+    pairs = sum(row.width == 2 for row in title)
+    columns: dict[tuple[int, str], list[_Row]] = {}
+    for above, row in zip([None, *title], title, strict=False):
+        kinds = _kinds(row)
+        if not kinds or _LABEL.search(row.cells[0]):
+            continue
+        header = above.cells if above and not _kinds(above) and row.fits(above.width) else []
+        if any(at in kinds and name.casefold() in names for at, name in enumerate(header)):
+            yield row
+        if labels[row.cells[0]] == 1 and _PROPERTY.fullmatch(row.cells[0]):
+            continue
+        if {*kinds.values()} == {"date", "number"} and (header or 0 in kinds):
+            yield row
+        for column in kinds.items():
+            columns.setdefault(column, []).append(row)
+    for (at, _), alike in columns.items():
+        # A column has values of one kind, while a list of properties mixes texts, numbers and dates.
+        are_properties = at == 1 and 2 * len(alike) < pairs and all(row.width == 2 for row in alike)
+        if len(alike) > 1 and not are_properties:
+            yield alike[0]
+
+
+def _kinds(row: _Row) -> dict[int, str]:
+    """The columns in which a row has a date or a number."""
+    return {
+        at: "date" if _DATE.fullmatch(cell) or ":" in cell else "number"
+        for at, cell in enumerate(row.cells)
+        if _VALUE.fullmatch(cell) or formatted_numbers.read(cell, ".") or formatted_numbers.read(cell, ",")
+    }
+
+
+def _rows(lines: Sequence[str], first: int, delimiter: str, trims: bool) -> tuple[Layout, list[_Row]]:
     """The first rows. Those with misplaced quotes are left out, but TSV then has no quotes at all."""
-    padded = Layout(delimiter, padded=delimiter != " ")
+    padded = Layout(delimiter, padded=delimiter != " ", trims=trims and delimiter != " ")
     rows = list(islice(_parsed(padded, lines, first), _ROWS))
     # The last row may be cut off.
     if delimiter == "\t" and any(row is None for row in rows[:-1]):
@@ -191,6 +232,8 @@ def _parsed(layout: Layout, lines: Sequence[str], first: int) -> Iterator[_Row |
     while (start := first + reader.line_num) < len(lines):
         try:
             cells = [cell.strip() for cell in next(reader)]
+            if layout.trims:
+                layout.check_quotes("".join(lines[start : first + reader.line_num]))
         except csv.Error:
             yield None
         else:

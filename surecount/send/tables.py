@@ -6,17 +6,17 @@ import csv
 import io
 import re
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 from itertools import islice, zip_longest
-from shlex import quote
 from typing import NamedTuple
 
 import orjson
 
 from surecount.send import formatted_numbers
-from surecount.send.reading import LONGEST, Reading, UnreadableError, repeated, too_long
+from surecount.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated, too_long
 from surecount.send.table_layout import BARE_NULLS, DELIMITERS, Layout, are_alike, names_of
+from surecount.send.totals import LastRowCheck
 
 # Digits with three dots and no comma may be an IP address.
 COMMA_NUMBER = re.compile(
@@ -30,7 +30,8 @@ _NO_NAME = re.compile(
     r"(?i)\W*|#?n/?a|na[nt]|null|none|nil|\\N|#.*[!?]|(unknown|undefined|missing|invalid|bad|not)\b.*"
 )
 _RECENT_ROWS = 50
-_MOST_WARNINGS = 5
+_DAY = r"\d{1,4}[-/.]\w{1,3}[-/.]\d{2,4}"
+_TWO_DATES = re.compile(rf"({_DAY}.{{0,30}}?)(?: (?:[-–~]|[a-z]{{1,5}}|as of) |/){_DAY}.{{0,30}}")
 _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
@@ -50,45 +51,44 @@ def split(texts: Iterable[str]) -> Iterator[str]:
     yield from io.StringIO(begun, newline="")
 
 
-def lines(
-    texts: Iterable[str],
-    layout: Layout,
-    reading: Reading,
-    tally: Counter[str] | None = None,
-    warnings: list[str] | None = None,
-) -> Iterator[bytes]:
+def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter[str] | None = None) -> Iterator[bytes]:
     """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
 
-    ``tally`` gets the number of lines of each kind: record, header, title and blank. ``warnings`` gets the doubts
-    about these kinds. Raises UnreadableError for a row that does not fit the header, and for a last row of totals.
+    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. Raises UnreadableError
+    for a row that does not fit the header, and for a last row of totals.
     """
     tally = Counter() if tally is None else tally
     tally.clear()
-    warnings = [] if warnings is None else warnings
-    warnings[:] = filter(None, [layout.warning])
     header = layout.skipped - layout.title if not reading.columns else 0
     tally.update(record=0, header=header, title=layout.skipped - header, blank=0)
     names, known, width, nulls = list(layout.names), {*layout.names}, len(layout.names), {"", *reading.nulls}
-    special = _SpecialColumns(reading) if reading.numbers or reading.comma_numbers or reading.join else None
+    has_special = reading.numbers or reading.comma_numbers or reading.join or reading.first_date
+    special = _SpecialColumns(reading) if has_special else None
     before: list[str] = []
     last: list[str] = []
     last_number = 0
-    other_tables = _OtherTables(layout.delimiter, nulls, warnings)
-    for number, written, cells in _rows(texts, layout):
+    kept, sums = LineNumbers(reading.keep_lines), LastRowCheck()
+    other_tables = _OtherTables(layout.delimiter, nulls, kept)
+    for number, written, cells in _rows(texts, layout, LineNumbers(reading.skip_lines) if reading.skip_lines else ()):
+        if cells is None:
+            tally["skipped"] += 1
+            yield b"\n"
+            continue
         kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
-        may_be_header = kind == "record" and not known.isdisjoint(cells) and {*reading.nulls} & {*cells} <= known | {""}
-        if may_be_header and are_alike(known, names_of(cells)):
-            kind, layout = "header", _with_header(layout, number, cells)
+        may_be_header = kind == "record" and not known.isdisjoint(cells) and are_alike(known, names_of(cells))
+        if may_be_header and (changed := _with_header(layout, number, cells, kept)):
+            kind, layout = "header", changed
             names, known, width = list(layout.names), {*layout.names}, len(layout.names)
         tally[kind] += len(written)
-        other_tables.check(kind, number, written[0], cells, names)
+        other_tables.check(kind, number, written[0], cells)
         if kind != "record":
             if kind == "header":
-                _refuse_totals(last_number, last, before, layout)
+                _refuse_totals(last_number, last, before, sums, kept)
+                sums = LastRowCheck()
             yield b"\n"
             continue
         if (len(cells) < width and not reading.short_rows) or (len(cells) > width and "".join(cells[width:]).strip()):
-            raise _uneven(number, cells, layout)
+            raise _uneven(number, cells, layout, is_first=not last)
         before, last, last_number = last, cells, number
         values = [None if cell in nulls else cell for cell in cells]
         if layout.quotes_texts and not BARE_NULLS.isdisjoint(cells):
@@ -100,8 +100,10 @@ def lines(
             row = {name: _with_point(cell) for name, cell in row.items()}
         if special is not None:
             row = special.added(row, as_read, number)
-        yield orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
-    _refuse_totals(last_number, last, before, layout)
+        line = orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
+        sums.add(number, row, len(line))
+        yield line
+    _refuse_totals(last_number, last, before, sums, kept)
     if special is not None and last and special.unseen:
         raise UnreadableError(f"it has no column {min(special.unseen)!r}", f"its columns: {', '.join(names[:40])}")
 
@@ -110,58 +112,56 @@ def _with_point(cell: str | None) -> str | None:
     return cell.translate(_TO_POINT) if cell and COMMA_NUMBER.fullmatch(cell) else cell
 
 
+def first_date(cell: str) -> str:
+    """The first of two dates, as in ``2024-03-01 to 2024-03-02``. Any other cell stays as it is."""
+    return match[1] if (match := _TWO_DATES.fullmatch(cell)) else cell
+
+
 class _SuspectRow(NamedTuple):
     """A row that has ``names`` in the place of values."""
 
     number: int
     line: str
+    cells: list[str]
     names: list[str]
-    is_refused: bool
+
+    def check(self, following: list[str]) -> None:
+        shares_a_cell = any(cell.strip() and cell == below for cell, below in zip(self.cells, following, strict=False))
+        if len(self.names) > 1 or not shares_a_cell:
+            raise UnreadableError(
+                f"line {self.number:,} looks like the header of another table: {self.line.strip()[:80]!r}",
+                f"split the file there, or leave out the rest with --skip-lines {self.number}-; if it is a row, give "
+                f"--keep-lines {self.number}",
+            )
 
 
 class _OtherTables:
     """Notices the header of another table: new names where the rows around it have numbers or dates.
 
-    It is refused if it is set apart, or if it has several such names. Otherwise it may as well be a bad record, and
-    gets a warning. A row that no values follow is a bad record.
+    It is a bad record if no values follow it, or if it has one such name and shares a cell with the next row.
+    Otherwise only the user knows.
     """
 
-    def __init__(self, delimiter: str, nulls: set[str], warnings: list[str]) -> None:
+    def __init__(self, delimiter: str, nulls: set[str], kept: LineNumbers) -> None:
         self._begins_with_value, self._has_later_value = (
             re.compile(_DIGITS).match,
             re.compile(re.escape(delimiter) + _DIGITS).search,
         )
-        self._nulls, self._warnings = nulls - {""}, warnings
+        self._nulls, self._kept = nulls - {""}, kept
         self._recent = deque[list[str]](maxlen=_RECENT_ROWS)
-        self._follows_blank = False
-        self._suspect: _SuspectRow | None = None
+        self._suspects = deque[_SuspectRow](maxlen=_RECENT_ROWS)
 
-    def check(self, kind: str, number: int, line: str, cells: list[str], names: list[str]) -> None:
+    def check(self, kind: str, number: int, line: str, cells: list[str]) -> None:
         """Take the next row, with its first line. Raises UnreadableError."""
         if kind == "header":
-            self._suspect = None
+            self._suspects.clear()
             self._recent.clear()
-        elif kind == "blank":
-            self._follows_blank = True
         elif self._begins_with_value(line) or self._has_later_value(line):
             self._recent.append(cells)
-            self._follows_blank = False
-            if self._suspect is not None:
-                self._report(self._suspect)
-                self._suspect = None
-        elif self._recent and (for_values := self._names_for_values(cells)):
-            shares_a_name = not {*map(str.casefold, names)}.isdisjoint(cell.strip().casefold() for cell in cells)
-            is_set_apart = len(names) > 1 and (self._follows_blank or shares_a_name or cells[0].startswith("\ufeff"))
-            if self._suspect is None or not self._suspect.is_refused:
-                self._suspect = _SuspectRow(number, line, for_values, is_set_apart or len(for_values) > 1)
-
-    def _report(self, row: _SuspectRow) -> None:
-        problem = f"line {row.number:,} looks like the header of another table: {row.line.strip()[:80]!r}"
-        fix = "split the file there, or give both tables one header"
-        if row.is_refused:
-            raise UnreadableError(problem, f"{fix}; if it is a row, give --null {quote(row.names[0][:80])}")
-        if len(self._warnings) < _MOST_WARNINGS:
-            self._warnings.append(f"{problem}; it and the lines after it are read as rows\n  → if it is one, {fix}")
+            while self._suspects:
+                self._suspects.popleft().check(cells)
+        elif self._recent and number not in self._kept and (names := self._names_for_values(cells)):
+            self._suspects.append(_SuspectRow(number, line, cells, names))
 
     def _names_for_values(self, cells: list[str]) -> list[str]:
         filled = [cell for cell in cells if cell.strip()]
@@ -185,12 +185,16 @@ class _SpecialColumns:
     def __init__(self, reading: Reading) -> None:
         self._points = dict.fromkeys(reading.numbers, ".") | dict.fromkeys(reading.comma_numbers, ",")
         self._join, self._currencies = reading.join, dict[str, str]()
-        self.unseen = {*self._points, *self._join}
+        self._dates = [reading.first_date] if reading.first_date else []
+        self.unseen = {*self._points, *self._join, *self._dates}
 
     def added(self, row: _Cells, as_read: _Cells, number: int) -> _Cells:
         """Return a row with these columns. A cell that is no number stays, and its record is rejected."""
         if self.unseen:
             self.unseen -= row.keys()
+        for name in self._dates:
+            if cell := as_read.get(name):
+                row[name] = as_read[name] = first_date(cell)
         for name, point in self._points.items():
             if (cell := as_read.get(name)) is None:
                 continue
@@ -207,24 +211,34 @@ class _SpecialColumns:
         return {" ".join(self._join): " ".join(parts) if all(parts) else None, **row}
 
 
-def _with_header(layout: Layout, number: int, cells: list[str]) -> Layout:
-    """The layout after a header in the middle, which may add, drop or reorder columns."""
+def _with_header(layout: Layout, number: int, cells: list[str], kept: LineNumbers) -> Layout | None:
+    """The layout after a header in the middle, which may add, drop or reorder columns. None if it is kept as a row."""
     names = names_of(cells)
     if twice := repeated(names):
-        raise UnreadableError(f"line {number:,} names two columns {twice!r}", "give each column its own name")
-    if (gone := {*layout.names} - {*names}) and (new := {*names} - {*layout.names}):
-        raise UnreadableError(
-            f"line {number:,} is another header, with {min(new)!r} and without {min(gone)!r}",
-            f"give a renamed column one name, or split the file there; if it is a row, give --null {quote(min(new))}",
-        )
-    return replace(layout, names=names)
+        problem = f"names two columns {twice!r}"
+    elif (gone := {*layout.names} - {*names}) and (new := {*names} - {*layout.names}):
+        problem = f"is another header, with {min(new)!r} and without {min(gone)!r}"
+    else:
+        return replace(layout, names=names)
+    if number in kept:
+        return None
+    raise UnreadableError(
+        f"line {number:,} {problem}",
+        f"give each column one name, or split the file there; if it is a row, give --keep-lines {number}",
+    )
 
 
-def _refuse_totals(number: int, cells: list[str], before: list[str], layout: Layout) -> None:
+def _refuse_totals(number: int, cells: list[str], before: list[str], sums: LastRowCheck, kept: LineNumbers) -> None:
     if _has_totals(cells, before):
+        shown = repr(", ".join(cells)[:80])
+    elif totals := sums.totals():
+        number, shown = totals[0], f"its {totals[1]} is the sum of the rows above"
+    else:
+        return
+    if number not in kept:
         raise UnreadableError(
-            f"line {number:,} has totals, which would be counted twice: {layout.delimiter.join(cells)[:80]!r}",
-            "remove the line",
+            f"line {number:,} has totals, which would be counted twice: {shown}",
+            f"leave it out with --skip-lines {number}; if it is a row, give --keep-lines {number}",
         )
 
 
@@ -250,8 +264,10 @@ def _is_header(cells: list[str], names: list[str]) -> bool:
     return all(cell.strip('\ufeff" ') in (name, "") for cell, name in zip(cells, names, strict=False))
 
 
-def _rows(texts: Iterable[str], layout: Layout) -> Iterator[tuple[int, list[str], list[str]]]:
-    """Yield the number of each row's first line, its lines, and its cells."""
+def _rows(
+    texts: Iterable[str], layout: Layout, skipped: Container[int]
+) -> Iterator[tuple[int, list[str], list[str] | None]]:
+    """Yield the number of each row's first line, its lines, and its cells. A ``skipped`` line has None."""
     number, size = layout.skipped + 1, 0
     written: list[str] = []
 
@@ -262,21 +278,27 @@ def _rows(texts: Iterable[str], layout: Layout) -> Iterator[tuple[int, list[str]
             size += len(line)
             if size > LONGEST:
                 raise csv.Error(f"the row is longer than {LONGEST >> 20} MiB")
-            yield line
+            yield "\n" if number in skipped else line
 
     try:
         for cells in layout.reader(remembered()):
-            yield number, written, cells
+            if number in skipped:
+                yield number, written, None
+            elif layout.trims:
+                layout.check_quotes("".join(written))
+                yield number, written, [cell.strip() for cell in cells]
+            else:
+                yield number, written, cells
             number, size = number + len(written), 0
             written.clear()
     except csv.Error as error:
         raise UnreadableError(
             f"line {number:,} has a quote that does not enclose a whole cell: {error}",
-            'close the quotes, and write a quote inside of them as ""',
+            'close the quotes, and write a quote inside of them as ""; --trim allows blanks after them',
         ) from error
 
 
-def _uneven(number: int, cells: list[str], layout: Layout) -> UnreadableError:
+def _uneven(number: int, cells: list[str], layout: Layout, *, is_first: bool) -> UnreadableError:
     delimiter = DELIMITERS.get(layout.delimiter, repr(layout.delimiter))
     shown = layout.delimiter.join(cells)[:80]
     return UnreadableError(
@@ -285,5 +307,6 @@ def _uneven(number: int, cells: list[str], layout: Layout) -> UnreadableError:
         f"put quotes around cells that contain {delimiter}; if the header ends with empty names, give "
         f"--header-line {layout.title + 1}"
         if len(cells) > len(layout.names)
-        else "complete the row, or remove the line if it is no row; --short-rows reads the missing cells as null",
+        else f"if it is no row, give --skip-lines {number}; --short-rows reads the missing cells as null"
+        + "; --header-line names a header further down" * is_first,
     )

@@ -77,6 +77,38 @@ def test_a_date_gets_its_time_of_day(totals):
     assert found == {"2024-03-02T08:00:00Z": 1, "2024-03-02T17:00:00Z": 2}
 
 
+@pytest.mark.parametrize(
+    "cell", [" 2024-03-13 08:00:00\t", " 2024-03-13 23:00 to 2024-03-14 00:00", "03/13/2024 as of 03/12/2024"]
+)
+def test_padded_dates_and_periods_do_not_count_as_today(totals, cell):
+    assert totals(f"date,amount\n{cell},1\n", window="1 d") == {"2024-03-13T00:00:00Z": 1}
+
+
+@pytest.mark.parametrize(
+    ("content", "options"),
+    [
+        ("period,day\n2024-03-01/2024-04-01,2024-03-13\n", ""),
+        ("day,at\n2024-03-13,08:00\n2024-03-13,09:00\nThank you,\n", " --join day,at"),
+    ],
+)
+def test_the_options_for_times(tmp_path, content, options):
+    (file := tmp_path / "export.csv").write_text(content)
+    assert str(sample.of_file(file, Reading()).reading) == options
+
+
+def test_a_zone_beside_the_time_is_a_question(totals):
+    content = "Date,Time,Time Zone,amount\n2024-01-31,23:00:00,{},1\n".format
+    with pytest.raises(SurecountError, match=r"(?s)Time Zone has 'PST'.*--zone"):
+        totals(content("PST"))
+    assert totals(content("PST"), zone="America/Los_Angeles") == {"2024-02-01T07:00:00Z": 1}
+    assert totals(content("UTC")) == {"2024-01-31T23:00:00Z": 1}
+
+
+def test_a_long_id_is_no_sum(tmp_path):
+    (file := tmp_path / "export.csv").write_text(table(Betrag="123", Beleg=["4" * 28, "17", "/"]))
+    assert guess(sample.of_file(file, Reading()), Wishes(), "in").aggregate.settings["sum"] == ["Betrag"]
+
+
 def test_the_zone_reaches_the_window(totals):
     found = totals("date,amount\n2024-02-29,1\n2024-03-01,10\n", window="1 month", zone="Europe/Berlin")
     assert found == {"2024-01-31T23:00:00Z": 1, "2024-02-29T23:00:00Z": 10}

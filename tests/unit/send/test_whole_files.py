@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import tracemalloc
 import zlib
 from datetime import datetime
@@ -148,13 +149,16 @@ ROWS = "day,k,n\n" + "2024-03-01,a,1\n" * 60
         ROWS + "\nproduct,stock,\nb,500,\n",
         "k,n\na,1\nK,stock\nb,500\n",
         "k,n\na,1\n\nproduct,stock\nb,500\n",
+        "k,n\na,1\nproduct,stock\nb,500\n",
+        "n\n1\nstock\n500\n",
     ],
-    ids=["as wide", "narrower", "one shared name", "after a blank line"],
+    ids=["as wide", "narrower", "one shared name", "after a blank line", "one numeric column", "one column"],
 )
 def test_the_header_of_another_table_is_refused(content):
     with pytest.raises(SurecountError, match="looks like the header of another table") as refusal:
         read(content)
-    assert read(content, nulls=(refusal.value.hint.split("--null ")[1],))[1]["header"] == 1
+    rest, row = re.findall(r"-lines ([\d-]+)", refusal.value.hint)
+    assert read(content, keep_lines=row)[0][:-2] == read(content, skip_lines=rest)[0]
 
 
 @pytest.mark.parametrize("row", ["soon,a,many", "n/a,b,none", "soon,b,1", ",b,many", "x,b,x", "not a date,b,oops"])
@@ -168,6 +172,8 @@ def test_a_bad_row_is_no_header(row):
         "Account,Checking,EUR\nOpening balance,2024-03-01,100\nClosing balance,2024-03-31,107\n\n",
         "Meter\nFirst reading,2024-03-01,100\nLast reading,2024-03-31,107\n",
         "From,2024-03-01,00:00:00,\nTo,2024-03-31,23:59:59,\n\n",
+        "Name,Ada\nAccount Number,17\nMeter,5\nStart Date,03/01/2024\nEnd Date,03/31/2024\n",
+        "Naam,Ada\nRekening,17\nSoort,gas\nTeller,5\nVanaf,2024-03-01\n",
     ],
 )
 def test_a_title_may_have_dated_amounts(title):
@@ -175,25 +181,89 @@ def test_a_title_may_have_dated_amounts(title):
 
 
 @pytest.mark.parametrize(
-    ("content", "records", "said"),
+    "table",
     [
-        ("k,n\na,1\nproduct,stock\nb,500\n", 3, "line 3 looks like the header"),
-        ("n\n1\nstock\n500\n", 3, "line 3 looks like the header"),
-        ("who,sum\na,1\nb,2\n" + ROWS, 60, "lines 1 to 3 are skipped"),
-        ("Account,17\nBalance,2024-03-01,1\n\n" + ROWS + "the,very,end\n", 61, ""),
+        "who,sum\na,1\nb,2\n",
+        "a,1\nb,2\n",
+        "who,sum\na,$1\nb,n/a\nc,$2\n",
+        "order,sum\n#1,1\n#2,2\n",
+        "who,N\na,1\n",
+        "when,sum\n2024-03-01,1\n",
+        "when,who\n2024-03-01,a\n2024-03-01,b\n",
     ],
-    ids=["one numeric column", "one column", "undated title", "no doubt"],
 )
-def test_a_line_that_may_be_of_two_kinds_gets_a_warning(content, records, said):
-    with detected(io.BytesIO(content.encode()), "a.csv", Reading(), Expected()) as form:
-        assert len([*form.lines()]) == len([*form.lines()]) == records
-    assert [warning[: len(said)] for warning in form.warnings] == [said] * bool(said)
+def test_rows_are_not_skipped_as_a_title(table):
+    line = table.count("\n") + 1
+    with pytest.raises(SurecountError, match=f"--header-line {line} "):
+        read(table + ROWS)
+    assert read(table + ROWS, header_line=line)[0] == read(ROWS)[0]
+
+
+def test_a_last_row_of_texts_is_no_header():
+    assert read("Account,17\nBalance,2024-03-01,1\n\n" + ROWS + "the,very,end\n")[1]["record"] == 61
 
 
 def test_a_row_with_most_names_of_the_header_has_an_option():
-    with pytest.raises(SurecountError, match="--null sum"):
+    with pytest.raises(SurecountError, match="--keep-lines 62"):
         read(ROWS + "day,k,sum\n")
-    assert read(ROWS + "day,k,sum\n", nulls=("sum",))[1]["record"] == 61
+    assert read(ROWS + "day,k,sum\n", keep_lines="62")[1]["record"] == 61
+
+
+def amounts(*numbers):
+    return "day,k,n\n" + "".join(f"2024-03-01,a,{number}\n" for number in numbers)
+
+
+@pytest.mark.parametrize("after", ["", "Thank you,,\n", ROWS], ids=["last", "remark", "joined"])
+@pytest.mark.parametrize(
+    "table",
+    [
+        amounts(*[2] * 5_000, 10_000),
+        amounts(*[0.33] * 100, 33.01),
+        amounts(10.25, "n/a", -3, 20.5, 27.75),
+        amounts(1, 2) + "2024-03-01,Account total,3\n",
+        amounts(3, 4) + "Total,,7\n",
+    ],
+    ids=["many rows", "rounded", "many digits", "label and sum", "label"],
+)
+def test_totals_are_refused_with_or_without_a_label(table, after):
+    line = str(table.count("\n"))
+    with pytest.raises(SurecountError, match=f"(?s)has totals.*--skip-lines {line};.*--keep-lines {line}"):
+        read(table + after)
+    skipped, kept = read(table + after, skip_lines=line)[1], read(table + after, keep_lines=line)[1]
+    assert skipped == {**kept, "record": kept["record"] - 1, "skipped": 1}
+
+
+@pytest.mark.parametrize("numbers", [(1, 2, 3), (10, 20, 30, 60), (0,) * 20, (19.99, -19.99) * 9 + (19.99, 19.99)])
+def test_a_sum_by_chance_is_a_row(numbers):
+    assert read(amounts(*numbers))[1]["record"] == len(numbers)
+
+
+def test_skipped_lines_need_not_be_csv():
+    rows, tally = read('k,n\n"open\na,1\nx,y,z\n===\nb,2\nthe\nend\n', skip_lines="2,4-5,7-")
+    assert [row["n"] for row in rows] == ["1", "2"]
+    assert tally == {"record": 2, "header": 1, "title": 0, "blank": 0, "skipped": 5}
+
+
+@pytest.mark.parametrize("text", ["0", "5-3", "-1", "1,", "last"])
+def test_line_numbers_are_checked(text):
+    with pytest.raises(SurecountError, match="names no lines"):
+        Reading(skip_lines=text)
+
+
+def test_blanks_after_quotes_have_an_option_that_allows_nothing_else():
+    content = 'k,n\n"a"" ,\nb"\t, 1 \n'
+    with pytest.raises(SurecountError, match="--trim"):
+        read(content)
+    assert read(content, trim=True)[0] == [{"k": 'a" ,\nb', "n": "1"}]
+    for row in ('a,"1"2\n', 'a,"1\nb,2\n'):
+        with pytest.raises(SurecountError, match="line 4 has a quote"):
+            read(content + row, trim=True)
+
+
+@pytest.mark.parametrize("content", ['day;00:00-00:15\n"2024-03-01";"0,1";\n', 'web | {"n":1}\nweb | {"n":2}\n'])
+def test_a_first_line_with_values_is_a_question(content):
+    with pytest.raises(SurecountError, match=r"--columns .* --header-line 1"):
+        read(content)
 
 
 @pytest.mark.parametrize("between", ["\n", "Bookings\n"])

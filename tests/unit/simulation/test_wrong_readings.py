@@ -105,9 +105,9 @@ def test_a_schema_that_was_hidden_is_named_and_its_record_replayed(registry, sim
     run.command("audit")
 
 
-def test_send_warns_of_a_doubtful_line(simulate, tmp_path):
+def test_send_refuses_a_doubtful_line_until_an_option_says_what_it_is(simulate, tmp_path):
     (file := tmp_path / "a.csv").write_text("k,n\na,1\nproduct,stock\nb,500\n")
-    done = simulate(PIPELINE).attempt("send", str(file), "--json", "--partitions", "1")
-    [warning] = json.loads(done.out)["warnings"]
-    assert warning.startswith("line 3 looks like the header")
-    assert f"warning: {file}: {warning}" in done.err
+    meter, words = simulate(PIPELINE), ("send", str(file), "--json", "--partitions", "1")
+    assert "line 3 looks like the header" in meter.attempt(*words).err
+    summary = json.loads(meter.attempt(*words, "--skip-lines", "3-").out)
+    assert (summary["records"], summary["lines"]["skipped"]) == (1, 2)
