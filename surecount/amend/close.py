@@ -114,7 +114,9 @@ class Closer:
             rejects = outstanding(
                 pipeline, journal, period.aggregates, period.begin, period.end, on_progress=self.on_progress
             )
-            others = [*other_rules(pipeline, self.history, journal, period.spans)] if self.flink else None
+            has_rejects = any(reason != close_doubts.TOO_OLD for reason in rejects.reasons)
+            changed = other_rules(pipeline, self.history, journal, period.spans, has_rejects=has_rejects)
+            others = [*changed] if self.flink else None
             doubts = (
                 *close_doubts.of_journal(period, journal, draft, obstacle), *close_doubts.of_view(view),
                 *close_doubts.of_rejects(rejects, obstacle), *close_doubts.of_rules(period, others, draft, obstacle),

@@ -16,6 +16,7 @@ from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.flink import zone_rules
 from surecount.flink.job_jars import SHIPPED, hashes
 from surecount.flink.run_ledger import Run, config_of, hash_of
+from surecount.history.other_rules import may_accept_more
 from surecount.ops.restore_rules import Refusal, refused_successor
 
 
@@ -105,7 +106,8 @@ def _to_recount(was: Pipeline, now: Pipeline) -> Iterator[str]:
     same_source = replace(before, aggregates=after.aggregates, horizon_ms=after.horizon_ms) == after
     for name, new in after.by_name.items():
         old = before.by_name.get(name)
-        if old is None or (old.window == new.window and not (same_source and old == new)):
+        counts_alike = same_source and old == new and not may_accept_more(before, after, name)
+        if old is None or (old.window == new.window and not counts_alike):
             yield name
 
 

@@ -80,6 +80,23 @@ def test_a_statement_lists_no_reject_that_recounts_have_taken_into_all_aggregate
         assert (amount(summary, aggregate), [*summary["audit"]["rejects"].values()]) == (501, [listed])
 
 
+@pytest.mark.parametrize("has_reject", [True, False])
+def test_a_field_that_one_aggregate_no_longer_needs_is_a_change_for_all(simulate, has_reject):
+    meter = Meter(lambda toml: simulate(toml.replace('max = ["amount"]', 'max = ["size"]')), KEPT)
+    meter.send(1, size=1)
+    meter.send(20, size=None if has_reject else 1)
+    meter.upgrade('["size"]', '[{ field = "size", optional = true }]')
+    meter.live_until("2025-02-03")
+    meter.command("recount", *JANUARY, "--aggregate", "monthly", "--reason", "optional", "--yes")
+    if has_reject:
+        refusal = meter.refusal(*CLOSE)
+        assert "daily was counted by other rules" in refusal
+        [hint] = [part for part in refusal.split("`") if part.startswith("surecount recount")]
+        meter.command("recount", *hint.split()[3:], "--reason", "as advised", "--yes")
+    closed = meter.close()
+    assert (amount(closed), amount(closed, "daily"), closed["accepted"]) == (21, 21, [])
+
+
 def test_an_aggregate_that_is_recounted_into_a_closed_period_is_among_its_adjustments(simulate):
     meter = Meter(simulate, KEPT)
     meter.send(7)
