@@ -17,7 +17,17 @@ from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import Store
 from surecount.audit.view.tables import Open
 from surecount.cli.clusters import flink_url
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json, progress
+from surecount.cli.console import (
+    AsJson,
+    Directory,
+    FlinkUrl,
+    PipelineFile,
+    err,
+    out,
+    parsed_option,
+    print_json,
+    progress,
+)
 from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode

@@ -89,4 +89,5 @@ def _outcome(closed: Closed, file: Path) -> str:
         return f"period {name} was closed already; nothing has changed"
     if not closed.entry.digest:
         return f"period {name} can be closed; nothing was written"
-    return f"period {name} is closed: `surecount query {file} --period {name}` always gives these numbers"
+    aggregate = f" {min(closed.entry.totals)}" if len(closed.entry.totals) > 1 else ""
+    return f"period {name} is closed: `surecount query {file}{aggregate} --period {name}` always gives these numbers"
