@@ -21,7 +21,7 @@ ROWS = {
     "4": Workload("4: minutes", Records(100_000), minutes=1),
     "5": Workload("5: ids", Records(3_000_000), with_ids=True),
 }
-PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "without-ids", "ingest")
+PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "flink-sql-no-filters", "without-ids", "ingest")
 """The last two are surecount's: it counts the copies, too, or removes them in a second job."""
 
 
@@ -82,7 +82,7 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
 
 
 def _once(session: Session, plan: Plan, when: str, name: str, work: Workload) -> BoundedRun:
-    peer = session.peer("surecount" if name in PROGRAMS[3:] else name)
+    peer = session.peer("surecount" if name in PROGRAMS[-2:] else name)
     work = replace(work, with_ids=work.with_ids and name != "without-ids", by_ingest=name in ("ingest", RELEASED))
     with jobs_of(peer, work) as jobs:
         ran = measure(name, peer, work, jobs, plan.limit_s, profile=plan.profile)

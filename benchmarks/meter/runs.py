@@ -115,7 +115,11 @@ def _of_sql(peer: FlinkSql, work: Workload, name: str) -> Iterator[Jobs]:
     admin = AdminClient({"bootstrap.servers": servers})
     admin.create_topics([NewTopic(name, PARTITIONS, config=RESULTS_TOPIC)])[name].result(timeout=10)
     given = Work(servers, work.records.topic, name, on.folder / name, window_ms=work.minutes * 60_000, shape="usage")
-    meter = {"types": work.aggregates, "ids_kept": f"{DAYS} d" if work.with_ids else None}
+    meter = {
+        "types": work.aggregates,
+        "ids_kept": f"{DAYS} d" if work.with_ids else None,
+        "has_filters": peer.has_filters,
+    }
     given.folder.mkdir()
     try:
         yield Jobs([lambda: FlinkRun(on, peer.submit(given, "meter", meter))], [name])

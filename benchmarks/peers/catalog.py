@@ -20,6 +20,7 @@ PEERS: dict[str, Callable[[Stage], Peer]] = {
     "surecount": Ours,
     "flink-sql": FlinkSql,
     "flink-sql-heap": lambda on: FlinkSql(on, "hashmap"),
+    "flink-sql-no-filters": lambda on: FlinkSql(on, has_filters=False),
     "flink-java": FlinkJava,
     "kafka-streams": lambda _: KafkaStreams(),
     "spark": lambda _: Spark(),

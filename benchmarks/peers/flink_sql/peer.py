@@ -32,6 +32,8 @@ class FlinkSql(FlinkPeer):
     """
 
     backend: str = "rocksdb"
+    has_filters: bool = True
+    """Whether RocksDB has Bloom filters for a meter's ids. By default, Flink gives it none."""
     _clients: list[psutil.Popen] = field(default_factory=list)
 
     @property
@@ -48,7 +50,7 @@ class FlinkSql(FlinkPeer):
 
         ``more`` has what the task needs besides the work. Raises SurecountError with the end of the client's log.
         """
-        log = self.stage.folder / f"flink-sql-{self.backend}.log"
+        log = self.stage.folder / f"flink-sql-{self.backend}-{self.has_filters}.log"
         if not self._clients:
             command = [sys.executable, "-P", str(Path(__file__).with_name("program.py")), self.stage.flink.url]
             with log.open("wb") as errors:

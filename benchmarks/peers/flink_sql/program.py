@@ -55,7 +55,8 @@ def settings(url: str, work: Work) -> dict[str, str]:
         **({"pipeline.jars": ";".join(work["jars"])} if work["jars"] else {}),
         **({"table.exec.state.ttl": "1 h"} if work["task"] == "deduplicate" else {}),
         **(AS_SURECOUNT if work["task"] == "meter" else {}),
-        **({"table.exec.state.ttl": work["ids_kept"], **FOR_LOOKUPS} if work.get("ids_kept") else {}),
+        **({"table.exec.state.ttl": work["ids_kept"]} if work.get("ids_kept") else {}),
+        **(FOR_LOOKUPS if work.get("ids_kept") and work["has_filters"] else {}),
     }
 
 
