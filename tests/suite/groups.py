@@ -25,7 +25,7 @@ class Group:
     share: Fraction
     """Its share of the machine. Groups run at the same time while their shares add up to 1 at most."""
     tests: str = ""
-    """Patterns of files in ``tests/``, without ``.py``. A file belongs to the first group that matches."""
+    """Patterns of files in ``tests/``, without ``.py``. A file belongs to the first match, of REST before QUICK."""
     options: str = ""
     """Further options of pytest."""
     command: tuple[str, ...] = ()
@@ -38,7 +38,7 @@ class Group:
 
 
 QUICK = (
-    Group("unit", 8.5, WHOLE, "unit/*", options="-n auto --dist worksteal"),
+    Group("unit", 7, WHOLE, "unit/*", options="-n auto --dist worksteal"),
     Group("restore", 2.5, HALF, "cluster/test_life job/test_kept_savepoints"),
     Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources job/test_fields"),
 )
@@ -51,6 +51,10 @@ DEFAULT = Group("other", 11, THIRD)
 REST = (
     DEFAULT,
     Group("histories", 7, THIRD, command=("-m", "tests.simulation.histories", "--processes", "1")),
+    Group("slow-unit", 6, THIRD,
+          "unit/simulation/test_bills unit/simulation/test_dead_ends unit/simulation/test_inline_audit "
+          "unit/simulation/test_inline_tools unit/simulation/test_followed_ingest unit/audit/follow/test_follow "
+          "unit/audit/adjustments/test_proof unit/flink/test_own_packages unit/cli/test_serve"),
     Group("chaos", 5, 2 * THIRD, "cluster/test_chaos"),
     Group("measures", 9, THIRD,
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
@@ -105,7 +109,7 @@ def group_of(file: str, markers: Collection[str] = ()) -> Group | None:
     """The group of a test, by the path of its file in the repository and the names of its markers."""
     if "soak" in markers:
         return None
-    group = next((group for group in GROUPS.values() if group.has(file)), DEFAULT)
+    group = next((group for group in (*REST, *QUICK) if group.has(file)), DEFAULT)
     return DEFAULT if "long" in markers and group in QUICK else group
 
 
