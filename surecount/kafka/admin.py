@@ -39,7 +39,19 @@ _LEADER_MOVES = (
     KafkaError.LEADER_NOT_AVAILABLE,
     KafkaError.FENCED_LEADER_EPOCH,
     KafkaError.UNKNOWN_LEADER_EPOCH,
+    KafkaError.OFFSET_NOT_AVAILABLE,  # a new leader does not know its end until its followers have fetched
+    KafkaError.REPLICA_NOT_AVAILABLE,
+    KafkaError.KAFKA_STORAGE_ERROR,
     KafkaError._NOENT,  # librdkafka's own code: it knows no leader yet
+)
+_NO_ANSWER = (
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+    KafkaError._TIMED_OUT_QUEUE,
+    KafkaError._ALL_BROKERS_DOWN,
+    KafkaError._RESOLVE,
+    KafkaError.REQUEST_TIMED_OUT,
+    getattr(KafkaError, "_DESTROY_BROKER", None),  # the broker has left the cluster; older clients lack this code
 )
 _REFUSES_SETTINGS = (KafkaError.POLICY_VIOLATION, KafkaError.INVALID_CONFIG, KafkaError.INVALID_REQUEST)
 T = TypeVar("T")
@@ -340,12 +352,7 @@ class Admin:
         if code == KafkaError.UNKNOWN_TOPIC_OR_PART:
             return MissingError(f"{failure}, at {self._kafka.bootstrap_servers}: {clients.reason(error)}")
         address = f"{self._kafka.bootstrap_servers} (kafka.bootstrap_servers)"
-        if code in (
-            KafkaError._TRANSPORT,
-            KafkaError._TIMED_OUT,
-            KafkaError._ALL_BROKERS_DOWN,
-            KafkaError._RESOLVE,
-        ):
+        if code in _NO_ANSWER:
             if refused := connection_refusal(self._kafka, self._reported):
                 return refused
             why = self._reported[-1].str() if self._reported else clients.reason(error)

@@ -69,13 +69,14 @@ class _Partitions(_Run):
 
     @contextmanager
     def _view(self) -> Iterator[None]:
+        path = self._stack.logs_dir / "view.log"
         with (
-            (self._stack.logs_dir / "view.log").open("a") as log,
+            path.open("a") as log,
             subprocess.Popen([*COMMAND, "view", self._file], stdout=log, stderr=log) as view,
         ):
             try:
                 yield
-                assert view.poll() is None, "the view has ended"
+                assert view.poll() is None, f"the view has ended with {view.returncode}: {path.read_text()[-2_000:]}"
             finally:
                 view.terminate()
 
