@@ -51,7 +51,7 @@ DEFAULT = Group("other", 11, THIRD)
 REST = (
     DEFAULT,
     Group("histories", 7, THIRD, command=("-m", "tests.simulation.histories", "--processes", "1")),
-    Group("slow-unit", 6, THIRD,
+    Group("slow-unit", 3, THIRD,
           "unit/simulation/test_bills unit/simulation/test_dead_ends unit/simulation/test_inline_audit "
           "unit/simulation/test_inline_tools unit/simulation/test_followed_ingest unit/audit/follow/test_follow "
           "unit/audit/adjustments/test_proof unit/flink/test_own_packages unit/cli/test_serve"),
@@ -92,7 +92,7 @@ REST = (
     Group("company", 11, THIRD, "cluster/test_company", is_platform=True),
     Group("stock-flink", 11, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
     Group("s3", 9, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
-    Group("hosts", 5, 2 * THIRD, "hosts/*", is_platform=True),
+    Group("hosts", 5.5, 2 * THIRD, "hosts/*", is_platform=True),
 )
 """The groups that `make test-all` adds."""
 # fmt: on
