@@ -21,9 +21,11 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients, optional_settings
+from surecount.kafka.membership import Witness
 from surecount.kafka.refusals import NoBrokerError as NoBrokerError  # a released name
 from surecount.kafka.refusals import RefusedError, connection_refusal, lacks_right, unauthorized
 from surecount.kafka.rights import CLUSTER, Right
@@ -34,6 +36,7 @@ from surecount.waiting import WaitTimeoutError, wait_until
 _FIRST_TIMEOUT_S = 2.0
 # A broker creates the files of new partitions one after the other. A busy one needs over 10 ms for each.
 _NEW_PARTITION_S = 0.2
+_CONFIRMED_S = 1.0
 _LEADER_MOVES = (
     KafkaError.NOT_LEADER_FOR_PARTITION,
     KafkaError.LEADER_NOT_AVAILABLE,
@@ -83,16 +86,22 @@ def _without_frames(error: Exception) -> Exception:
     return error.with_traceback(None)
 
 
+def _client_at(kafka: Kafka, on_error: Callable[[KafkaError], object], servers: str) -> Any:
+    settings = {"bootstrap.servers": servers, "allow.auto.create.topics": False, "error_cb": on_error}
+    return clients.admin({**clients.properties(kafka), **settings})
+
+
 class Admin:
     """An admin client of a cluster. Its methods raise SurecountError that names the address and the setting."""
 
     def __init__(self, kafka: Kafka) -> None:
         self._kafka = kafka
         self._reported: list[KafkaError] = []
+        self._witness = Witness(partial(_client_at, kafka, lambda _: None))
         self.connect(_FIRST_TIMEOUT_S)
 
-    def connect(self, timeout_s: float) -> None:
-        """Replace the client by a new one with another timeout."""
+    def connect(self, timeout_s: float, servers: str = "") -> None:
+        """Replace the client by a new one with another timeout, which may begin at other ``servers``."""
         reported = self._reported
 
         def note(error: KafkaError) -> None:
@@ -101,8 +110,8 @@ class Admin:
             if error.code() != KafkaError._ALL_BROKERS_DOWN:
                 reported.append(error)
 
-        config: dict[str, Any] = {**clients.properties(self._kafka), "error_cb": note}
-        self._client, self._timeout_s = clients.admin(config), timeout_s
+        self._client = _client_at(self._kafka, note, servers or self._kafka.bootstrap_servers)
+        self._timeout_s, self._confirmed_s = timeout_s, float("-inf")
 
     @_retried
     def metadata(self, names: Iterable[str] = ()) -> Any:
@@ -303,8 +312,29 @@ class Admin:
         """
         if not partitions:
             return {}
-        ask = partial(self._offsets, partitions, spec, committed=committed)
+
+        def ask() -> dict[tuple[str, int], int] | None:
+            is_current = self._confirm_brokers(partitions[0].topic)
+            return self._offsets(partitions, spec, committed=committed) if is_current else None
+
         return wait_until(ask, clients.TIMEOUT_S, "every partition to have a leader") or {}
+
+    def _confirm_brokers(self, topic: str) -> bool:
+        """Whether the client knows only brokers that are still in the cluster. If not, it is replaced."""
+        if clock.monotonic() - self._confirmed_s < _CONFIRMED_S:
+            return True
+        own = self._call(lambda: self._client.list_topics(topic, timeout=self._timeout_s))
+        if not (members := self._witness.members(own, topic, self._timeout_s)):
+            raise NoBrokerError(
+                f"only one of the brokers at {self._kafka.bootstrap_servers} (kafka.bootstrap_servers) answers, and "
+                "its offsets may be outdated",
+                "start the other brokers, or let this host reach them",
+            )
+        if members.keys() != own.brokers.keys():
+            self.connect(self._timeout_s, ",".join(members.values()))
+            return False
+        self._confirmed_s = clock.monotonic()
+        return True
 
     def _offsets(
         self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.hosts import operations, partitions, servers
+from tests.hosts import former_leader, operations, partitions, servers
 from tests.hosts.faults import CLOCKS, NETWORK
 from tests.hosts.network import BROKERS, TASKMANAGERS
 from tests.hosts.sandbox import sandbox
@@ -39,6 +39,10 @@ def test_an_operator_needs_no_folder_of_the_cluster(hosts):
 def test_each_event_counts_once_through_a_few_partitions(hosts):
     names = ["coordinator-alone", "taskmanager-without-jobmanager", "commit-of-sink", "commit-of-spool"]
     hosts.call(partitions.run, "inline", 0, names, len(names))
+
+
+def test_a_leader_that_is_cut_off_hides_no_record(hosts):
+    hosts.call(former_leader.run)
 
 
 @pytest.mark.soak

@@ -1,0 +1,61 @@
+"""Find out whether a client talks to a broker that the cluster has given up.
+
+A broker that is cut off from the others never learns that its partitions have new leaders. It commits nothing more, but
+it still answers with their old ends. Only another broker can tell: it no longer lists that one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from confluent_kafka import KafkaException
+
+_OPINIONS = 2
+
+
+def _addresses(metadata: Any) -> dict[int, str]:
+    """``host:port`` of each broker that is listed, by its id."""
+    return {
+        number: f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"
+        for number, broker in metadata.brokers.items()
+    }
+
+
+class Witness:
+    """Asks a second broker for the cluster's members. ``connect`` makes a client that begins at an address."""
+
+    def __init__(self, connect: Callable[[str], Any]) -> None:
+        self._connect = connect
+        self._client: Any = None
+
+    def members(self, own: Any, topic: str, timeout_s: float) -> dict[int, str]:
+        """The addresses of the brokers in the ``own`` metadata that another one lists, too; none if no other answers.
+
+        Asking for one ``topic`` keeps the answers short.
+        """
+        listed = _addresses(own)
+        if len(listed) < _OPINIONS:
+            return listed
+        heard = {own.orig_broker_id} & listed.keys()  # a bootstrap address has no id
+        for number, other in self._answers(listed, heard, topic, timeout_s):
+            heard |= {number} & listed.keys()
+            if len(heard) == _OPINIONS or listed.keys() - other.brokers.keys():
+                return {number: address for number, address in listed.items() if number in other.brokers}
+        return {}
+
+    def _answers(
+        self, listed: Mapping[int, str], heard: Container[int], topic: str, timeout_s: float
+    ) -> Iterator[tuple[int, Any]]:
+        """Yield a broker's id with its metadata: first by the last client, then by new ones."""
+        if self._client is not None:
+            with suppress(KafkaException):
+                found = self._client.list_topics(topic, timeout=timeout_s)
+                yield found.orig_broker_id, found
+        # A client chooses whom it asks. But a new one can choose only among those that its first broker lists.
+        for number, address in listed.items():
+            if number not in heard:
+                self._client = self._connect(address)
+                with suppress(KafkaException):
+                    yield number, self._client.list_topics(topic, timeout=timeout_s)
