@@ -11,6 +11,7 @@ from surecount.doctor.facts import Unknown
 from surecount.doctor.findings import Finding, unchecked
 from surecount.doctor.formatting import topic_partitions
 from surecount.kafka.admin import Admin
+from surecount.kafka.membership import address_of
 from surecount.kafka.partition import TopicPartition
 
 
@@ -35,5 +36,5 @@ def _metadata_of_two(kafka: Kafka) -> list[Any]:
     """Ask two brokers. One that is cut off from the others still answers, and lists itself as in sync."""
     first = Admin(kafka).metadata()
     asked = [broker for _, broker in sorted(first.brokers.items())][:2] if len(first.brokers) > 1 else []
-    addresses = [f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}" for one in asked]
+    addresses = [address_of(one) for one in asked]
     return [first, *(Admin(kafka.model_copy(update={"bootstrap_servers": one})).metadata() for one in addresses)]

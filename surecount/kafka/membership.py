@@ -15,12 +15,9 @@ from confluent_kafka import KafkaException
 _OPINIONS = 2
 
 
-def _addresses(metadata: Any) -> dict[int, str]:
-    """``host:port`` of each broker that is listed, by its id."""
-    return {
-        number: f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"
-        for number, broker in metadata.brokers.items()
-    }
+def address_of(broker: Any) -> str:
+    """``host:port`` of a broker in a cluster's metadata."""
+    return f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"
 
 
 class Witness:
@@ -35,12 +32,12 @@ class Witness:
 
         Asking for one ``topic`` keeps the answers short.
         """
-        listed = _addresses(own)
+        listed = {number: address_of(broker) for number, broker in own.brokers.items()}
         if len(listed) < _OPINIONS:
             return listed
         heard = {own.orig_broker_id} & listed.keys()  # a bootstrap address has no id
         for number, other in self._answers(listed, heard, topic, timeout_s):
-            heard |= {number} & listed.keys()
+            heard.add(number)
             if len(heard) == _OPINIONS or listed.keys() - other.brokers.keys():
                 return {number: address for number, address in listed.items() if number in other.brokers}
         return {}
@@ -48,11 +45,12 @@ class Witness:
     def _answers(
         self, listed: Mapping[int, str], heard: Container[int], topic: str, timeout_s: float
     ) -> Iterator[tuple[int, Any]]:
-        """Yield a broker's id with its metadata: first by the last client, then by new ones."""
+        """Yield a listed broker's id with its metadata: first by the last client, then by new ones."""
         if self._client is not None:
             with suppress(KafkaException):
                 found = self._client.list_topics(topic, timeout=timeout_s)
-                yield found.orig_broker_id, found
+                if found.orig_broker_id in listed:
+                    yield found.orig_broker_id, found
         # A client chooses whom it asks. But a new one can choose only among those that its first broker lists.
         for number, address in listed.items():
             if number not in heard:

@@ -27,7 +27,8 @@ def _end(admin):
 def run():
     with connected() as cluster:
         Admin(cluster.kafka).create([Topic(_TOPIC, 1, 3, {})])
-        [former] = cluster.leaders(_TOPIC)
+        known = wait_until(lambda: Admin(cluster.kafka).metadata().topics.get(_TOPIC), 60, "the topic")
+        former = f"kafka-{known.partitions[0].leader}"
         others = [host for host in BROKERS if host != former]
         # Each client chooses a broker at random.
         earlier = [Admin(_at(former)) for _ in range(6)]

@@ -49,3 +49,14 @@ def test_a_broker_never_confirms_itself(origin, later, members):
 
 def test_a_single_broker_needs_no_second_client():
     assert Witness(pytest.fail).members(metadata(1, [1]), "t", 1) == {1: "[::1]:1"}
+
+
+def test_a_broker_that_is_cut_off_cannot_deny_a_new_one():
+    def ask(draw):
+        lists = dict.fromkeys(ALL, ALL)
+        witness = Witness(lambda address: Client(address, lists, draw))
+        witness.members(metadata(2, ALL), "t", 1)
+        lists.update(dict.fromkeys((2, 3, 4), (2, 3, 4)))
+        return (*witness.members(metadata(2, (2, 3, 4)), "t", 1),)
+
+    assert {ask(random.Random(seed)) for seed in range(50)} == {(2, 3, 4)}
