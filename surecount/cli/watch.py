@@ -23,6 +23,7 @@ from surecount.config import Job, Pipeline
 from surecount.config.describe import window_text
 from surecount.engine import times, window_bounds
 from surecount.errors import SurecountError
+from surecount.flink import metrics
 from surecount.flink.rest import Flink
 from surecount.journal.marks import entry_of
 from surecount.kafka import clients, topics
@@ -158,8 +159,7 @@ class Watch:
         if running is None:
             return JobProgress(job.short_name, "not running")
         read = self._flink.records_read(running.id)
-        found = self._flink.checkpoints(running.id)
-        last = found["latest"]["completed"]
+        last = self._flink.checkpoints(running.id)["latest"]["completed"]
         return JobProgress(
             job.short_name,
             running.state,
@@ -167,7 +167,7 @@ class Watch:
             self._rate(job.short_name, read),
             checkpoint_age_s=clock.now_s() - last["latest_ack_timestamp"] / 1000 if last else None,
             state_bytes=last["state_size"] if last else None,
-            restarts=found["counts"]["restored"],
+            restarts=metrics.restarts(self._flink, running.id),
         )
 
     def _rate(self, name: str, read: int) -> float:

@@ -96,3 +96,11 @@ def test_adjustments_are_not_counted_as_corrections(monkeypatch: pytest.MonkeyPa
     watched = watch.Watch(SHOP, Mock(running=lambda _: None))
     wait_until(lambda: watched.poll(0.01) or "2 adjustments" in printed(watched.view())[-1], 120, "the records")
     assert printed(watched.view())[-1].endswith("1 corrections, 0 rejects, 2 adjustments")
+
+
+def test_a_start_from_a_savepoint_is_no_restart(monkeypatch):
+    monkeypatch.setattr(watch.clients, "consumer", Mock())
+    flink = Mock(running=lambda _: Mock(state="RUNNING"), records_read=lambda _: 5, job_metric=lambda *_: 0)
+    flink.checkpoints.return_value = {"latest": {"completed": None}, "counts": {"restored": 1}}
+    rows = [line for line in printed(watch.Watch(SHOP, flink).view()) if "RUNNING" in line]
+    assert {re.findall(r"\d+", row)[-1] for row in rows} == {"0"}
