@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
 from typing import IO, Any
 
 import numpy as np
@@ -20,6 +20,20 @@ ROWS = 100_000
 _BITS = 7
 _PARTS = 1 << _BITS
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
+
+
+@contextmanager
+def writing(file: IO[bytes] | None) -> Iterator[IO[bytes]]:
+    """Give a temporary file to write to, a new one for None. Raises SurecountError if its folder is full."""
+    try:
+        yield (file := file or tempfile.TemporaryFile())  # noqa: SIM115
+        file.flush()
+    except OSError as error:
+        with suppress(OSError):  # a later close would fail on the same buffer, and hide this error
+            if file is not None:
+                file.close()
+        message = f"the audit cannot write a temporary file: {error.strerror or error}"
+        raise SurecountError(message, "set TMPDIR to a folder with 100 free bytes for each record") from error
 
 
 def rows_of(kind: np.dtype[np.void], size: int, **columns: Any) -> Rows:
@@ -85,8 +99,8 @@ class Spill:
                 yield table, np.frombuffer(self._file.read(size * kind.itemsize), kind)
 
     def _store(self) -> None:
-        try:
-            self._file = file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
+        with writing(self._file) as file:
+            self._file = file
             for table, some in self._waiting.items():
                 kind = some[0].dtype
                 # As plain bytes, rows are copied many times faster.
@@ -96,8 +110,4 @@ class Spill:
                 bounds = np.concatenate([[0], np.cumsum(np.bincount(parts, minlength=_PARTS))])
                 self._chunks.append((table, kind, file.tell(), bounds))
                 file.write(rows.take(np.argsort(parts, kind="stable")).tobytes())
-            file.flush()
-        except OSError as error:
-            message = f"the audit cannot write a temporary file: {error.strerror or error}"
-            raise SurecountError(message, "set TMPDIR to a folder with 100 free bytes for each record") from error
         self._waiting, self._size = {}, 0

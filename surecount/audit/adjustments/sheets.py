@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pickle
-import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import IO, Literal
@@ -11,7 +10,7 @@ from typing import IO, Literal
 from surecount.audit.adjustments.merging import Stored
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Tally
-from surecount.errors import SurecountError
+from surecount.audit.spill import writing
 
 KEPT = 200_000
 """The number of tallies, outputs and distinct values in memory."""
@@ -90,13 +89,9 @@ class Sheets:
         parts: dict[int, list[tuple[Window, Sheet]]] = {}
         for pair in self._sheets.items():
             parts.setdefault(hash(pair[0]) % _PARTS, []).append(pair)
-        try:
-            self._file = file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
+        with writing(self._file) as file:
+            self._file = file
             for number, pairs in parts.items():
                 self._stored[number].append(file.tell())
                 pickle.dump(pairs, file)
-            file.flush()
-        except OSError as error:
-            message = f"the audit cannot write a temporary file: {error.strerror or error}"
-            raise SurecountError(message, "set TMPDIR to a folder with more room") from error
         self._sheets, self._size = {}, 0

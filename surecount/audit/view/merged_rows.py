@@ -14,6 +14,7 @@ from typing import IO, Any
 
 from surecount.audit.adjustments.merging import Output, Topic, merged, together
 from surecount.audit.adjustments.outputs import Adjustment
+from surecount.audit.spill import writing
 from surecount.audit.view.digests import RowKey
 from surecount.audit.view.row_keys import ALL_KEYS, WINDOWS, Source, cells_of, of_all_keys, stated_of
 
@@ -123,6 +124,10 @@ class MergedRows:
         )
         self._added += 1
         if self._added % _IN_MEMORY == 0:
+            self._store()
+
+    def _store(self) -> None:
+        with writing(self._file):
             self._file.seek(0, os.SEEK_END)
             for offsets, waiting in zip(self._offsets, self._waiting, strict=True):
                 offsets.append(self._file.tell())

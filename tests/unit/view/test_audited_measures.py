@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -15,6 +16,7 @@ from surecount.audit.books.report import Report
 from surecount.audit.view import merged_rows
 from surecount.audit.view.tables import TableAudit
 from surecount.config import Pipeline
+from surecount.errors import SurecountError
 from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.outputs.measures import ROLES
 from surecount.view.contents import read_contents
@@ -96,3 +98,10 @@ def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
     planted = {role for role, _ in parts}
     assert {role for role in ROLES if not ROLES[role].is_mark} | {"partial_max", "partial_sum"} == planted
     assert audit(pipeline, values).balanced
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs Linux")
+def test_a_full_disk_is_named(monkeypatch):
+    monkeypatch.setattr(merged_rows, "_IN_MEMORY", 1)
+    with pytest.raises(SurecountError, match="No space left"), Path("/dev/full").open("r+b") as file:
+        merged_rows.MergedRows(file).add_deleted(("windows", "usage"))
