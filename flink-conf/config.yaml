@@ -17,11 +17,11 @@ execution.checkpointing.timeout: 5 min
 # With Flink's default, 0, one slow upload restarts a healthy job.
 execution.checkpointing.tolerable-failed-checkpoints: 3
 
-# Wait 0.25, 1, 4, 10, 10 … s between restarts. 100 attempts without 2 quiet minutes take some 16 min, about as long as
+# Wait 0.25, 0.5, 1 … 10 s between restarts. 100 attempts without 2 quiet minutes take some 16 min, about as long as
 # a broker keeps a transaction open. A later restart could lose records, so the job ends as FAILED.
 restart-strategy.type: exponential-delay
 restart-strategy.exponential-delay.initial-backoff: 250 ms
-restart-strategy.exponential-delay.backoff-multiplier: 4.0
+restart-strategy.exponential-delay.backoff-multiplier: 2.0
 restart-strategy.exponential-delay.max-backoff: 10 s
 restart-strategy.exponential-delay.jitter-factor: 0.1
 restart-strategy.exponential-delay.reset-backoff-threshold: 2 min

@@ -76,7 +76,7 @@ spec:
     execution.checkpointing.tolerable-failed-checkpoints: "3"
     restart-strategy.type: "exponential-delay"
     restart-strategy.exponential-delay.initial-backoff: "250 ms"
-    restart-strategy.exponential-delay.backoff-multiplier: "4.0"
+    restart-strategy.exponential-delay.backoff-multiplier: "2.0"
     restart-strategy.exponential-delay.max-backoff: "10 s"
     restart-strategy.exponential-delay.jitter-factor: "0.1"
     restart-strategy.exponential-delay.reset-backoff-threshold: "2 min"
