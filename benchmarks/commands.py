@@ -330,9 +330,10 @@ def restarts_command(
     rate: Rate = 5_000,
     rounds: Annotated[int, typer.Option(min=0, help="Kill a TaskManager this often.")] = 3,
     warm_up: Annotated[int, typer.Option(min=0, help="Let each job run for this many seconds first.")] = 30,
+    stacks: Annotated[int, typer.Option(min=1, help="Give each program this many new stacks, alternately.")] = 1,
 ) -> None:
     """Compare a rescale and a killed TaskManager with Flink SQL, and with the checkout of --released."""
-    restarts.run(only or (), context.obj.released, rate, rounds, warm_up)
+    restarts.run(only or (), context.obj.released, rate, rounds, warm_up, stacks)
 
 
 @app.command("monitoring")

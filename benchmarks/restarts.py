@@ -20,19 +20,20 @@ from surecount.local.stack import Stack
 _SQL = "flink-sql"
 
 
-def run(only: Sequence[str], released: Path | None, rate: int, rounds: int, warm_up_s: int) -> None:
-    """Print the gaps of each program, on a new stack of its version. Raises SurecountError if an audit fails."""
+def run(only: Sequence[str], released: Path | None, rate: int, rounds: int, warm_up_s: int, stacks: int = 1) -> None:
+    """Print the gaps of each program, on new stacks of its version. Raises SurecountError if an audit fails."""
     pythons = {"surecount": Path(sys.executable), _SQL: Path(sys.executable)}
     pythons |= {RELEASED: released.resolve() / ".venv/bin/python"} if released else {}
     check_names(only, pythons)
     measured: dict[str, list[Gap]] = {}
-    for name in only or pythons:
+    for name in [*(only or pythons)] * stacks:
         with _stage(pythons[name]) as on:
             running = _sql(on, rate, warm_up_s) if name == _SQL else _ours(on, pythons[name], rate, warm_up_s)
             with running as gaps:
                 for _ in range(rounds):
                     gaps.kill("a TaskManager", on.stack.taskmanagers()[gaps.busy_taskmanager()])
-        measured |= {f"{what}: {name}": found for what, found in gaps.measured.items()}
+        for what, found in gaps.measured.items():
+            measured.setdefault(f"{what}: {name}", []).extend(found)
     print_tables(dict(sorted(measured.items())), rate)
 
 
