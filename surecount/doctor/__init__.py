@@ -37,7 +37,7 @@ def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -
 
     def look() -> Facts:
         flink.free_slots()
-        Admin(pipeline.kafka).metadata()
+        Admin(pipeline.kafka, trusts_one=True).metadata()
         facts = gather(pipeline, flink, environment)
         if away := next((fact for fact in (facts.kafka, facts.settings) if isinstance(fact, Away)), None):
             raise SurecountError(away.why)
@@ -101,7 +101,7 @@ def _ask_cluster(
     pipeline: Pipeline, kafka: Kafka, names: list[str], environment: Mapping[str, str] | None
 ) -> KafkaFacts | Unknown:
     """Gather the facts about a Kafka cluster; without an ``environment``, those that take no JVM."""
-    if away := _away(lambda: Admin(kafka).metadata()):
+    if away := _away(lambda: Admin(kafka, trusts_one=True).metadata()):
         return away
     found = ask_kafka.settings_of(kafka, names)
     if isinstance(found, Unknown):

@@ -49,7 +49,7 @@ def clusters(pipeline: Pipeline) -> dict[str | None, tuple[Kafka, list[str]]]:
 
 def settings_of(kafka: Kafka, names: Iterable[str]) -> KafkaFacts | Unknown:
     """Describe a cluster's brokers and topics, without offsets and transactions."""
-    return or_unknown(lambda: _settings(Admin(kafka), kafka, list(names)))
+    return or_unknown(lambda: _settings(Admin(kafka, trusts_one=True), kafka, list(names)))
 
 
 def _settings(admin: Admin, kafka: Kafka, names: list[str]) -> KafkaFacts:

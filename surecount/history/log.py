@@ -30,6 +30,7 @@ from surecount.kafka.reader import (
     open_consumer,
     raise_unreadable,
 )
+from surecount.kafka.refusals import NoBrokerError
 from surecount.kafka.sifter import Sifter
 
 Offsets = Mapping[TopicPartition, int]
@@ -93,6 +94,12 @@ class KafkaLog:
     def _admin(self) -> Admin:
         return Admin(self._kafka)
 
+    def _current(self) -> Kafka:
+        """Where a reader begins. At a former leader, it would wait in vain for the end of its range."""
+        with suppress(NoBrokerError):  # the reader has its own timeout
+            return self._admin.current()
+        return self._kafka
+
     def partitions(self) -> Mapping[str, int]:
         """The number of partitions of each topic."""
         return {name: len(topic.partitions) for name, topic in self._admin.metadata(self._needed).topics.items()}
@@ -141,7 +148,7 @@ class KafkaLog:
 
     def reader(self, ranges: Ranges, spread_ms: int = 0) -> Reader:
         """Begin a long pass, in large batches. It holds back partitions that the caller reports as so far ahead."""
-        return TopicReader(self._kafka, ranges, spread_ms=spread_ms, timeout_s=self._timeout_s)
+        return TopicReader(self._current(), ranges, spread_ms=spread_ms, timeout_s=self._timeout_s)
 
     def scan(self, ranges: Ranges, on_progress: OnProgress = lambda *_: None) -> Iterator[list[Run]]:
         """The records of a long pass, as they come."""
@@ -169,7 +176,7 @@ class KafkaLog:
         """Start a process that reads beside this one. None if that would save no time."""
         if (os.cpu_count() or 1) < 2:
             return None
-        return Sifter(consumer_config(self._kafka, **_FOR_RANGES))
+        return Sifter(consumer_config(self._current(), **_FOR_RANGES))
 
     def _runs(self, ranges: Ranges, *, is_sample: bool) -> Iterator[Run]:
         if topics := {topic for (topic, _), (begin, end) in ranges.items() if begin < end}:
@@ -187,7 +194,7 @@ class KafkaLog:
         """The consumer for some topics. A connected one would look for a new topic's leaders only once a second."""
         if is_sample not in self._consumers:
             settings = _FOR_SAMPLES if is_sample else _FOR_RANGES
-            self._consumers[is_sample] = open_consumer(self._kafka, **settings, **self._settings), {*topics}
+            self._consumers[is_sample] = open_consumer(self._current(), **settings, **self._settings), {*topics}
         consumer, known = self._consumers[is_sample]
         for topic in sorted(topics - known):
             with suppress(KafkaException):  # the reading will tell the cause

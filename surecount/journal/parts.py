@@ -21,6 +21,7 @@ from surecount.journal import topics as journal_topics
 from surecount.journal.entries import Close
 from surecount.journal.reading import DamagedError
 from surecount.kafka import clients, topics
+from surecount.kafka.admin import Admin
 from surecount.kafka.reader import TopicReader, offset_of  # noqa: TID251  # the journal is below history
 from surecount.kafka.refusals import check_allowed
 from surecount.kafka.rights import Right
@@ -52,7 +53,7 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
     settings = {"enable.idempotence": True, "acks": "all", "delivery.timeout.ms": _TIMEOUT_S * 1000}
     count = size = 0
     try:
-        producer = clients.producer({**clients.properties(pipeline.kafka), **settings})
+        producer = clients.producer({**clients.properties(Admin(pipeline.kafka).current()), **settings})
         while not errors and (part := text.read(PART_BYTES)):
             producer.produce(topic, gzip.compress(part, 6, mtime=0), _key(digest, count), 0, on_delivery=delivered)
             count, size = count + 1, size + len(part)
@@ -127,7 +128,8 @@ def _messages(pipeline: Pipeline, close: Close) -> Iterator[Message]:
     # Parts that Kafka has deleted may have been restored at the end.
     if topic_id and topic_id == parts["topic_id"] and begin <= parts["begin"]:
         begin, end = parts["begin"], min(end, parts["end"])
-    with TopicReader(pipeline.kafka, {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
+    kafka = Admin(pipeline.kafka).current()
+    with TopicReader(kafka, {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
         while not reader.done:
             yield from (message for run in reader.poll() for message in run.messages)
 

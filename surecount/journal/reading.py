@@ -68,7 +68,7 @@ def _entries(pipeline: Pipeline, since: int) -> tuple[Entry, ...]:
     [end] = wait_until(stable, _TIMEOUT_S, f"the end of a transaction in {topic}")
     begin = _offset(admin, topic, OffsetSpec.earliest())  # type: ignore[no-untyped-call]
     entries: list[Entry] = []
-    with TopicReader(pipeline.kafka, {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
+    with TopicReader(admin.current(), {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
         while not reader.done:
             for message in (message for run in reader.poll() for message in run.messages):
                 try:

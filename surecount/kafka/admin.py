@@ -25,7 +25,7 @@ from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients, optional_settings
-from surecount.kafka.membership import Witness
+from surecount.kafka.membership import Witness, address_of
 from surecount.kafka.refusals import NoBrokerError as NoBrokerError  # a released name
 from surecount.kafka.refusals import RefusedError, connection_refusal, lacks_right, unauthorized
 from surecount.kafka.rights import CLUSTER, Right
@@ -92,10 +92,13 @@ def _client_at(kafka: Kafka, on_error: Callable[[KafkaError], object], servers: 
 
 
 class Admin:
-    """An admin client of a cluster. Its methods raise SurecountError that names the address and the setting."""
+    """An admin client of a cluster. Its methods raise SurecountError that names the address and the setting.
 
-    def __init__(self, kafka: Kafka) -> None:
-        self._kafka = kafka
+    Of several brokers, two must answer. For a diagnosis, ``trusts_one`` accepts the metadata of the only one that does.
+    """
+
+    def __init__(self, kafka: Kafka, *, trusts_one: bool = False) -> None:
+        self._kafka, self._trusts_one = kafka, trusts_one
         self._reported: list[KafkaError] = []
         self._witness = Witness(partial(_client_at, kafka, lambda _: None))
         self.connect(_FIRST_TIMEOUT_S)
@@ -122,10 +125,11 @@ class Admin:
 
         def ask() -> Any:
             metadata = self._call(lambda: self._client.list_topics(timeout=self._timeout_s))
-            if metadata.controller_id >= 0:
-                return metadata
-            self.connect(self._timeout_s)
-            return None
+            if metadata.controller_id < 0:
+                self.connect(self._timeout_s)
+                return None
+            is_current = self._is_confirmed() or self._confirm(metadata, trusts_one=self._trusts_one)
+            return metadata if is_current else None
 
         try:
             found = wait_until(ask, self._timeout_s, "a controller")
@@ -136,6 +140,11 @@ class Admin:
             ) from error
         self._check_visible([name for name in names if name not in found.topics])
         return found
+
+    def current(self) -> Kafka:
+        """The cluster at the addresses of its present brokers. A new client of it meets none that was cut off."""
+        servers = ",".join(map(address_of, self.metadata().brokers.values()))
+        return self._kafka.model_copy(update={"bootstrap_servers": servers})
 
     @_retried
     def ids(self, names: Iterable[str]) -> dict[str, str]:
@@ -314,20 +323,23 @@ class Admin:
             return {}
 
         def ask() -> dict[tuple[str, int], int] | None:
-            is_current = self._confirm_brokers(partitions[0].topic)
+            brokers = partial(self._client.list_topics, partitions[0].topic, timeout=self._timeout_s)
+            is_current = self._is_confirmed() or self._confirm(self._call(brokers))
             return self._offsets(partitions, spec, committed=committed) if is_current else None
 
         return wait_until(ask, clients.TIMEOUT_S, "every partition to have a leader") or {}
 
-    def _confirm_brokers(self, topic: str) -> bool:
-        """Whether the client knows only brokers that are still in the cluster. If not, it is replaced."""
-        if clock.monotonic() - self._confirmed_s < _CONFIRMED_S:
-            return True
-        own = self._call(lambda: self._client.list_topics(topic, timeout=self._timeout_s))
-        if not (members := self._witness.members(own, topic, self._timeout_s)):
+    def _is_confirmed(self) -> bool:
+        return clock.monotonic() - self._confirmed_s < _CONFIRMED_S
+
+    def _confirm(self, own: Any, *, trusts_one: bool = False) -> bool:
+        """Whether the client's metadata has only brokers that are still in the cluster. If not, it is replaced."""
+        if not (members := self._witness.members(own, next(iter(own.topics), None), self._timeout_s)):
+            if trusts_one:
+                return True
             raise NoBrokerError(
                 f"only one of the brokers at {self._kafka.bootstrap_servers} (kafka.bootstrap_servers) answers, and "
-                "its offsets may be outdated",
+                "what it knows may be outdated",
                 "start the other brokers, or let this host reach them",
             )
         if members.keys() != own.brokers.keys():

@@ -12,6 +12,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients
+from surecount.kafka.admin import Admin
 from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import lacks_right, unauthorized
 from surecount.kafka.rights import Right
@@ -22,8 +23,11 @@ _TIMEOUT_S = 2.0
 
 
 def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closing[Consumer]:
-    """A consumer for a group's offsets, as a context manager. It neither joins the group nor commits by itself."""
-    config = {**clients.properties(kafka), "group.id": group, "enable.auto.commit": False}
+    """A consumer for a group's offsets, as a context manager. It neither joins the group nor commits by itself.
+
+    It never asks a former coordinator, whose offsets would be old. Raises SurecountError if Kafka does not answer.
+    """
+    config = {**clients.properties(Admin(kafka).current()), "group.id": group, "enable.auto.commit": False}
     return closing(clients.consumer(config | ({"isolation.level": isolation} if isolation else {})))
 
 

@@ -1,7 +1,7 @@
 """Find out whether a client talks to a broker that the cluster has given up.
 
 A broker that is cut off from the others never learns that its partitions have new leaders. It commits nothing more, but
-it still answers with their old ends. Only another broker can tell: it no longer lists that one.
+it still answers with old ends, topics and offsets of groups. Only another broker can tell: it no longer lists it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Witness:
         self._connect = connect
         self._client: Any = None
 
-    def members(self, own: Any, topic: str, timeout_s: float) -> dict[int, str]:
+    def members(self, own: Any, topic: str | None, timeout_s: float) -> dict[int, str]:
         """The addresses of the brokers in the ``own`` metadata that another one lists, too; none if no other answers.
 
         Asking for one ``topic`` keeps the answers short.
@@ -43,7 +43,7 @@ class Witness:
         return {}
 
     def _answers(
-        self, listed: Mapping[int, str], heard: Container[int], topic: str, timeout_s: float
+        self, listed: Mapping[int, str], heard: Container[int], topic: str | None, timeout_s: float
     ) -> Iterator[tuple[int, Any]]:
         """Yield a listed broker's id with its metadata: first by the last client, then by new ones."""
         if self._client is not None:

@@ -214,6 +214,13 @@ class PositionedProducer:
     def _connect(self) -> OffsetAndMetadata | None:
         """Connect a new producer, which fences older ones, and return the position that is committed then."""
         self._producer.connect()
+        while True:
+            try:
+                return self._read_position()
+            except NoBrokerError as error:
+                self._check_deadline(error.message)
+
+    def _read_position(self) -> OffsetAndMetadata | None:
         with consumer_groups.consumer_of(self._kafka, self._name, "read_committed") as consumer:
             self._group = consumer.consumer_group_metadata()
             while True:

@@ -22,6 +22,7 @@ from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients
+from surecount.kafka.admin import Admin
 
 Offsets = list[tuple[Any, list[ClientPartition]]]
 """Consumer group metadata (``Consumer.consumer_group_metadata()``), each with the offsets to commit for the group."""
@@ -86,7 +87,7 @@ class TransactionalProducer:
         stuck_s: float = _STUCK_S,
         on_produced: Callable[[], object] = lambda: None,
     ) -> None:
-        self._on_produced = on_produced
+        self._kafka, self._on_produced = kafka, on_produced
         self._check_patience = check_patience
         self._stuck_s = stuck_s
         self._reason = ""
@@ -123,7 +124,7 @@ class TransactionalProducer:
         """
         while True:
             try:
-                self._producer = clients.producer(self._config)
+                self._producer = clients.producer({**self._config, "bootstrap.servers": self._servers()})
             except KafkaException as error:
                 raise SurecountError(
                     f"a transactional producer cannot use these kafka.properties: {clients.reason(error)}"
@@ -136,6 +137,18 @@ class TransactionalProducer:
                 self._check_patience(self._reason or clients.reason(failure))
             else:
                 return
+
+    def _servers(self) -> str:
+        """The cluster's members, if they are known soon. A client would wait forever for a former coordinator."""
+        found = [self._kafka.bootstrap_servers]
+
+        def ask(_timeout_s: float) -> None:
+            with suppress(SurecountError):
+                found.append(Admin(self._kafka).current().bootstrap_servers)
+
+        with suppress(KafkaException):
+            self._call_in_thread(ask)
+        return found[-1]
 
     def transact(self, records: Iterable[Record], offsets: Offsets) -> None:
         """Commit records and offsets in one transaction.

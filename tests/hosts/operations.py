@@ -13,7 +13,8 @@ from surecount.kafka import clients, topics
 from surecount.waiting import wait_until
 from tests.hosts.cluster import connected
 from tests.hosts.firewall import KAFKA_COMMIT, cut, lost_answers
-from tests.hosts.network import BROKERS, CLIENT, JOBMANAGERS
+from tests.hosts.former_leader import given_up
+from tests.hosts.network import BROKERS, CLIENT, JOBMANAGERS, TASKMANAGERS
 from tests.hosts.servers import REST_PORT
 from tests.support.pipelines import read_committed
 
@@ -59,10 +60,14 @@ def run(mode: str) -> None:
         entries = [entry.id for entry in read_journal(pipeline).entries]
         assert entries == ["recount-1", "void-2"], entries
 
-        printed = cluster.command("close", file, *period, "--name", "hour", "--json", *_PATIENT)
+        # Only the client still reaches this broker. Flink's clients would wait for it.
+        (former,) = cluster.leaders(pipeline.journal_topics.journal)
+        with given_up(former, *JOBMANAGERS, *TASKMANAGERS):
+            cluster.command("void", file, "--id", "e8", "--reason", "a test", "--yes", *_PATIENT)
+            printed = cluster.command("close", file, *period, "--name", "hour", "--json", *_PATIENT)
         closed, _ = json.JSONDecoder().raw_decode(printed)
         total = closed["totals"]["usage"]
-        assert (total["count"], total["sum"]) == (5, {"amount": 1 + 2 + 8 + 16 + 32}), closed
+        assert (total["count"], total["sum"]) == (4, {"amount": 1 + 2 + 16 + 32}), closed
         assert closed["audit"]["balanced"], closed
         with cut([CLIENT], JOBMANAGERS[1:]):
             assert f"{JOBMANAGERS[1]}:{REST_PORT} is not in service" in cluster.command("status", expect=1)

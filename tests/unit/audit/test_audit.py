@@ -36,6 +36,7 @@ class Kafkas:
         for module in ("adjustments.log", "upstream"):
             monkeypatch.setattr(f"surecount.audit.{module}.read_journal", lambda *_, **__: Journal())
         monkeypatch.setattr("surecount.audit.spools.positions", lambda _pipeline: {})
+        monkeypatch.setattr("surecount.history.log.KafkaLog._current", lambda log: log._kafka)
         monkeypatch.setattr("surecount.history.log.TopicReader", self._read)
 
     def _topics(self, kafka: Kafka) -> Topics:

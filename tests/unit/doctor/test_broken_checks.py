@@ -94,7 +94,7 @@ def run_doctor(monkeypatch, tmp_path):
     """Run the command on changes of healthy facts, one for each look. Returns the states that are not ok."""
     monkeypatch.setattr("surecount.cli.doctor.config.load", lambda _: FACTS.pipeline)
     monkeypatch.setattr("surecount.cli.doctor.find_cluster", lambda *_: (SimpleNamespace(free_slots=int), {}))
-    monkeypatch.setattr(doctor, "Admin", lambda _: SimpleNamespace(metadata=dict))
+    monkeypatch.setattr(doctor, "Admin", lambda _, **__: SimpleNamespace(metadata=dict))
     (file := tmp_path / "shop.toml").touch()
 
     def run(*looks, expect):

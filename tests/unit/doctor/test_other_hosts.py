@@ -22,9 +22,11 @@ FIRST, SECOND = "http://127.0.0.1:1", "http://127.0.0.1:2"
 
 
 @pytest.mark.parametrize("cut_off", [None, 1, 2, 3])
-def test_a_broker_that_is_cut_off_is_found_although_it_answers_first(monkeypatch, cut_off):
-    def admin(kafka):
-        in_sync = [one for one in (1, 2, 3) if one != cut_off or kafka.bootstrap_servers == f"127.0.0.1:{cut_off}"]
+def test_a_broker_that_is_cut_off_is_named(monkeypatch, cut_off):
+    """In tests/hosts/former_leader.py, that broker answers first."""
+
+    def admin(_kafka):
+        in_sync = [one for one in (1, 2, 3) if one != cut_off]
         topic = SimpleNamespace(partitions={0: SimpleNamespace(replicas=[1, 2, 3], isrs=in_sync)})
         brokers = {number: SimpleNamespace(host="127.0.0.1", port=number) for number in in_sync}
         return SimpleNamespace(metadata=lambda: SimpleNamespace(brokers=brokers, topics={"in": topic, "other": topic}))

@@ -19,6 +19,7 @@ def test_the_pipeline_file_overrides_defaults_but_no_setting_of_the_caller() -> 
     assert (found["batch.size"], found["linger.ms"]) == ("7", 2)
 
 
-def test_a_property_that_does_not_go_with_transactions_is_named() -> None:
+def test_a_property_that_does_not_go_with_transactions_is_named(monkeypatch) -> None:
+    monkeypatch.setattr(TransactionalProducer, "_servers", lambda _: "127.0.0.1:1")
     with pytest.raises(SurecountError, match=r"cannot use these kafka\.properties: .*max\.in\.flight"):
         producer({"max.in.flight": "6"}).connect()

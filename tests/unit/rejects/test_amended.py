@@ -58,6 +58,7 @@ def kafka(monkeypatch):
     def ranges(names):
         return {(name, 0): (held.begin, len(held.messages[name, 0])) for name in names}
 
+    monkeypatch.setattr("surecount.history.log.KafkaLog._current", lambda log: log._kafka)
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr("surecount.history.log.KafkaLog.at_time", lambda _, of, __: dict.fromkeys(of, 0))
     monkeypatch.setattr(origins, "committed_ranges", lambda _, topic: ranges([topic]))

@@ -46,6 +46,7 @@ def kafka(monkeypatch):
     def ranges(topic, more=0):
         return {(topic, 0): (held.begin if topic == "shop.clean" else 0, len(held.messages[topic, 0]) + more)}
 
+    monkeypatch.setattr("surecount.history.log.KafkaLog._current", lambda log: log._kafka)
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr("surecount.history.log.KafkaLog.at_time", lambda _, of, __: dict.fromkeys(of, 0))
     monkeypatch.setattr(duplicates, "committed_ranges", lambda _, topic: ranges(topic))
