@@ -37,6 +37,8 @@ _FIRST_TIMEOUT_S = 2.0
 # A broker creates the files of new partitions one after the other. A busy one needs over 10 ms for each.
 _NEW_PARTITION_S = 0.2
 _CONFIRMED_S = 1.0
+# A broker waits 30 s for a controller that was cut off, before it passes a change to the next one.
+_CONTROLLER_S = 45.0
 _LEADER_MOVES = (
     KafkaError.NOT_LEADER_FOR_PARTITION,
     KafkaError.LEADER_NOT_AVAILABLE,
@@ -241,6 +243,7 @@ class Admin:
         """
         if not topics:
             return []
+        self.metadata()  # leaves a broker that is cut off, and fails soon if none answers
         created = []
         for topic, first in zip(topics, self._create(topics), strict=True):
             error = first
@@ -259,7 +262,7 @@ class Admin:
     def _create(self, topics: list[Topic], *, validate_only: bool = False) -> list[KafkaError | None]:
         new = [NewTopic(t.name, t.partitions, t.replicas, config=dict(t.config)) for t in topics]
         futures = self._call(
-            lambda: self._client.create_topics(new, request_timeout=clients.TIMEOUT_S, validate_only=validate_only)
+            lambda: self._client.create_topics(new, request_timeout=_CONTROLLER_S, validate_only=validate_only)
         )
         return [_failure(futures[topic.name]) for topic in topics]
 
@@ -284,7 +287,7 @@ class Admin:
         for tried in (value, *optional_settings.lower_values(setting, value)):
             entry = ConfigEntry(setting, tried, incremental_operation=AlterConfigOpType.SET)
             resource = ConfigResource(ResourceType.TOPIC, name, incremental_configs=[entry])
-            request = partial(self._client.incremental_alter_configs, [resource], request_timeout=clients.TIMEOUT_S)
+            request = partial(self._client.incremental_alter_configs, [resource], request_timeout=_CONTROLLER_S)
             error = _failure(self._call(request)[resource])
             if error is None or error.code() not in _REFUSES_SETTINGS:
                 break
@@ -408,7 +411,7 @@ class Admin:
 
 def _failure(future: Future[Any]) -> KafkaError | None:
     """Wait for a request, and return its error."""
-    error = future.exception(timeout=2 * clients.TIMEOUT_S)
+    error = future.exception(timeout=2 * _CONTROLLER_S)
     return None if error is None else error.args[0]
 
 
