@@ -59,7 +59,7 @@ def run():
             producer = clients.producer({**clients.properties(_at(*others)), "enable.idempotence": True})
             producer.produce(_TOPIC, b"new")
             assert producer.flush(120) == 0
-            Admin(_at(*others)).create([Topic(_NEW_TOPIC, 1, 2, {})])
+            Admin(_at(*others)).create([Topic(_NEW_TOPIC, 1, 3, {})])
             for group in groups:
                 consumer_groups.commit(_at(*others), group, {(_TOPIC, 0): 1})
             ends = [_end(admin) for admin in earlier]

@@ -178,6 +178,8 @@ def test_a_kill_in_any_phase_of_a_checkpoint_loses_and_repeats_nothing(tmp_path:
         for phases in range(12):
             shop.world.advance(HOUR)
             shop.send(4)
+            while not any(job.phases for job in shop.cluster.running):  # until a checkpoint has begun
+                shop.cluster.next_phase()
             for _ in range(phases):
                 shop.cluster.next_phase()
             interrupted |= {phase.name.split()[0] for job in shop.cluster.running for phase in job.phases[:1]}
