@@ -115,13 +115,17 @@ def with_rest_tls(command: Any) -> Any:
     return called
 
 
+class _Interrupt(KeyboardInterrupt):
+    """After a plain KeyboardInterrupt in ``exec``, even one that was caught, ``python -m`` ends by SIGINT."""
+
+
 def run(app: typer.Typer) -> None:
     """Run a command line; print a :class:`SurecountError` without a traceback, and clean up on SIGINT and SIGTERM."""
     stopped_by: list[int] = []
 
     def stop(number: int, _frame: FrameType | None) -> None:
         stopped_by.append(number)
-        raise KeyboardInterrupt  # so that SIGTERM cleans up like Ctrl-C
+        raise _Interrupt  # so that SIGTERM cleans up like Ctrl-C
 
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, stop)
