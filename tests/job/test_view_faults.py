@@ -20,6 +20,7 @@ import pytest
 from surecount.config import Pipeline
 from surecount.kafka import topics
 from surecount.local.stack import Stack
+from surecount.waiting import wait_until
 from tests.support import seeds
 from tests.support.faults import rounds
 from tests.support.postgres import PASSWORD, needs_postgres, running_postgres
@@ -89,6 +90,8 @@ def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[Wo
             print(f"{happened[-1][0] - happened[0][0]:5.0f} s  {name}", flush=True)
             FAULTS[name](broken)
             broken.mend()
+            # It has two transactions a second, and falls behind while the broker is away.
+            wait_until(lambda: len(readable) >= 1.9 * (time.monotonic() - happened[0][0]) - 1, 300, "the writer")
             time.sleep(chance.uniform(0, 1))  # faults come at any moment of a commit
     codes = broken.end()
     written = committed(pipeline)
