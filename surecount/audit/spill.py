@@ -33,7 +33,7 @@ def writing(file: IO[bytes] | None) -> Iterator[IO[bytes]]:
             if file is not None:
                 file.close()
         message = f"the audit cannot write a temporary file: {error.strerror or error}"
-        raise SurecountError(message, "set TMPDIR to a folder with 100 free bytes for each record") from error
+        raise SurecountError(message, "set TMPDIR to a folder with 100 or more free bytes for each record") from error
 
 
 def rows_of(kind: np.dtype[np.void], size: int, **columns: Any) -> Rows:

@@ -90,7 +90,7 @@ def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[Wo
             print(f"{happened[-1][0] - happened[0][0]:5.0f} s  {name}", flush=True)
             FAULTS[name](broken)
             broken.mend()
-            # It has two transactions a second, and falls behind while the broker is away.
+            # The writer commits twice a second, and falls behind while the broker is down.
             wait_until(lambda: len(readable) >= 1.9 * (time.monotonic() - happened[0][0]) - 1, 300, "the writer")
             time.sleep(chance.uniform(0, 1))  # faults come at any moment of a commit
     codes = broken.end()
