@@ -106,6 +106,7 @@ def test_starts_that_would_lose_or_double_results_are_refused(make: Callable[...
     assert refused.value.exit_code == 2
     older = life.savepoint([run.job])[run.job]
     send(run, 10, now)
+    wait_for_checkpoint(run, 20)
     newest = life.stop([run.job])[run.job]
     send(run, 10, now)
 
