@@ -16,7 +16,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.audit.records import times
-from surecount.audit.records.times import DAY_MS, NEVER
+from surecount.audit.records.times import DAY_MS, NEVER, offset_s
 from surecount.audit.records.wide_ints import Ints
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class TextTimes:
         if days is None or hour > 23 or minute > 59 or second > 59:
             return NEVER
         local_s = days * (DAY_MS // 1_000) + hour * 3_600 + minute * 60 + second
-        ahead_s = _offset_s(offset) if (offset := part("z")) else _ahead_s(self._zone, local_s) if self._zone else None
+        ahead_s = offset_s(offset) if (offset := part("z")) else _ahead_s(self._zone, local_s) if self._zone else None
         if ahead_s is None:
             return NEVER
         return (local_s - ahead_s) * 1_000 + int((part("f") or "")[:3].ljust(3, "0"))
@@ -168,15 +168,6 @@ def _days(
         return times.days_until(number, _MONTH_NUMBERS[name[:3].lower()] if name else int(month or 0), int(day or 0))
     days = times.days_before(number) + int(nth) - 1
     return days if times.days_before(number) <= days < times.days_before(number + 1) else None
-
-
-@lru_cache(maxsize=4096)
-def _offset_s(text: str) -> int | None:
-    """How far an offset is ahead of UTC. None if it is over 23:59."""
-    if text[0] not in "+-":
-        return 0
-    hours, minutes = int(text[1:3]), int(text[3:].lstrip(":") or 0)
-    return None if hours > 23 or minutes > 59 else int(f"{text[0]}1") * (hours * 3_600 + minutes * 60)
 
 
 def _ahead_s(zone: Sequence[tuple[int, ZoneInfo]], local_s: int) -> int:

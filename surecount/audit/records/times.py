@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import date, timedelta
 from functools import lru_cache
 
 from surecount.engine.spec import FOREVER as FOREVER
@@ -12,9 +13,11 @@ DAY_MS = 86_400_000
 
 _TIME = re.compile(
     r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt]([0-9]{2}):([0-9]{2}):([0-9]{2})(?:\.([0-9]+))?"
-    r"(?:[Zz]|([+-])([0-9]{2}):([0-9]{2}))"
+    r"([Zz]|[+-][0-9]{2}:[0-9]{2})"
 )
-_MONTH_DAYS = (31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
+_EPOCH = date(1970, 1, 1)
+_CYCLE_YEARS, _CYCLE_DAYS = 400, 146_097
+"""Dates repeat after so long. ``date`` has only the years from 1 to 9999."""
 
 
 def parse_rfc3339(text: str) -> int | None:
@@ -25,21 +28,24 @@ def parse_rfc3339(text: str) -> int | None:
     match = _TIME.fullmatch(text)
     if match is None:
         return None
-    date, hour, minute, second, fraction, sign, offset_hour, offset_minute = match.groups()
-    days = _days(date)
+    day, hour, minute, second, fraction, offset = match.groups()
+    days, ahead_s = _days(day), offset_s(offset)
     hours, minutes, seconds = int(hour), int(minute), int(second)
-    if days is None or hours > 23 or minutes > 59 or seconds > 59:
+    if days is None or ahead_s is None or hours > 23 or minutes > 59 or seconds > 59:
         return None
     ms = days * DAY_MS + hours * 3_600_000 + minutes * 60_000 + seconds * 1_000
     if fraction:
         ms += int(fraction[:3].ljust(3, "0"))
-    if sign:
-        ahead_hours, ahead_minutes = int(offset_hour), int(offset_minute)
-        if ahead_hours > 23 or ahead_minutes > 59:
-            return None
-        ahead = ahead_hours * 3_600_000 + ahead_minutes * 60_000
-        ms += ahead if sign == "-" else -ahead
-    return ms
+    return ms - ahead_s * 1_000
+
+
+@lru_cache(maxsize=4096)
+def offset_s(text: str) -> int | None:
+    """How far an offset is ahead of UTC. None if it is over 23:59."""
+    if text[0] not in "+-":
+        return 0
+    hours, minutes = int(text[1:3]), int(text[3:].lstrip(":") or 0)
+    return None if hours > 23 or minutes > 59 else int(f"{text[0]}1") * (hours * 3_600 + minutes * 60)
 
 
 def format_rfc3339(ms: int) -> str:
@@ -52,32 +58,23 @@ def format_rfc3339(ms: int) -> str:
 
 def days_until(year: int, month: int, day: int) -> int | None:
     """Days from 1970 to a date; negative for an earlier one. None if there is no such day."""
-    if not 1 <= month <= 12 or not 1 <= day <= _MONTH_DAYS[month - 1] + (month == 2 and _is_leap(year)):
+    cycles, years = divmod(year - _EPOCH.year, _CYCLE_YEARS)
+    try:
+        return (date(_EPOCH.year + years, month, day) - _EPOCH).days + cycles * _CYCLE_DAYS
+    except (ValueError, OverflowError):
         return None
-    months = sum(_MONTH_DAYS[: month - 1]) + (month > 2 and _is_leap(year))
-    return days_before(year) + months + day - 1
 
 
 @lru_cache(maxsize=4096)
-def _days(date: str) -> int | None:
-    return days_until(int(date[:4]), int(date[5:7]), int(date[8:]))
+def _days(text: str) -> int | None:
+    return days_until(int(text[:4]), int(text[5:7]), int(text[8:]))
 
 
 @lru_cache(maxsize=4096)
 def _date(days: int) -> str:
-    year = 1970 + min(days // 366, days // 365)
-    while days_before(year + 1) <= days:
-        year += 1
-    rest = days - days_before(year)
-    month = 0
-    while rest >= (length := _MONTH_DAYS[month] + (month == 1 and _is_leap(year))):
-        rest -= length
-        month += 1
-    return f"{year:04}-{month + 1:02}-{rest + 1:02}"
-
-
-def _is_leap(year: int) -> bool:
-    return year % 4 == 0 and (year % 100 != 0 or year % 400 == 0)
+    cycles, rest = divmod(days, _CYCLE_DAYS)
+    day = _EPOCH + timedelta(days=int(rest))
+    return f"{day.year + cycles * _CYCLE_YEARS:04}-{day:%m-%d}"
 
 
 def days_before(year: int) -> int:
