@@ -6,9 +6,10 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from surecount._released.audit_matching import Columns
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.offsets.beginnings import Beginnings
-from surecount.audit.offsets.matching import Columns, Matcher
+from surecount.audit.offsets.matching import Matcher
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.relay import _FOUND, _KINDS
 

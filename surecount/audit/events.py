@@ -15,7 +15,7 @@ from xxhash import xxh3_128_digest
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Flow, IngestBooks
 from surecount.audit.offsets.beginnings import NOTHING_DELETED, Deleted
-from surecount.audit.offsets.matching import U64, Positions
+from surecount.audit.offsets.matching import U64, Positions, are_repeated
 from surecount.audit.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Mask
@@ -98,7 +98,8 @@ class EventJudge:
 
     def judge(self, events: Rows) -> None:
         """Judge all records of some events."""
-        events = _in_question(events)
+        # Leave out the events that have one record, which is clean. That is most of them.
+        events = events[are_repeated(np.ascontiguousarray(events["id"])) | (events["found"] != CLEAN)]
         ids = events["id"] ^ events["check"].astype(np.uint64) * _FACTOR
         order = np.lexsort((events["replayed"], events["time"], events["watermark"], _RANKS[events["found"]], ids))
         # Records of an event are adjacent now: clean ones in their order, then all others.
@@ -156,16 +157,6 @@ class EventJudge:
 
     def _name(self, events: Rows, row: int) -> str:
         return self.accounts.pathway_partitions.name(int(events["origin"][row]))
-
-
-def _in_question(events: Rows) -> Rows:
-    """Leave out the events that have one record, which is clean. That is most of them."""
-    order = np.argsort(ids := np.ascontiguousarray(events["id"]))
-    repeats = np.flatnonzero(ids[order[1:]] == ids[order[:-1]])
-    chosen = events["found"] != CLEAN
-    chosen[order[repeats]] = chosen[order[repeats + 1]] = True
-    rows: Rows = events[chosen]
-    return rows
 
 
 def _repeated_times(events: Rows, ids: U64, clean: Positions, held_from: int) -> dict[int, int]:

@@ -7,11 +7,13 @@ from collections.abc import Iterable
 import numpy as np
 
 from surecount.audit.adjustments.records import Numbers
-from surecount.audit.offsets.matching import Columns
 from surecount.audit.offsets.matching import among as among
+from surecount.audit.offsets.matching import are_repeated
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
+from surecount.audit.spill import rows_of
 
 _BITS = np.uint64(OFFSET_BITS)
+_ROW = np.dtype([("event", "<i8"), ("timestamp", "<i8"), ("origin", "<u8"), ("position", "<u8")])
 
 
 class Copies:
@@ -19,23 +21,21 @@ class Copies:
 
     def __init__(self, numbers: Numbers) -> None:
         self._numbers = numbers
-        self._columns = Columns(event="q", timestamp="q", origin="Q", position="Q")
+        self._rows = bytearray()
 
     def add(self, events: Iterable[int], timestamps: Iterable[int], origins: Origins, positions: Origins) -> None:
         """Add records, each with a hash of what identifies its event."""
-        self._columns.extend(event=events, timestamp=timestamps, origin=origins.tolist(), position=positions.tolist())
+        rows = rows_of(_ROW, len(origins), event=[*events], timestamp=[*timestamps], origin=origins, position=positions)
+        self._rows += rows.tobytes()
 
     def duplicates(self, clean: Origins, *, by_position: bool = False) -> Origins:
         """The sorted positions of the records that do not count.
 
         ``clean`` has the sorted origins, or else positions, of the records that deduplication has kept.
         """
-        columns = self._columns.sorted()
-        is_repeat = columns["event"][1:] == columns["event"][:-1]
-        if not is_repeat.any():
-            return np.zeros(0, np.uint64)
-        has_copy = np.append(is_repeat, False) | np.append(False, is_repeat)
-        events, timestamps, origins, positions = (columns.pop(name)[has_copy] for name in [*columns])
+        rows, self._rows = np.frombuffer(self._rows, _ROW), bytearray()  # so that the next line frees them
+        rows = rows.compress(are_repeated(rows["event"]))
+        events, timestamps, origins, positions = rows["event"], rows["timestamp"], rows["origin"], rows["position"]
         partitions, of_records = np.unique(origins >> _BITS, return_inverse=True)
         firsts = [number << OFFSET_BITS for number in partitions.tolist()]
         names = [(self._numbers.pathway(first), *self._numbers.partition(first)) for first in firsts]

@@ -2,44 +2,21 @@
 
 from __future__ import annotations
 
-from array import array
-from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
+from surecount import _released
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.outputs.contents import OMITTED
 from surecount.audit.records.wide_ints import Mask
 
+__getattr__ = _released.names(audit_matching="Columns")
+
 U64 = npt.NDArray[np.uint64]
 U8 = npt.NDArray[np.uint8]
 Positions = npt.NDArray[np.int64]
-
-
-class Columns:
-    """Columns of numbers that grow together, each with a type code of ``array``. The first one is the sort key."""
-
-    def __init__(self, **codes: str) -> None:
-        self._columns: dict[str, array[int]] = {name: array(code) for name, code in codes.items()}
-
-    def extend(self, **values: Iterable[int]) -> None:
-        """Append the same number of values to every column."""
-        for name, column in self._columns.items():
-            column.extend(values[name])
-
-    def sorted(self) -> dict[str, npt.NDArray[Any]]:
-        """Return all columns as numpy arrays, sorted by the first one. Empties this object to save memory."""
-        order = None
-        arrays = {}
-        for name in list(self._columns):
-            column = self._columns.pop(name)
-            values = np.frombuffer(column, column.typecode) if column else np.empty(0, column.typecode)
-            if order is None:
-                order = np.argsort(values, kind="stable")
-            arrays[name] = values[order]
-        return arrays
 
 
 Fault = Literal["unknown_origin", "already_matched", "other_verdict", "changed"]
@@ -113,6 +90,14 @@ class Matcher:
             return free[0], "other_verdict"
         same = [position for position in alike if content in (self._contents[position], OMITTED)]
         return (same[0], None) if same else (alike[0], "changed")
+
+
+def are_repeated(values: npt.NDArray[Any]) -> Mask:
+    """Whether each value occurs more than once."""
+    ascending = values[order := np.argsort(values)]
+    repeats, found = np.flatnonzero(ascending[1:] == ascending[:-1]), np.zeros(len(values), bool)
+    found[order[repeats]] = found[order[repeats + 1]] = True
+    return found
 
 
 def among(values: Origins, known: Origins) -> Mask:
