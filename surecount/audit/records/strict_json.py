@@ -84,11 +84,10 @@ def _parse(text: str) -> Document:
             raise _NotJsonError
         position = match.end()
         kind, token = match.lastgroup, match[match.lastgroup or 0]
-        if expected in ("value", "first"):
-            if token == "]" and expected == "first":
-                holder, name = stack.pop()
-                expected = "after" if stack else "end"
-                continue
+        if expected in ("first", "first name", "after") and token == ("}" if isinstance(holder, Object) else "]"):
+            holder, name = stack.pop()
+            expected = "after" if stack else "end"
+        elif expected in ("value", "first"):
             value: object
             if kind == "text":
                 value = _text(token)
@@ -114,28 +113,13 @@ def _parse(text: str) -> Document:
                 expected = "first name" if isinstance(value, Object) else "first"
             else:
                 expected = "after" if stack else "end"
-        elif expected == "after":
-            in_object = isinstance(holder, Object)
-            if token == "," and kind == "punctuation":
-                expected = "name" if in_object else "value"
-            elif token == ("}" if in_object else "]") and kind == "punctuation":
-                holder, name = stack.pop()
-                expected = "after" if stack else "end"
-            else:
-                raise _NotJsonError
-        elif expected in ("name", "first name"):
-            if kind == "text":
-                name, expected = _text(token), ":"
-            elif token == "}" and expected == "first name":
-                holder, name = stack.pop()
-                expected = "after" if stack else "end"
-            else:
-                raise _NotJsonError
-        elif expected == ":":
-            if token != ":":
-                raise _NotJsonError
+        elif expected == "after" and token == ",":
+            expected = "name" if isinstance(holder, Object) else "value"
+        elif expected in ("name", "first name") and kind == "text":
+            name, expected = _text(token), ":"
+        elif expected == ":" and token == ":":
             expected = "value"
-        elif kind == "end":
+        elif expected == "end" and kind == "end":
             return Document(root[""], finite)
         else:
             raise _NotJsonError
