@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, astuple, dataclass
 from typing import Any, Self
 
 from rich.console import Console
@@ -48,15 +48,7 @@ class Flow:
     filtered: int = 0
 
     def __add__(self, other: Self) -> Flow:
-        return Flow(
-            self.raw_in + other.raw_in,
-            self.clean + other.clean,
-            self.rejected + other.rejected,
-            self.duplicates + other.duplicates,
-            self.before_cut + other.before_cut,
-            self.outputs_deleted + other.outputs_deleted,
-            self.filtered + other.filtered,
-        )
+        return Flow(*map(sum, zip(astuple(self), astuple(other), strict=True)))
 
     @property
     def balanced(self) -> bool:
