@@ -120,12 +120,10 @@ class BatchDecoder:
 
     def _decode_halves(self, batch: Batch) -> DecodedBatch:
         singles = split(batch.columns)
-        if not singles:
-            return DecodedBatch({}, [], RecordBatchTimes.none(len(batch.source)))
         decoded = DecodedBatch({}, [], RecordBatchTimes.none(len(batch.source)))
         pieces, failed, first_error = dict[int, list[bytes]](), 0, ""
         # A stack of ranges of ``singles``, the next one on top.
-        parts = [(0, len(singles))]
+        parts = [(0, len(singles))] if singles else []
         while parts:
             first, last = parts.pop()
             try:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from io import BytesIO
 from typing import Any
 
 import numpy as np
@@ -195,31 +196,20 @@ def split(columns: Sequence[pa.Array]) -> list[Single]:
     """Split a batch into single records, without Arrow. ``columns`` are the arguments of :func:`read_records`."""
     found = []
     for row, (index, *others) in enumerate(zip(*(c.to_pylist() for c in columns), strict=True)):
-        readers = [_Reader(column) for column in others]
+        readers = [BytesIO(column) for column in others]
         start, token_bytes = 0, len(others[4]) * ENTRY.itemsize // max(len(index), 1)
         for at in range(0, len(index), ENTRY.itemsize):
             entry = index[at : at + ENTRY.itemsize]
             _, _, key, value, headers, size = np.frombuffer(entry, ENTRY)[0].tolist()
             header_lengths = readers[2].read(headers * 8)
             header_size = sum(length for length in np.frombuffer(header_lengths, "<i4").tolist() if length > 0)
+            value, key = max(value, 0), max(key, 0)  # -1 stands for null
             parts = (readers[0].read(value), readers[1].read(key), header_lengths, readers[3].read(header_size))
             tokens = readers[4].read(token_bytes)
             texts = readers[5].read(int((np.frombuffer(tokens, "<i4") >> KIND_BITS).sum()))
             found.append(Single(row, start, (entry, *parts, tokens, texts)))
             start += max(size, 0)
     return found
-
-
-class _Reader:
-    """Reads bytes piece by piece."""
-
-    def __init__(self, data: bytes) -> None:
-        self._data = data
-        self._at = 0
-
-    def read(self, length: int) -> bytes:
-        at, self._at = self._at, self._at + max(length, 0)
-        return self._data[at : self._at]
 
 
 def _split(lengths: Int32s, data: pa.Buffer) -> pa.Array:
