@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import pyarrow as pa
 
 from surecount import clock, config, pipelines
 from surecount.config import Pipeline
@@ -30,11 +29,10 @@ from surecount.engine import result_blocks, times
 from surecount.engine.bucket_windows import BucketWindows
 from surecount.engine.combine import Combiner
 from surecount.engine.decode import Batch, Columns, Decoder
-from surecount.engine.envelopes import Envelopes
-from surecount.engine.headers import PREFIX
 from surecount.engine.id_log import PagedIdLog
 from surecount.engine.ids import of_fields, of_origins
 from surecount.engine.reasons import BEYOND_HORIZON
+from surecount.engine.samples import Sample, batch_of
 from surecount.engine.spec import Spec
 from surecount.engine.window_state import NO_WATERMARK
 from surecount.flink.code import check_decode
@@ -84,15 +82,9 @@ def _encoded(content: bytes | str | None) -> bytes | None:
 
 
 def _batch(record: Record, kafka_ms: int, topic: str) -> Batch:
-    headers = [(name, _encoded(content)) for name, content in record.headers.items() if not name.startswith(PREFIX)]
-    envelopes = Envelopes(
-        pa.array([_encoded(record.key)], pa.binary()),
-        pa.array([headers], pa.map_(pa.string(), pa.binary())),
-        [record.topic or topic],
-        np.array([0]),
-        np.array([record.partition]),
-    )
-    return Batch(pa.array([record.content], pa.binary()), np.array([kafka_ms]), envelopes=envelopes)
+    headers = tuple((name, _encoded(content)) for name, content in record.headers.items())
+    sample = Sample(record.content, kafka_ms, _encoded(record.key), headers, record.topic, record.partition)
+    return batch_of([sample], topic, kafka_ms)
 
 
 @dataclass(frozen=True)
@@ -216,7 +208,6 @@ class _Simulation:
         self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember) if pipeline.deduplicates else None
         self._combine = Combiner(replace(self._spec, buckets=1))
         self._windows = BucketWindows(self._spec, _MemoryStore())
-        self._timer: int | None = None
         self._watermark = NO_WATERMARK
         self._processed = 0
         self.outcome = Outcome(spec=self._spec)
@@ -233,7 +224,6 @@ class _Simulation:
             unwanted = [name for name, wanted in whole.wanted.items() if not wanted[0]]
             self.outcome.accepted.append(number)
             step = self._windows.append(self._combine(columns).get(0, b""), self._watermark)
-            self._timer = step.timer
             order = [*self._spec.by_name]
             self.outcome.corrections += _objects(step.emitted, lambda value: (order.index(value["aggregate"]),))
         for name in unwanted:
@@ -251,11 +241,7 @@ class _Simulation:
         if watermark <= self._watermark:
             return
         self._watermark = watermark
-        closed: list[result_blocks.Emitted] = []
-        while self._timer is not None and self._timer <= watermark:
-            step = self._windows.close(watermark)
-            self._timer = step.timer
-            closed += step.emitted
+        closed = self._windows.close_all(watermark)
         self.outcome.results += _objects(closed, lambda value: (times.from_rfc3339(value["end"]), value["aggregate"]))
 
     def _is_new(self, number: int, columns: Columns) -> bool:
