@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 import numpy as np
+import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine import distinct_values, measures, partials, value_hashes, window_bounds
-from surecount.engine.combine import bucket_of
+from surecount.engine import distinct_values, families, measures, partials, value_hashes, window_bounds
 from surecount.engine.decode import Columns
 from surecount.engine.spec import Aggregate, Spec
 
@@ -117,3 +117,8 @@ def unpack(bucket: int, data: bytes) -> Iterator[Piece]:
             at += _LENGTH.size + length
             values.append(data[at - length : at])
         yield Piece(bucket, name, start, partial, tuple(values))
+
+
+def bucket_of(keys: list[pa.Array], buckets: int) -> npt.NDArray[np.int64]:
+    """Return the bucket of each key, given at least one column."""
+    return families.checksums(keys, len(keys[0])) % buckets

@@ -12,7 +12,6 @@ from itertools import pairwise
 from typing import NamedTuple
 
 import numpy as np
-import numpy.typing as npt
 import pyarrow as pa
 
 from surecount import _released
@@ -25,7 +24,7 @@ from surecount.engine.set_pages import SetPage
 from surecount.engine.spec import Field, Spec
 from surecount.engine.window_pages import WindowPage
 
-__getattr__ = _released.names(combine="Piece by_bucket combine unpack")
+__getattr__ = _released.names(combine="Piece bucket_of by_bucket combine unpack")
 
 _FRAME = struct.Struct("<4qI")  # family, first end, last end, newest start, number of pages
 _MAX_ROWS = 200_000
@@ -97,11 +96,6 @@ def read(data: bytes) -> Iterator[Combined]:
             pages.append(data[at : at + size])
             at += size
         yield Combined(family, first_end, last_end, newest, pages[0], pages[1:])
-
-
-def bucket_of(keys: list[pa.Array], buckets: int) -> npt.NDArray[np.int64]:
-    """Return the bucket of each key, given at least one column."""
-    return families.checksums(keys, len(keys[0])) % buckets
 
 
 class _Chosen:
