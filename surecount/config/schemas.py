@@ -10,21 +10,19 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from pydantic import AfterValidator, model_validator
+from pydantic import model_validator
 
 from surecount.config.base import Model
-from surecount.config.security import FilePath, Username, Variable
+from surecount.config.security import FilePath, Username, Variable, matching
 from surecount.engine.spec import PathUses, Spec
 from surecount.registry import schemas
 
 _FOLDER: ContextVar[Path | None] = ContextVar("folder", default=None)
 _IMPORT = re.compile(r"""//[^\n]*|/\*.*?\*/|\bimport\s+(?:public\s+|weak\s+)?["']([^"'\n]+)["']\s*;""", re.DOTALL)
-
-
-def _url(value: str) -> str:
-    if re.fullmatch(r"https?://([A-Za-z0-9._-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/+%-]*)?", value, re.ASCII):
-        return value
-    raise ValueError("must be a URL like https://registry.example, in ASCII, without user and password")
+_URL = matching(
+    r"https?://([A-Za-z0-9._-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/+%-]*)?",
+    "must be a URL like https://registry.example, in ASCII, without user and password",
+)
 
 
 class Registry(Model):
@@ -32,7 +30,7 @@ class Registry(Model):
 
     dumped_if_set = ("token_file", "token_env", "cert_file", "key_file")
 
-    url: Annotated[str, AfterValidator(_url)]
+    url: Annotated[str, _URL]
     """Base of Confluent's REST API. For Apicurio, it ends with `/apis/ccompat/v7`."""
     username: Username | None = None
     """User name or API key for HTTP's basic authentication."""

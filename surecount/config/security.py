@@ -16,46 +16,36 @@ Protocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 Mechanism = Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
 
 
-def _path(value: str) -> str:
-    if re.fullmatch(r"(/|\$\{[A-Z_][A-Z0-9_]*\}/)[ -~]+", value) is None:
-        # ASCII only: how a JVM decodes other characters depends on the machine's locale.
-        raise ValueError(
-            "must be an absolute path in ASCII; it may begin with a variable, like ${CREDENTIALS}/kafka, if the path "
-            "differs between this machine and Flink's"
-        )
-    return value
+def matching(pattern: str, message: str) -> AfterValidator:
+    """A validator for the whole text. Its error does not repeat the text, which may be a secret."""
 
-
-def _variable(value: str) -> str:
-    if re.fullmatch(r"[A-Z_][A-Z0-9_]*", value) is None:
-        raise ValueError("must be the name of an environment variable, in capital letters")
-    return value
-
-
-def _username(value: str) -> str:
-    if not value or {"\0", "\r", "\n"} & set(value):
-        raise ValueError("must be one line, not empty")
-    return value
-
-
-def _token_url(value: str) -> str:
-    if re.fullmatch(r"https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/?@&=+%-]*)?", value, re.ASCII):
+    def check(value: str) -> str:
+        if re.fullmatch(pattern, value, re.ASCII) is None:
+            raise ValueError(message)
         return value
-    raise ValueError("must be a URL like https://login.example/oauth2/token, in ASCII, without user and password")
+
+    return AfterValidator(check)
 
 
-def _client_id(value: str) -> str:
-    # HTTP's basic authentication has a colon between id and secret.
-    if re.fullmatch(r"[!-9;-~]+", value) is None:
-        raise ValueError("must be ASCII, without blanks and colons")
-    return value
-
-
-def _scope(value: str) -> str:
-    # librdkafka puts it into a form without escaping it.
-    if re.fullmatch(r"[\w.~:/@*,|-]+( [\w.~:/@*,|-]+)*", value, re.ASCII) is None:
-        raise ValueError("must be names with a blank between them, of ASCII letters, digits and . _ ~ : / @ * , | -")
-    return value
+# ASCII only: how a JVM decodes other characters depends on the machine's locale.
+_PATH = matching(
+    r"(/|\$\{[A-Z_][A-Z0-9_]*\}/)[ -~]+",
+    "must be an absolute path in ASCII; it may begin with a variable, like ${CREDENTIALS}/kafka, if the path "
+    "differs between this machine and Flink's",
+)
+_VARIABLE = matching(r"[A-Z_][A-Z0-9_]*", "must be the name of an environment variable, in capital letters")
+_USERNAME = matching(r"[^\0\r\n]+", "must be one line, not empty")
+_TOKEN_URL = matching(
+    r"https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/?@&=+%-]*)?",
+    "must be a URL like https://login.example/oauth2/token, in ASCII, without user and password",
+)
+# HTTP's basic authentication has a colon between id and secret.
+_CLIENT_ID = matching(r"[!-9;-~]+", "must be ASCII, without blanks and colons")
+# librdkafka puts it into a form without escaping it.
+_SCOPE = matching(
+    r"[\w.~:/@*,|-]+( [\w.~:/@*,|-]+)*",
+    "must be names with a blank between them, of ASCII letters, digits and . _ ~ : / @ * , | -",
+)
 
 
 def _extensions(value: dict[str, str]) -> dict[str, str]:
@@ -67,9 +57,9 @@ def _extensions(value: dict[str, str]) -> dict[str, str]:
     return value
 
 
-FilePath = Annotated[str, AfterValidator(_path)]
-Variable = Annotated[str, AfterValidator(_variable)]
-Username = Annotated[str, AfterValidator(_username)]
+FilePath = Annotated[str, _PATH]
+Variable = Annotated[str, _VARIABLE]
+Username = Annotated[str, _USERNAME]
 
 _UNSUPPORTED = {
     "GSSAPI": "it needs Kerberos on every machine, which the two Kafka clients set up differently",
@@ -98,15 +88,15 @@ class Security(Model):
     """File that holds the password."""
     password_env: Variable | None = None
     """Environment variable that holds the password."""
-    token_url: Annotated[str, AfterValidator(_token_url)] | None = None
+    token_url: Annotated[str, _TOKEN_URL] | None = None
     """With `OAUTHBEARER`: the token endpoint, at which clients exchange their id and secret for a token."""
-    client_id: Annotated[str, AfterValidator(_client_id)] | None = None
+    client_id: Annotated[str, _CLIENT_ID] | None = None
     """Id of the client at the token server."""
     client_secret_file: FilePath | None = None
     """File that holds the client's secret."""
     client_secret_env: Variable | None = None
     """Environment variable that holds the client's secret."""
-    scope: Annotated[str, AfterValidator(_scope)] | None = None
+    scope: Annotated[str, _SCOPE] | None = None
     """Scopes to ask the token server for, separated by blanks."""
     client_encoding: Literal["form"] | None = None
     """`form` if the token server expects the client's id and secret form-encoded, as RFC 6749 says. Default: they are
