@@ -7,7 +7,7 @@ all of its events, or rejected with all of them.
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Protocol
@@ -132,7 +132,7 @@ class Events:
     def _records(self, transform: Transform, is_wanted: Bools) -> pa.Table:
         inputs, is_left = transform.inputs, is_wanted.copy()
         if transform.reads_arrays:
-            documents = self._documents(np.flatnonzero(is_wanted).tolist())
+            documents = self._read(is_wanted, self._batch.document)
             rows, contents = np.array([*documents], np.int64), [*documents.values()]
             source = self._batch.source(transform_inputs.source_of(contents), rows)
             tables = [transform_inputs.of_columns(inputs, self._spec, Part(source, rows, rows >= 0), contents)]
@@ -142,21 +142,17 @@ class Events:
         for table in tables:
             is_left[table.column(RECORD_COLUMN).to_numpy()] = False
         is_left[[*self._failed]] = False
-        singles = {}
-        for row in np.flatnonzero(is_left).tolist():
-            try:
-                singles[row] = transform_inputs.read(inputs, self._record(row), self._spec)
-            except RejectedError as error:
-                self._failed[row] = RejectedError(error.reason, error.detail)
+        singles = self._read(is_left, lambda row: transform_inputs.read(inputs, self._record(row), self._spec))
         if singles or not tables:
             tables.append(transform_inputs.of_values(inputs, singles))
         return pa.concat_tables(tables).combine_chunks()
 
-    def _documents(self, rows: Sequence[int]) -> dict[int, Mapping[str, Any]]:
+    def _read(self, rows: Bools, read: Callable[[int], Mapping[str, Any]]) -> dict[int, Mapping[str, Any]]:
+        """Read records one by one, and note those that are rejected."""
         documents = {}
-        for row in rows:
+        for row in np.flatnonzero(rows).tolist():
             try:
-                documents[row] = self._batch.document(row)
+                documents[row] = read(row)
             except RejectedError as error:
                 self._failed[row] = RejectedError(error.reason, error.detail)
         return documents
