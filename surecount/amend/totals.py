@@ -21,11 +21,9 @@ from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, where
 from surecount.outputs.merging import Merged, Output, merge
-from surecount.outputs.parsing import MALFORMED, parse, to_json
-from surecount.outputs.values import UnreadableError
+from surecount.outputs.parsing import UNREADABLE, parse, to_json
 
 _HEAD, _KEY, _START, _END = b'{"aggregate":"', b'","key":', b'},"start":"', b'","end":"'
-_UNREADABLE = (*MALFORMED, UnreadableError)
 _FOREIGN = "only surecount may write to this topic; `surecount audit` lists such records"
 
 
@@ -59,7 +57,7 @@ class Written:
         """Merge them. Raises SurecountError if one cannot be read."""
         try:
             return merge(self.outputs, self.horizon_ms, self.decimals)
-        except _UNREADABLE as error:
+        except UNREADABLE as error:
             raise SurecountError(f"an output of {self.cell} cannot be read: {error!r}", _FOREIGN, exit_code=1) from None
 
 
@@ -88,7 +86,7 @@ def read_totals(
                 for message in messages:
                     try:
                         cell = cell_of(value := message.value() or b"")
-                    except _UNREADABLE:
+                    except UNREADABLE:
                         what = f"the record {where(message)} is no result of surecount"
                         raise SurecountError(what, _FOREIGN, exit_code=1) from None
                     if is_wanted(cell[0], cell[1]) and (keys is None or cell[3] in keys):

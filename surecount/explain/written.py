@@ -19,12 +19,10 @@ from surecount.kafka.needles import sift
 from surecount.kafka.reader import offset_of, where
 from surecount.outputs.measures import KINDS
 from surecount.outputs.merging import merge_parsed
-from surecount.outputs.parsing import MALFORMED, parse, read_output
-from surecount.outputs.values import UnreadableError
+from surecount.outputs.parsing import UNREADABLE, parse, read_output
 
 Group = tuple[Key, int]
 """A key, and the start of a window."""
-_MALFORMED = (*MALFORMED, UnreadableError)
 
 
 class Output(NamedTuple):
@@ -86,7 +84,7 @@ class Outputs:
             if start is None or question.begin <= start < question.end:
                 try:
                     self._take(message, topic, run.topic_partition[1])
-                except _MALFORMED:
+                except UNREADABLE:
                     self.malformed.append(where(message))
 
     def take_statement(self, lines: Iterable[bytes], entry: str, as_of: dict[str, list[int]]) -> None:
@@ -124,7 +122,7 @@ def closed_end(message: Message) -> int | None:
     try:
         value = parse(message.value() or b"")
         return None if "partial" in value or "adjustment" in value else parse_rfc3339(value["end"])
-    except _MALFORMED:
+    except UNREADABLE:
         return None
 
 

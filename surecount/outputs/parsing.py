@@ -16,6 +16,7 @@ from surecount.outputs.values import UnreadableError, ordered_text
 
 MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError, RejectedError)
 """What Python raises if a record has another form than an output."""
+UNREADABLE = (*MALFORMED, UnreadableError)
 
 _MAX_COUNT = 1 << 48
 """No job counts so many records in one window. A larger count would soon overflow the view's, which have 64 bits."""

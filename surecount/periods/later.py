@@ -14,8 +14,7 @@ from surecount.history.log import KafkaLog
 from surecount.journal.entries import Close, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.reader import Ranges, where
-from surecount.outputs.parsing import MALFORMED, parse
-from surecount.outputs.values import UnreadableError
+from surecount.outputs.parsing import UNREADABLE, parse
 from surecount.periods.rows import ms_of
 
 
@@ -51,7 +50,7 @@ def outputs(pipeline: Pipeline, ranges: Ranges, spans: Sequence[Span]) -> Iterat
         try:
             output = parse(message.value() or b"")
             aggregate, start = output["aggregate"], ms_of(output["start"])
-        except (*MALFORMED, UnreadableError):
+        except UNREADABLE:
             raise SurecountError(
                 f"the record {where(message)} is no result of surecount",
                 "only surecount may write to this topic; `surecount audit` lists such records",

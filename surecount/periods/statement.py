@@ -19,8 +19,7 @@ from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.journal.entries import Close
-from surecount.outputs.parsing import MALFORMED
-from surecount.outputs.values import UnreadableError
+from surecount.outputs.parsing import UNREADABLE
 from surecount.periods.rows import Row, Totals, dumps, fitted, has_float_sum, loads, ms_of, order_of, read
 from surecount.periods.shapes import aggregate_of, has_key_of
 from surecount.versions import version_of
@@ -28,7 +27,6 @@ from surecount.versions import version_of
 VERSION = 2
 """2 adds the remainders of float sums. A statement without such sums keeps version 1, which all releases read."""
 _KIND = "surecount statement"
-_MALFORMED = (*MALFORMED, UnreadableError)
 
 
 def described(close: Close) -> dict[str, Any]:
@@ -147,7 +145,7 @@ def check(lines: Iterable[bytes], what: str) -> Checked:
         if type(content["name"]) is not str or type(content["pipeline"]) is not str:
             raise TypeError(content["name"])
         head = content
-    except _MALFORMED:
+    except UNREADABLE:
         problems.append("line 1 is not the head of a statement")
     previous, number = None, 1
     for number, line in enumerate(lines, 2):
@@ -158,7 +156,7 @@ def check(lines: Iterable[bytes], what: str) -> Checked:
             row = read(line)
             order = order_of(row)
             totals[row["aggregate"]].add(row)
-        except _MALFORMED:
+        except UNREADABLE:
             problems.append(f"line {number:,} is not a row of this statement")
             continue
         if not begin <= order[1] < end:
