@@ -68,7 +68,7 @@ def parse(
     if unknown := [aggregate for aggregate in aggregates if aggregate not in known]:
         raise SurecountError(f"{unknown[0]!r} is no aggregate of {pipeline.name}", f"choose from {', '.join(known)}")
     chosen = tuple(aggregate for aggregate in known.values() if not aggregates or aggregate.name in aggregates)
-    zones = sorted({aggregate.window.zone_name for aggregate in chosen}) if zone is None else [_checked(zone)]
+    zones = sorted({aggregate.window.zone_name for aggregate in chosen}) if zone is None else [checked_zone(zone)]
     begin, end = _instant("from", since, zones), _instant("to", until, zones)
     if begin >= end:
         raise SurecountError(
@@ -83,7 +83,8 @@ def optional_range(
     """Read a range of which either bound may be missing; None if both are. Raises SurecountError."""
     if since is None and until is None:
         return None
-    zones = sorted({one.window.zone_name for one in pipeline.spec().aggregates}) if zone is None else [_checked(zone)]
+    aggregates = pipeline.spec().aggregates
+    zones = sorted({one.window.zone_name for one in aggregates}) if zone is None else [checked_zone(zone)]
     begin = 0 if since is None else _instant("from", since, zones)
     end = MAX_EVENT_TIME_MS if until is None else _instant("to", until, zones)
     if begin >= end:
@@ -91,12 +92,13 @@ def optional_range(
     return begin, end
 
 
-def _checked(zone: str) -> str:
+def checked_zone(zone: str, refusal: type[SurecountError] = SurecountError) -> str:
+    """Return the name of a zone that a user has given, or raise ``refusal``."""
     try:
         check_zone(zone[:100])
     except ValueError as error:
         problem, _, hint = str(error).rpartition("; ")
-        raise SurecountError(f"zone: {problem}", hint) from None
+        raise refusal(f"zone: {problem}", hint) from None
     return zone
 
 

@@ -14,10 +14,10 @@ from datetime import datetime
 from decimal import Decimal
 
 from surecount.config import Pipeline
-from surecount.config.zones import check_zone
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.outputs.measures import KINDS
+from surecount.periods.bounds import checked_zone
 from surecount.view.fitting import BadQueryError, check_bound, check_span
 from surecount.view.key_types import BY_NAME, KeyValue
 from surecount.view.records import EXACT, UnreadableError, is_cut, key_text, stored_key
@@ -164,7 +164,7 @@ def parse(
         name, value = _key_value(found, text)
         if values.setdefault(name, value) != value:
             raise BadQueryError(f"key {name}: two values", "ask for one, or leave the field out and group by it")
-    zone = _zone(zone) or found.window.zone_name
+    zone = found.window.zone_name if zone is None else checked_zone(zone, BadQueryError)
     since, until = _time("from", since, zone), _time("to", until, zone)
     if span is not None:
         check_span(found, span, zone, since, until)
@@ -213,16 +213,6 @@ def _groups(aggregate: Aggregate, group_by: Sequence[str]) -> tuple[tuple[str, .
     if len(spans) > 1:
         raise BadQueryError(f"group by {' and '.join(sorted(spans))}: two spans of time", "choose one of them")
     return tuple(dict.fromkeys(name for name in group_by if name in fields)), next(iter(spans), None)
-
-
-def _zone(name: str | None) -> str | None:
-    if name is not None:
-        try:
-            check_zone(name[:100])
-        except ValueError as error:
-            problem, _, hint = str(error).rpartition("; ")
-            raise BadQueryError(f"zone: {problem}", hint) from None
-    return name
 
 
 def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:
