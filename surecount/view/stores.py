@@ -8,12 +8,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Self
 
 from surecount import clock
 from surecount.breaker import Breaker, State
-from surecount.config import Pipeline
+from surecount.config import Pipeline, Store
 from surecount.view.database import Database
 from surecount.view.fill import fill
 from surecount.view.places import stores_of
@@ -34,33 +33,26 @@ class Member:
 
 def members(pipeline: Pipeline, tell: Callable[[str], None] = lambda _: None) -> tuple[Member, ...]:
     """The databases for writing, the primary one first. ``tell`` gets a line for each change of a breaker."""
+    return tuple(_member(pipeline, name, setting, tell) for name, setting in stores_of(pipeline).items())
+
+
+def _member(pipeline: Pipeline, store: str, setting: Store, tell: Callable[[str], None]) -> Member:
+    database = Database(pipeline.name, setting)
+    reporter = Reporter(pipeline, store, str(database))
+    last_logged = ""
+
+    def changed(state: State, reason: str) -> None:
+        """Log and report a change of the breaker. A probe that fails for the same reason as before is not logged."""
+        nonlocal last_logged
+        reason = reason.removeprefix(f"{database}: ")
+        reporter.changed(state, reason)
+        text = f"{store} store {database}: circuit breaker {state}{f': {reason}' if reason else ''}"
+        if state != "half-open" and text != last_logged:
+            last_logged = text
+            tell(text)
+
     view = pipeline.view
-    found = []
-    for name, setting in stores_of(pipeline).items():
-        database = Database(pipeline.name, setting)
-        reporter = Reporter(pipeline, name, str(database))
-
-        changed = partial(_changed, reporter, name, str(database), tell, [])
-        found.append(Member(name, database, Breaker(view.open_after, view.probe_every / 1000, changed), reporter))
-    return tuple(found)
-
-
-def _changed(
-    reporter: Reporter,
-    store: str,
-    url: str,
-    tell: Callable[[str], None],
-    last_logged: list[str],
-    state: State,
-    reason: str,
-) -> None:
-    """Log and report a change of a circuit breaker. A probe that fails for the same reason as before is not logged."""
-    reason = reason.removeprefix(f"{url}: ")
-    reporter.changed(state, reason)
-    text = f"{store} store {url}: circuit breaker {state}{f': {reason}' if reason else ''}"
-    if state != "half-open" and last_logged[-1:] != [text]:
-        last_logged[:] = [text]
-        tell(text)
+    return Member(store, database, Breaker(view.open_after, view.probe_every / 1000, changed), reporter)
 
 
 @dataclass
