@@ -96,10 +96,14 @@ class Database:
         """
         limit_s = (timeout_s or self._timeout_s) + (_GRACE_S if self.is_postgres else 0)
         driver: Any = connection.connection.driver_connection
-        with self.errors(), _cut_off(driver, limit_s), connection.begin():
-            if self.is_postgres:
-                connection.exec_driver_sql(self._settings)
-            yield
+        timer = _limit(driver, limit_s)
+        try:
+            with self.errors(), connection.begin():
+                if self.is_postgres:
+                    connection.exec_driver_sql(self._settings)
+                yield
+        finally:
+            timer.cancel()
 
     @contextmanager
     def snapshot(self) -> Iterator[Connection]:
@@ -248,16 +252,6 @@ def _limit(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: floa
     timer.daemon = True
     timer.start()
     return timer
-
-
-@contextmanager
-def _cut_off(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: float) -> Iterator[None]:
-    """End a connection if the block takes longer."""
-    timer = _limit(driver, timeout_s)
-    try:
-        yield
-    finally:
-        timer.cancel()
 
 
 def secret(file: str | None, variable: str | None) -> str | None:

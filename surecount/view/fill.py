@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -102,30 +102,25 @@ class Session:
         )  # fmt: skip
         self._group = f"{pipeline.name}.view.{self.store.id}"
         self._running: RunningReader | None = None
-        try:
+        with ExitStack() as opened:
+            opened.callback(self.store.close)
             self.store.note_types(pipeline.spec().aggregates)
             self._began_ms = self.store.clock_ms()
             if names := [aggregate.name for aggregate in pipeline.aggregate if aggregate.running]:
                 self.store.keep_running(shape for shape in shapes(pipeline) if shape.aggregate in names)
                 self._running = RunningReader(pipeline, self.store, self._admin, self._group)
+                opened.callback(self._running.close)
             settings = {"group.id": self._group, **_CONSUMER}
             self._consumer = open_consumer(pipeline.kafka, error_cb=lambda _: None, **settings)
             self._consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
-        except BaseException:
-            self._close_store()
-            raise
+            self._opened = opened.pop_all()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self._consumer.close()
-        self._close_store()
-
-    def _close_store(self) -> None:
-        if self._running:
-            self._running.close()
-        self.store.close()
+        self._opened.close()
 
     @property
     def is_complete(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing
 from itertools import islice
 from typing import Any
 
@@ -82,8 +83,7 @@ def key_of(key: Mapping[str, Any]) -> dict[str, KeyValue]:
 @rare_garbage_collection()
 def _fill(database: Database, pipeline: str, aggregate: Aggregate, lines: Iterator[bytes]) -> None:
     wanted: list[Wanted] = [*(field.name for field in aggregate.sums), *parts_of(aggregate)]
-    store = Store(database, pipeline, {shape_of(aggregate): wanted})
-    try:
+    with closing(database), closing(Store(database, pipeline, {shape_of(aggregate): wanted})) as store:
         while some := list(islice(lines, _ROWS_AT_ONCE)):
             batch = Batch()
             for line in some:
@@ -94,9 +94,6 @@ def _fill(database: Database, pipeline: str, aggregate: Aggregate, lines: Iterat
                         pass
                     raise SurecountError(f"the statement has a line that is no row: {line[:200]!r}") from None
             store.write(batch, {}, {})
-    finally:
-        store.close()
-        database.close()
 
 
 def _add(batch: Batch, row: Mapping[str, Any]) -> None:

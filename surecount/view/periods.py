@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -101,11 +101,8 @@ class Periods:
                 answer = self._kept(close, query).ask(query, _QUERY_S)
             else:
                 lines = lines_for(query, read_statement(self._pipeline, close))
-                loaded = Loaded(self._pipeline, query.aggregate, lines)
-                try:
+                with closing(Loaded(self._pipeline, query.aggregate, lines)) as loaded:
                     answer = loaded.ask(query)
-                finally:
-                    loaded.close()
         return PeriodAnswer(answer.rows, as_of(close), answer.next, answer.covers, answer.zone, close=close)
 
     def _is_recounted(self, close: Close, aggregate: str) -> bool:
