@@ -214,14 +214,10 @@ def _ranking(pipeline: Pipeline, task: Task, request: Request) -> Task:
     """The second pass, which knows the copies that have counted."""
     if pipeline.is_inline:
         return replace(task, uncounted=offset_sets.encode(request.uncounted()), ranks_copies=True)
-    return _with_witnesses(pipeline, task, request.cut, request.since_ms)
-
-
-def _with_witnesses(pipeline: Pipeline, task: Task, cut: Cut, since_ms: int) -> Task:
     clean = [pipeline.topics.clean]
-    ranges = since(KafkaLog(pipeline.kafka), topics.offsets(pipeline.kafka, clean), since_ms)
+    ranges = since(KafkaLog(pipeline.kafka), topics.offsets(pipeline.kafka, clean), request.since_ms)
     kept = {partition: low for partition, (low, _) in ranges.items()}
-    return replace(task, witnesses=_ranges(clean, kept, offsets(cut.clean)), ranks_copies=True)
+    return replace(task, witnesses=_ranges(clean, kept, offsets(request.cut.clean)), ranks_copies=True)
 
 
 def _ranges(

@@ -86,14 +86,7 @@ def obstacle(
     if flink is None:
         return "the run ledger cannot be read"
     known = pipeline.spec().by_name
-    ranges = [
-        Range(
-            Span(name, window_bounds.start(known[name].window, begin), window_bounds.end(known[name].window, end - 1)),
-            begin,
-            end,
-        )
-        for name, begin, end in spans
-    ]
+    ranges = [Range.of(known[name], begin, end) for name, begin, end in spans]
     try:
         plan(resolved(pipeline), ranges, cut, runs_of(pipeline, flink), journal, history)
     except SurecountError as error:

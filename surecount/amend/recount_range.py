@@ -10,7 +10,7 @@ from surecount.config import Pipeline
 from surecount.config.windows import window_of
 from surecount.config.zones import check_zone
 from surecount.engine import window_bounds
-from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
+from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate, Window
 from surecount.errors import SurecountError
 from surecount.history.deletions.outputs import DeletedOutputs
 from surecount.history.runs import Earlier
@@ -24,6 +24,12 @@ class Range:
     span: Span
     since: int
     until: int
+
+    @classmethod
+    def of(cls, aggregate: Aggregate, since: int, until: int) -> Range:
+        """The range of an aggregate between two times."""
+        begin, end = window_bounds.start(aggregate.window, since), window_bounds.end(aggregate.window, until - 1)
+        return cls(Span(aggregate.name, begin, end), since, until)
 
     @property
     def is_widened(self) -> bool:
@@ -47,8 +53,7 @@ def ranges(pipeline: Pipeline, since: str, until: str, aggregates: Sequence[str]
         first, after = (_time(*bound, zone or window.zone_name) for bound in (("--from", since), ("--to", until)))
         if first >= after:
             raise SurecountError(f"--from {since} is not before --to {until}", "the range ends before --to")
-        span = Span(name, window_bounds.start(window, first), window_bounds.end(window, after - 1))
-        found.append(Range(span, first, after))
+        found.append(Range.of(known[name], first, after))
     return found
 
 
