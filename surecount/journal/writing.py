@@ -65,12 +65,11 @@ def append(
     The transaction of a killed command hides later corrections until it times out. So its timeout is short, unless it
     has many records, or has been too short. ``records`` are then read again, if they are no iterator.
     """
-    last = Record(pipeline.journal_topics.journal, encode(entry), entry.id.encode(), partition=0)
     longest_ms: int = pipeline.sink.transaction_timeout
     timeout_ms = _TIMEOUT_MS + (0 if isinstance(entry, Close) else entry.adjustments.records) // _RECORDS_PER_MS
     while True:
         try:
-            return _append(pipeline, seen, entry, records, last, check, on_produced, min(timeout_ms, longest_ms))
+            return _append(pipeline, seen, [entry], records, check, on_produced, min(timeout_ms, longest_ms))
         except _TimedOutError:
             if timeout_ms >= longest_ms or isinstance(records, Iterator):
                 raise
@@ -80,15 +79,16 @@ def append(
 def _append(
     pipeline: Pipeline,
     seen: Journal,
-    entry: Entry,
+    entries: Sequence[Entry],
     records: Iterable[Record],
-    last: Record,
     check: Callable[[], object],
     on_produced: Callable[[], object],
     timeout_ms: int = _TIMEOUT_MS,
 ) -> None:
-    """Commit ``records`` and ``last``. ``entry`` is the first new entry among them."""
-    topics.ensure(pipeline, [last.topic])
+    """Commit ``records``, and after them some new entries."""
+    topic, entry = pipeline.journal_topics.journal, entries[0]
+    of_journal = [Record(topic, encode(one), one.id.encode(), partition=0) for one in entries]
+    topics.ensure(pipeline, [topic])
     transaction = Transaction(pipeline, on_produced, timeout_ms)
     try:
         transaction.producer.connect()
@@ -96,7 +96,7 @@ def _append(
         if len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1:
             raise OvertakenError(f"another command has written entry {len(present.entries)} of the journal meanwhile")
         check()
-        transaction.commit(chain(records, [last]), [])
+        transaction.commit(chain(records, of_journal), [])
         # A broker confirms a commit before readers see it, and the next command has to.
         with suppress(SurecountError):
             read_journal(pipeline, since=end_of_journal(pipeline))
@@ -127,9 +127,7 @@ def take_over(pipeline: Pipeline) -> None:
 
 def restore(pipeline: Pipeline, seen: Journal, entries: Sequence[Entry]) -> None:
     """Commit the entries of a backup after those that were ``seen``. Raises as :func:`append` does."""
-    topic = pipeline.journal_topics.journal
-    records = [Record(topic, encode(entry), entry.id.encode(), partition=0) for entry in entries]
-    _append(pipeline, seen, entries[0], records[:-1], records[-1], lambda: None, lambda: None)
+    _append(pipeline, seen, entries, (), lambda: None, lambda: None)
 
 
 def retried(attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:
