@@ -9,10 +9,9 @@ import typer
 
 from surecount import config
 from surecount.cli import schema_options as schemas
-from surecount.cli.console import AsJson, PipelineFile, out, print_json, progress
+from surecount.cli.console import AsJson, PipelineFile, out, parsed_option, print_json, progress
 from surecount.config import parse_duration
 from surecount.encoders.encoder import Writing
-from surecount.errors import SurecountError
 from surecount.generator import generate as generating
 from surecount.generator.options import Options, parse_start
 
@@ -47,7 +46,8 @@ def generate(
     loaded = config.load(pipeline)
     options = Options(
         events=events, keys=keys, rate=rate, seed=seed, late=late, bad=bad, duplicates=duplicates,
-        disorder_ms=_duration("--disorder", disorder), skew_ms=_duration("--skew", skew), partitions=partitions,
+        disorder_ms=parsed_option("--disorder", parse_duration, disorder),
+        skew_ms=parsed_option("--skew", parse_duration, skew), partitions=partitions,
         per_window=per_window, huge=huge, pathway=pathway, start_ms=parse_start(start_at) if start_at else None,
         writing=Writing(subject, message, register),
     )  # fmt: skip
@@ -59,10 +59,3 @@ def generate(
         out.print(str(summary))
     if summary.expected is None:
         raise typer.Exit(130)
-
-
-def _duration(option: str, text: str) -> int:
-    try:
-        return parse_duration(text)
-    except ValueError as error:
-        raise SurecountError(f"{option}: {error}") from error

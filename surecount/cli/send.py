@@ -11,10 +11,9 @@ import typer
 from surecount import config
 from surecount.cli import file_options as files
 from surecount.cli import schema_options as schemas
-from surecount.cli.console import AsJson, PipelineFile, err, out, print_json, progress
+from surecount.cli.console import AsJson, PipelineFile, err, out, parsed_option, print_json, progress
 from surecount.config import Pipeline, parse_duration
 from surecount.encoders.encoder import Writing
-from surecount.errors import SurecountError
 from surecount.send import send as sending
 
 _STDIN = Path("-")
@@ -70,10 +69,7 @@ def send(
     with --resume.
     """
     loaded = config.load(pipeline)
-    try:
-        give_up_ms = parse_duration(give_up_after)
-    except ValueError as error:
-        raise SurecountError(f"--give-up-after: {error}") from error
+    give_up_ms = parsed_option("--give-up-after", parse_duration, give_up_after)
     of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
     options = sending.Options(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,
