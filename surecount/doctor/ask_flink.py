@@ -19,7 +19,7 @@ from surecount.doctor.flink_rules import PACKAGES
 from surecount.errors import SurecountError
 from surecount.flink import metrics
 from surecount.flink.rest import Flink, FlinkJob
-from surecount.flink.run_ledger import Ledger, Lost, Run
+from surecount.flink.run_ledger import Ledger, Lost, Run, run_of
 from surecount.flink.snapshots import Folders
 from surecount.local import job_settings
 
@@ -118,7 +118,7 @@ def with_lost_commits(ledger: Ledger, job: JobFacts) -> JobFacts:
     """Note the job's failed commits in the ledger, and add all that the ledger knows of."""
 
     def look() -> tuple[Lost, ...]:
-        if run := next((run for run in ledger.runs() if run.job_id == job.id), None):
+        if run := run_of(ledger.runs(), job.id):
             ledger.note_lost(run, job.restarts, job.failed_commits)
             return tuple(ledger.lost())
         raise SurecountError(f"the ledger does not know job {job.id}")

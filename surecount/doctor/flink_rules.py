@@ -10,6 +10,7 @@ from surecount.doctor.facts import FOLDERS, Facts, Installed, KafkaFacts, Unknow
 from surecount.doctor.findings import Finding, State, unchecked
 from surecount.flink.job_jars import CONNECTOR, OURS, PYTHON, ZSTD, has
 from surecount.flink.job_jars import SURECOUNT_JAR as SURECOUNT_JAR  # a released name
+from surecount.flink.run_ledger import run_of
 from surecount.local.job_settings import NO_RESTARTS, RESTART, RETAINED, conf
 
 _RETENTION = "execution.checkpointing.externalized-checkpoint-retention"
@@ -246,7 +247,7 @@ def run_versions(facts: Facts) -> Iterator[Finding]:
     """A running job was submitted by this version of surecount."""
     jobs, runs = facts.running_jobs(), require(facts.runs)
     for job, running in jobs:
-        run = next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None)
+        run = run_of(runs.get(job.short_name, ()), running.id)
         if run is None:
             yield Finding("warn", f"{running.name} runs, but the ledger does not know job {running.id}")
         elif (was := run.versions.get("surecount")) != __version__:

@@ -18,7 +18,7 @@ from surecount.doctor.findings import Finding, unchecked
 from surecount.doctor.formatting import first_few, rough_duration, timestamp
 from surecount.engine import flows
 from surecount.engine.headers import DIFFERS_HEADER
-from surecount.flink.run_ledger import Run
+from surecount.flink.run_ledger import Run, run_of
 
 CLOCKS_MS = 60_000
 """How much the clocks of two machines may differ."""
@@ -252,6 +252,6 @@ def _check_running(rule: JobRule, facts: Facts) -> Iterator[Finding]:
     runs = {} if isinstance(facts.runs, Unknown) else facts.runs
     found: list[Finding] = []
     for job, running in facts.running_jobs():
-        run = next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None)
+        run = run_of(runs.get(job.short_name, ()), running.id)
         found += _check_job(rule, running, facts.pipeline, job, run, facts.now_ms)
     yield from found or [Finding("ok", "no job with windows or event ids runs")]

@@ -19,7 +19,7 @@ from surecount.doctor.view_rules import check_stores
 from surecount.flink import metrics
 from surecount.flink.lost_channels import fix_of
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.flink.run_ledger import Ledger, Run
+from surecount.flink.run_ledger import Ledger, Run, run_of
 from surecount.flink.snapshots import Folders
 from surecount.kafka.refusals import mend_of
 from surecount.view.reports import read_all
@@ -161,7 +161,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
     A job that the ledger does not know is another program's, so only the general rules apply.
     """
     now_ms = clock.now_ms()
-    run = ledger if isinstance(ledger, Unknown) else or_unknown(lambda: _run(ledger, job))
+    run = ledger if isinstance(ledger, Unknown) else or_unknown(lambda: run_of(ledger.runs(), job.id))
     pipeline = or_unknown(run.pipeline) if isinstance(run, Run) else run
     if pipeline is None:
         return check_job(cluster.facts(job), now_ms)
@@ -180,7 +180,3 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
     else:
         findings += replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs})
     return [*findings, *topic_ids.check_job(job.name, run, ids)]
-
-
-def _run(ledger: Ledger, job: FlinkJob) -> Run | None:
-    return next((run for run in ledger.runs() if run.job_id == job.id), None)

@@ -9,7 +9,7 @@ from surecount.config import Job, Pipeline
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Facts, Unknown, require
 from surecount.doctor.findings import Finding, unchecked
-from surecount.flink.run_ledger import Run
+from surecount.flink.run_ledger import Run, run_of
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.kafka import patterns, topics
 
@@ -35,6 +35,6 @@ def same_topics(facts: Facts) -> Iterator[Finding]:
     runs = require(facts.runs)
     found: list[Finding] = []
     for job, running in facts.running_jobs():
-        if run := next((run for run in runs.get(job.short_name, ()) if run.job_id == running.id), None):
+        if run := run_of(runs.get(job.short_name, ()), running.id):
             found += check_job(running.name, run, facts.topic_ids.get(job.short_name, Unknown("it was not checked")))
     yield from found or [Finding("ok", "no job in the ledger runs")]

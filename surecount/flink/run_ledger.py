@@ -30,7 +30,7 @@ from dataclasses import asdict, dataclass, field, fields
 from typing import Any
 from uuid import uuid4
 
-from surecount import clock
+from surecount.clock import now_ms as now_ms  # a released name
 from surecount.config import Pipeline
 from surecount.config.kept_rules import KeptRules
 from surecount.config.stored import config_of as config_of  # a released name
@@ -361,6 +361,11 @@ def begun(runs: Sequence[Run]) -> list[Run]:
     return [run for run in runs if run.refused is None]
 
 
+def run_of(runs: Iterable[Run], job_id: str) -> Run | None:
+    """The run that is this job in Flink; None if the ledger does not know the job."""
+    return next((run for run in runs if run.job_id == job_id), None)
+
+
 def newest(runs: Sequence[Run]) -> Run | None:
     """The run with the highest number; None if there is no run.
 
@@ -387,8 +392,3 @@ def _offsets(content: Iterable[Any]) -> tuple[tuple[str, int, int], ...]:
 def hash_of(content: Any) -> str:
     """A short hash of any JSON value, independent of the order of keys."""
     return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
-
-
-def now_ms() -> int:
-    """The time now in ms since 1970."""
-    return clock.now_ms()

@@ -26,7 +26,7 @@ from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.code import kept_files
 from surecount.flink.rest import Flink, FlinkJob
-from surecount.flink.run_ledger import LEDGER, now_ms
+from surecount.flink.run_ledger import LEDGER, now_ms, run_of
 from surecount.flink.snapshots import Folders, is_complete, maker, read
 from surecount.flink.steps import OnStep, ignore_step
 from surecount.flink.storage import Folder
@@ -225,7 +225,7 @@ class BackupRun:
     def _check_restartable(self, life: Life, running: Mapping[Job, FlinkJob]) -> None:
         """Raise SurecountError if a running job could not be restarted unchanged."""
         for job, one in running.items():
-            run = next((run for run in life.ledger(job).runs() if run.job_id == one.id), None)
+            run = run_of(life.ledger(job).runs(), one.id)
             if run is not None and run.bounded:
                 raise SurecountError(
                     f"{one.name} is a bounded run, which leaves no savepoint to back up",

@@ -15,7 +15,7 @@ from surecount.flink.bounded import wait_for_end, wait_until_running
 from surecount.flink.launch import WaitingClient
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink, FlinkJob
-from surecount.flink.run_ledger import Ledger, Run, config_of, hash_of, newest
+from surecount.flink.run_ledger import Ledger, Run, config_of, hash_of, newest, run_of
 from surecount.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
 from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.history.ledger import finished_run
@@ -348,7 +348,7 @@ class Life:
         return last.parallelism if last else 1
 
     def _run(self, job: Job, job_id: str) -> Run:
-        found = next((run for run in self.ledger(job).runs() if run.job_id == job_id), None)
+        found = run_of(self.ledger(job).runs(), job_id)
         if found is None:
             raise SurecountError(
                 f"the ledger does not know job {job_id}, which runs as {job.name}",

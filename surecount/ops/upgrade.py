@@ -15,7 +15,7 @@ from surecount.flink.client import versions
 from surecount.flink.code import check_decode, hash_of_code, package_for
 from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.flink.run_ledger import Run, TakenError, now_ms
+from surecount.flink.run_ledger import Run, TakenError, now_ms, run_of
 from surecount.flink.steps import OnStep, Step, ignore_step
 from surecount.ops.life import Life, noted
 from surecount.ops.upgrade_plan import Downtime, Plan, plan
@@ -55,7 +55,7 @@ class Upgrade:
                     "`surecount start` starts it with the current pipeline file and code",
                     exit_code=1,
                 )
-            run = next((run for run in runs if run.job_id == running[job].id), None) if job in running else None
+            run = run_of(runs, running[job].id) if job in running else None
             if run is None and job in running:
                 raise SurecountError(
                     f"the ledger does not know job {running[job].id}", "surecount did not start it on this cluster"
