@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from surecount import clock
@@ -12,6 +11,7 @@ from surecount.errors import SurecountError
 from surecount.flink.lost_channels import fix_of
 from surecount.flink.rest import RUNNING_STATES, Failure, Flink
 from surecount.flink.run_ledger import TakenError
+from surecount.flink.steps import noted
 from surecount.kafka import consumer_groups, patterns, topics
 from surecount.kafka.refusals import mend_of
 from surecount.waiting import wait_until
@@ -67,7 +67,7 @@ def wait_for_end(
     restarts = _Restarts(partial(_committed, job) if job else partial(_completed_checkpoints, flink, job_id))
     try:
         while True:
-            with _unknown_state(name, job_id):
+            with noted(f"it is unknown whether {name} still runs, as job {job_id}"):
                 # Failures first: the one that ends a job is no restart.
                 failures, state = flink.failures(job_id, MAX_RESTARTS), flink.state(job_id)
                 read = flink.records_read(job_id) if state in RUNNING_STATES else 0
@@ -125,14 +125,6 @@ def _completed_checkpoints(flink: Flink, job_id: str) -> int | None:
         return int(flink.checkpoints(job_id)["counts"]["completed"])
     except SurecountError:
         return None
-
-
-@contextmanager
-def _unknown_state(name: str, job_id: str) -> Iterator[None]:
-    try:
-        yield
-    except SurecountError as error:
-        raise error.saying(f"{error.message}\nit is unknown whether {name} still runs, as job {job_id}") from error
 
 
 def _stuck(name: str, job_id: str, cause: str, job: Job | None) -> SurecountError:

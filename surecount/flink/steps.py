@@ -5,8 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from enum import StrEnum
+
+from surecount.errors import SurecountError
 
 OnStep = Callable[[str], None]
 """A callback that receives the text of each step before it begins."""
@@ -39,3 +42,12 @@ class Step(StrEnum):
 
 def ignore_step(_: str) -> None:
     """Ignore a step."""
+
+
+@contextmanager
+def noted(state: str) -> Iterator[None]:
+    """Add the job's ``state`` to every error."""
+    try:
+        yield
+    except SurecountError as error:
+        raise error.saying(f"{error.message}\n{state}") from error

@@ -18,6 +18,7 @@ from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run, config_of, hash_of, newest, run_of
 from surecount.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
 from surecount.flink.steps import OnStep, Step, ignore_step
+from surecount.flink.steps import noted as noted  # a released name
 from surecount.history.ledger import finished_run
 from surecount.ops.restore import LATEST
 from surecount.ops.submit import build_successor, check_outputs_empty, confirm, submit
@@ -394,12 +395,3 @@ class Troubles:
 def not_stopped(jobs: Collection[Job]) -> str:
     """The state of jobs after an error that came before their stop, for :func:`noted`."""
     return f"{', '.join(job.name for job in jobs)} {'was' if len(jobs) == 1 else 'were'} not stopped"
-
-
-@contextmanager
-def noted(state: str) -> Iterator[None]:
-    """Add the job's ``state`` to every error."""
-    try:
-        yield
-    except SurecountError as error:
-        raise error.saying(f"{error.message}\n{state}") from error
