@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from surecount import __version__
-from surecount.doctor.facts import FOLDERS, Facts, Installed, KafkaFacts, Unknown, Versions, require
+from surecount.doctor.facts import FOLDERS, Facts, Installed, Unknown, Versions, require
 from surecount.doctor.findings import Finding, State, unchecked
 from surecount.flink.job_jars import CONNECTOR, OURS, PYTHON, ZSTD, has
 from surecount.flink.job_jars import SURECOUNT_JAR as SURECOUNT_JAR  # a released name
@@ -272,10 +272,6 @@ def broker_versions(facts: Facts) -> Iterator[Finding]:
                 "warn",
                 f"{cluster} has {TRANSACTIONS} {level}: below {SAFE_TRANSACTIONS}, a producer's delayed request may "
                 "reach its next transaction, which may then be lost, split or left open (KIP-890; Jepsen, KAFKA-17754)",
-                f"with brokers of Kafka 4.0 or later: kafka-features.sh --bootstrap-server {_address(kafka)} upgrade "
-                f"--feature {TRANSACTIONS}={SAFE_TRANSACTIONS}",
+                f"with brokers of Kafka 4.0 or later: kafka-features.sh --bootstrap-server {require(kafka).address} "
+                f"upgrade --feature {TRANSACTIONS}={SAFE_TRANSACTIONS}",
             )
-
-
-def _address(kafka: KafkaFacts | Unknown) -> str:
-    return kafka.address if isinstance(kafka, KafkaFacts) else "ADDRESS"

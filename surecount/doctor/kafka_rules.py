@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import wraps
 
 from surecount.config import format_duration
-from surecount.doctor.facts import Facts, KafkaFacts, Unknown, require
+from surecount.doctor.facts import Facts, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.doctor.findings import Finding, Rule, unchecked
 from surecount.doctor.formatting import first_few, rough_duration, topic_partitions
 from surecount.errors import SurecountError
@@ -49,15 +49,15 @@ _INTERNAL_SETTINGS = {
 
 
 def per_cluster(rule: Callable[[Facts, str, KafkaFacts], Iterator[Finding]]) -> Rule:
-    """Apply a rule to each cluster. A cluster that is unknown does not affect the others."""
+    """Apply a rule to each cluster. A fact that is unknown for one cluster does not affect the others."""
 
     @wraps(rule)
     def asked(facts: Facts) -> Iterator[Finding]:
         for cluster, kafka in facts.clusters.items():
-            if isinstance(kafka, Unknown):
-                yield unchecked(kafka, cluster)
-            else:
-                yield from rule(facts, cluster, kafka)
+            try:
+                yield from rule(facts, cluster, require(kafka))
+            except UnknownFactError as error:
+                yield unchecked(error.fact, cluster)
 
     return asked
 

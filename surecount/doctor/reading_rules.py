@@ -71,16 +71,14 @@ def unread(
 @per_cluster
 def last_stable_offset(facts: Facts, cluster: str, kafka: KafkaFacts) -> Iterator[Finding]:
     """No transaction blocks readers of committed records for long."""
-    if isinstance(kafka.offsets, Unknown):
-        yield unchecked(kafka.offsets, cluster)
-        return
+    offsets = require(kafka.offsets)
     held = {
         topic_partition: found.high - found.stable
-        for topic_partition, found in kafka.offsets.items()
+        for topic_partition, found in offsets.items()
         if found.high > found.stable
     }
     if not held:
-        yield Finding("ok", f"{cluster}: {len(kafka.offsets)} partitions can be read to their end")
+        yield Finding("ok", f"{cluster}: {len(offsets)} partitions can be read to their end")
     for topic in dict.fromkeys(topic for topic, _ in held):
         of_topic = {topic_partition: lag for topic_partition, lag in held.items() if topic_partition[0] == topic}
         waits = f"{topic}: {sum(of_topic.values()):,} records in {len(of_topic)} partition(s) wait for"
@@ -111,11 +109,8 @@ def _describe(found: Transaction, now_ms: int) -> str:
 @per_cluster
 def open_transactions(facts: Facts, cluster: str, kafka: KafkaFacts) -> Iterator[Finding]:
     """The pipeline's transactions, and others' on its topics, end in time. Findings are by prefix."""
-    if isinstance(kafka.transactions, Unknown):
-        yield unchecked(kafka.transactions, cluster)
-        return
     groups: dict[tuple[str, Job | None], list[Transaction]] = {}
-    for found, job in open_on_topics(facts.pipeline, kafka.topics, kafka.transactions):
+    for found, job in open_on_topics(facts.pipeline, kafka.topics, require(kafka.transactions)):
         groups.setdefault((prefix_of(found.id), job), []).append(found)
     if not groups:
         yield Finding("ok", f"{cluster}: no transaction is open on the pipeline's topics")
