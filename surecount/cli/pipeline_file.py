@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
-from surecount import config
+from surecount import _released, config
 from surecount.cli import plan
 from surecount.cli.console import AsJson, out, print_json
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.kafka import security
+
+__getattr__ = _released.names(cli_pipeline_file="new")
 
 
 def check(
@@ -42,12 +44,3 @@ def check(
         print_json(content)
     else:
         out.print(plan.view(content))
-
-
-def __getattr__(name: str) -> Any:
-    """Keep ``new`` importable from here, without importing it for each ``check``."""
-    if name == "new":
-        from surecount.cli.new import new
-
-        return new
-    raise AttributeError(name)
