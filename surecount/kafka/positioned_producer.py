@@ -76,10 +76,8 @@ def committed(kafka: Kafka, topic: str, group: str) -> OffsetAndMetadata | None:
 
         def ask() -> tuple[OffsetAndMetadata | None] | None:
             try:
-                return (_position(consumer, topic),)
+                return (_position(kafka, consumer, topic, group),)
             except KafkaException as error:
-                for reported in (error.args[0], consumer_groups.reported(consumer)):
-                    check_allowed(kafka, reported, f"the position of {group!r} can't be read", _rights(topic, group))
                 failure[:] = [clients.reason(error)]
                 return None
 
@@ -96,11 +94,16 @@ def _rights(topic: str, name: str) -> tuple[Right, ...]:
     )
 
 
-def _position(consumer: Consumer, topic: str) -> OffsetAndMetadata | None:
-    """Read the position without a retry; raise KafkaException on failure."""
-    (found,) = consumer.committed([ClientPartition(topic, 0)], timeout=_STEP_S)
-    if found.error is not None:
-        raise KafkaException(found.error)
+def _position(kafka: Kafka, consumer: Consumer, topic: str, group: str) -> OffsetAndMetadata | None:
+    """Read the position without a retry; raise RefusedError for a missing right, and else KafkaException."""
+    try:
+        (found,) = consumer.committed([ClientPartition(topic, 0)], timeout=_STEP_S)
+        if found.error is not None:
+            raise KafkaException(found.error)
+    except KafkaException as error:
+        for reported in (error.args[0], consumer_groups.reported(consumer)):
+            check_allowed(kafka, reported, f"the position of {group!r} can't be read", _rights(topic, group))
+        raise
     return None if found.offset < 0 else OffsetAndMetadata(found.offset, found.metadata or "")
 
 
@@ -225,11 +228,8 @@ class PositionedProducer:
             self._group = consumer.consumer_group_metadata()
             while True:
                 try:
-                    return _position(consumer, self._topic)
+                    return _position(self._kafka, consumer, self._topic, self._name)
                 except KafkaException as failure:
-                    what = f"the position of {self._name!r} can't be read"
-                    for reported in (failure.args[0], consumer_groups.reported(consumer)):
-                        check_allowed(self._kafka, reported, what, _rights(self._topic, self._name))
                     self._check_deadline(clients.reason(failure))
 
     def _check_deadline(self, reason: str) -> None:
