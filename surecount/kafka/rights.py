@@ -9,6 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain
 from typing import Literal
 
@@ -130,9 +131,7 @@ def _jobs(pipeline: Pipeline) -> Iterator[Needed]:
 
 
 def _producer(pipeline: Pipeline) -> Iterator[Needed]:
-    def of(kafka: Kafka, right: Right, why: str) -> Needed:
-        return Needed("producer", kafka, right, why)
-
+    of = partial(Needed, "producer")
     senders = {"send": pipeline.group_id("send."), "spool": pipeline.group_id("spool.")}
     for kafka, topics in raw_topics(pipeline):
         for topic in topics:
@@ -146,9 +145,7 @@ def _producer(pipeline: Pipeline) -> Iterator[Needed]:
 
 
 def _operator(pipeline: Pipeline) -> Iterator[Needed]:
-    def of(kafka: Kafka, right: Right, why: str) -> Needed:
-        return Needed("operator", kafka, right, why)
-
+    of = partial(Needed, "operator")
     own = pipeline.group_id("")
     for kafka, topics in raw_topics(pipeline):
         for topic in topics:
@@ -180,9 +177,7 @@ def _reader(pipeline: Pipeline) -> Iterator[Needed]:
 
 
 def _explain(pipeline: Pipeline) -> Iterator[Needed]:
-    def of(right: Right, why: str) -> Needed:
-        return Needed("explain", pipeline.kafka, right, why)
-
+    of = partial(Needed, "explain", pipeline.kafka)
     _, raw = next(raw_topics(pipeline))
     for topic in (*raw, *_output_topics(pipeline)):
         yield of(Right("topic", topic, ("Read", "DescribeConfigs")), "explain reads it")

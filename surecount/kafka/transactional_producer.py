@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from threading import Thread
 from typing import Any
 
@@ -174,7 +175,7 @@ class TransactionalProducer:
         while True:
             # Repeated in every round, because flush does not report a failed transaction and this call does.
             for group, positions in offsets:
-                self._send_offsets(positions, group)
+                self._call(partial(self._producer.send_offsets_to_transaction, positions, group))
             if not (left := self._producer.flush(_STEP_S)):
                 break
             self._check_patience(self._reason or f"{left:,} records are not acknowledged")
@@ -192,9 +193,6 @@ class TransactionalProducer:
         """Abort the open transaction, if possible. Otherwise it blocks readers until the broker times it out."""
         with suppress(KafkaException):
             self._call(self._producer.abort_transaction)
-
-    def _send_offsets(self, positions: list[ClientPartition], group: Any) -> None:
-        self._call(lambda timeout_s: self._producer.send_offsets_to_transaction(positions, group, timeout_s))
 
     def _produce(self, record: Record) -> None:
         while True:
