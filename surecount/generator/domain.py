@@ -52,7 +52,7 @@ class Domain:
     @property
     def unchecked(self) -> bool:
         """Whether all values pass."""
-        return self == Domain(self.field, self.limit, -self.limit, self.limit, self.type.values)
+        return self == self.meeting_nothing()
 
     @property
     def size(self) -> int | float:

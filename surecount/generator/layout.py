@@ -220,20 +220,12 @@ def _by_table(make: Callable[[Ints], list[T]], size: int) -> Callable[[Ints], li
 def _written(fields: Mapping[Path, T]) -> tuple[str, list[T]]:
     """Return a JSON object with ``%s`` for each field, and the mapping's values in the order of these."""
     # JSON escapes a NUL in a name, so it can mark the fields.
-    text = render([(path, f"\0{number}\0") for number, path in enumerate(fields)], escape=_escape_percent)
+    text = render([(path, f"\0{number}\0") for number, path in enumerate(fields)]).replace("%", "%%")
     values = [*fields.values()]
     return re.sub("\0[0-9]+\0", "%s", text), [values[int(number)] for number in text.split("\0")[1::2]]
 
 
-def _escape_percent(text: str) -> str:
-    return text.replace("%", "%%")
-
-
-def _as_is(text: str) -> str:
-    return text
-
-
-def render(fields: Sequence[tuple[str | Path, str]], escape: Callable[[str], str] = _as_is) -> str:
+def render(fields: Sequence[tuple[str | Path, str]], escape: Callable[[str], str] = str) -> str:
     """Write a JSON object of (path, JSON text) pairs; duplicate paths are kept.
 
     A path is dotted, or a tuple of names and indexes. Arrays are filled up with null.
