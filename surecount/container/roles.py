@@ -13,6 +13,7 @@ import shutil
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from surecount.errors import SurecountError
@@ -32,6 +33,11 @@ anything else            run a command with Flink's bin/ in PATH, and FLINK_HOME
 
 # Flink's default for kubernetes.flink.conf.dir, where it mounts its configuration.
 _KUBERNETES_CONF = "/opt/flink/conf"
+_HOST_SETTINGS = {
+    "jobmanager": ("jobmanager.rpc.address", "jobmanager.bind-host", "rest.address", "rest.bind-address"),
+    # With a fixed id, the JobManager recognises a restarted TaskManager at once.
+    "taskmanager": ("taskmanager.host", "taskmanager.bind-host", "taskmanager.resource-id"),
+}
 
 
 @dataclass(frozen=True)
@@ -137,19 +143,9 @@ def _zookeeper(layout: Layout, environ: Mapping[str, str], address: str) -> Comm
     return Command((java, "-Xmx256m", *options, "-cp", f"{layout.lib}/*", zookeeper.MAIN, str(conf)), dict(environ))
 
 
-def _jobmanager(layout: Layout, environ: Mapping[str, str], host: str) -> Command:
-    settings = dict.fromkeys(
-        ("jobmanager.rpc.address", "jobmanager.bind-host", "rest.address", "rest.bind-address"), host
-    )
-    env = _flink_environment(layout, environ, "jobmanager", settings)
-    return Command((_bin("jobmanager.sh"), "start-foreground"), env)
-
-
-def _taskmanager(layout: Layout, environ: Mapping[str, str], host: str) -> Command:
-    # With a fixed id, the JobManager recognises a restarted TaskManager at once.
-    settings = dict.fromkeys(("taskmanager.host", "taskmanager.bind-host", "taskmanager.resource-id"), host)
-    env = _flink_environment(layout, environ, "taskmanager", settings)
-    return Command((_bin("taskmanager.sh"), "start-foreground"), env)
+def _flink_server(role: str, layout: Layout, environ: Mapping[str, str], host: str) -> Command:
+    _write_conf(layout, environ, dict.fromkeys(_HOST_SETTINGS[role], host))
+    return Command((_bin(f"{role}.sh"), "start-foreground"), _server_environment(layout, environ, role))
 
 
 def _surecount(layout: Layout, environ: Mapping[str, str], arguments: Sequence[str]) -> Command:
@@ -165,13 +161,6 @@ def _other(layout: Layout, environ: Mapping[str, str], words: Sequence[str]) -> 
     flink.link_own_jars(layout)
     conf = environ.get("FLINK_CONF_DIR", _KUBERNETES_CONF)
     return Command(tuple(words), {**_server_environment(layout, environ, "other"), "FLINK_CONF_DIR": conf})
-
-
-def _flink_environment(
-    layout: Layout, environ: Mapping[str, str], role: str, settings: Mapping[str, str]
-) -> dict[str, str]:
-    _write_conf(layout, environ, settings)
-    return _server_environment(layout, environ, role)
 
 
 def _write_conf(layout: Layout, environ: Mapping[str, str], settings: Mapping[str, str]) -> None:
@@ -201,6 +190,6 @@ def _bin(script: str) -> str:
 _SERVERS: dict[str, Callable[[Layout, Mapping[str, str], str], Command]] = {
     "broker": _broker,
     "zookeeper": _zookeeper,
-    "jobmanager": _jobmanager,
-    "taskmanager": _taskmanager,
+    "jobmanager": partial(_flink_server, "jobmanager"),
+    "taskmanager": partial(_flink_server, "taskmanager"),
 }
