@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -93,7 +92,12 @@ def _start_stacks(
     own_cluster: dict[str, Any] = {"bootstrap_servers": None, "properties": {}, "security": None}
     other_cluster = own_cluster
     if any(pipeline.is_relayed(pathway) for pathway in pipeline.pathways):
-        other = stacks.enter_context(_kafka_only(folder / "other", listener, secure=request.secure))
+        other = Stack(folder / "other", is_owned=True)
+        other.up(
+            flink=False, kafka_port=0, secure=request.secure,
+            on_ready=lambda name, s: listener.ready(f"{name} of the other cluster", s),
+        )  # fmt: skip
+        stacks.callback(other.down, purge=True)
         other_cluster = {**own_cluster, **_connection(other)}
         used.append(other)
     pathways = [
@@ -121,19 +125,6 @@ def _start_stacks(
 def _connection(stack: Stack) -> dict[str, Any]:
     """Return the settings of a pipeline file that connect to a stack's Kafka."""
     return {"bootstrap_servers": stack.kafka.bootstrap_servers, "security": stack.kafka.security}
-
-
-@contextmanager
-def _kafka_only(folder: Path, listener: Listener, *, secure: bool) -> Iterator[Stack]:
-    other = Stack(folder, is_owned=True)
-    other.up(
-        flink=False, kafka_port=0, secure=secure,
-        on_ready=lambda name, s: listener.ready(f"{name} of the other cluster", s),
-    )  # fmt: skip
-    try:
-        yield other
-    finally:
-        other.down(purge=True)
 
 
 class _Run:
