@@ -36,7 +36,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
-from typing import TypeGuard
 
 from surecount.audit import Amount
 from surecount.chaos import measures
@@ -44,7 +43,7 @@ from surecount.chaos.seen import Expected, Output, Record, Verdict, Violation
 from surecount.chaos.windows import Number, UnreadableError, Window, WindowReader, rfc3339
 from surecount.config.describe import window_text
 from surecount.generator.answers import Amounts, Answer
-from surecount.kafka.partition import TopicPartition
+from surecount.kafka.partition import TopicPartition, named
 
 NAMED = 10
 """The number of violations of a kind that are listed; all are counted."""
@@ -65,10 +64,10 @@ def judge(
     Raise ValueError if two answers have the same aggregate, window length and start.
     """
     found = _Violations()
-    reader = _Reader(expected, found)
+    reader = WindowReader(expected.answers, expected.spec.aggregates if expected.spec else ())
     ordered = sorted(final, key=lambda record: (record.output, record.topic_partition, record.offset))
-    read: list[_Read] = [(record, reader.read(record)) for record in ordered]
-    windows = list(filter(_is_part, read))
+    read: list[_Read] = [(record, _read(record, reader, found)) for record in ordered]
+    windows = [(record, window) for record, window in read if window is not None]
     _judge_windows(expected, windows, found)
     _judge_rejects(expected.rejected, ordered, found)
     _judge_filtered(expected.filtered, filtered or {}, found)
@@ -77,10 +76,6 @@ def judge(
     outputs = Counter(record.output for record in final)
     marked = sum(bool(window.lower_bound) for _, window in windows)
     return Verdict(found.named, found.count, outputs["results"], outputs["corrections"], outputs["rejects"], marked)
-
-
-def _is_part(one: _Read) -> TypeGuard[_Part]:
-    return one[1] is not None
 
 
 class _Violations:
@@ -213,7 +208,7 @@ def comparable(live: Sequence[Record], earlier: int, final: Iterable[Record]) ->
 
 
 def _judge_live(
-    expected: Expected, live: Iterable[Record], final: Iterable[_Read], reader: _Reader, found: _Violations
+    expected: Expected, live: Iterable[Record], final: Iterable[_Read], reader: WindowReader, found: _Violations
 ) -> None:
     """Check rules 5 to 8."""
     committed: dict[_Stream, dict[int, _Read]] = defaultdict(dict)
@@ -232,7 +227,7 @@ def _judge_live(
         if there is None or (there.value, there.reason) != (record.value, record.reason):
             now = "nothing" if there is None else _quoted(there)
             found.add("retracted", f"{_at(record)}: received {_quoted(record)} during the run, found {now} after it")
-            window = reader.read(record)
+            window = _read(record, reader, found)
         if window is not None and record.output == "results":
             due = window.end + expected.out_of_orderness_ms
             if record.at_ms < due:
@@ -258,22 +253,15 @@ def _judge_order(answers: Sequence[Answer], windows: Iterable[_Part], found: _Vi
                 found.add("reordered", f"{name}: written after the window of {rfc3339(before)}, in {_at(record)}")
 
 
-class _Reader:
-    """Parse records and check rule 9."""
-
-    def __init__(self, expected: Expected, found: _Violations) -> None:
-        self._windows = WindowReader(expected.answers, expected.spec.aggregates if expected.spec else ())
-        self._found = found
-
-    def read(self, record: Record) -> Window | None:
-        """Return the parsed window; None for unreadable records, and for rejects, which may have any value."""
-        if record.output == "rejects" or record.output == "running":
-            return None
-        try:
-            return self._windows.read(record.output, record.value)
-        except UnreadableError as error:
-            self._found.add("unreadable", f"{_at(record)}: {error}: {_quoted(record)}")
-            return None
+def _read(record: Record, reader: WindowReader, found: _Violations) -> Window | None:
+    """Parse a record and check rule 9. None for unreadable records, and for rejects, which may have any value."""
+    if record.output == "rejects" or record.output == "running":
+        return None
+    try:
+        return reader.read(record.output, record.value)
+    except UnreadableError as error:
+        found.add("unreadable", f"{_at(record)}: {error}: {_quoted(record)}")
+        return None
 
 
 def _amount(answer: Answer, part: Window) -> Amount:
@@ -285,8 +273,7 @@ def _name(answer: Answer, key: bytes, start: int) -> str:
 
 
 def _at(record: Record) -> str:
-    topic, partition = record.topic_partition
-    return f"{record.output} {topic}-{partition}@{record.offset}"
+    return f"{record.output} {named(record.topic_partition)}@{record.offset}"
 
 
 def _quoted(record: Record) -> str:
