@@ -347,12 +347,14 @@ class _Guess:
         else:
             sums = [self._column("--sum", name) for name in self._wishes.sums]
         aggregate.settings["sum"] = []
+        has_guessed_scale = False
         for column in sums:
             if column.values and not column.is_numeric:
                 hint = "a number has digits, a sign and a point; --number, --decimal-comma and --null read other cells"
                 raise SurecountError(f"--sum {column.name}: it has values such as {_odd(column)!r}", hint)
             settings, is_lenient = measures.sum_settings(column, is_whole=is_whole)
             aggregate.settings["sum"].append(self._use(column, "sum", settings, is_lenient))
+            has_guessed_scale |= "scale" in settings and column.declared_scale is None
             if count := column.other_than_numbers.total():
                 text = (
                     f"Records whose {column.name} is not a number, such as {_odd(column)!r}, are rejected: {count:,}."
@@ -360,12 +362,7 @@ class _Guess:
                 aggregate.remark("sum", text)
             if settings.get("type") == "float" and column.declared_kind != "float":
                 aggregate.remark("sum", f"Assumed: {column.name} holds doubles. For money, use decimal with round.")
-        scaled = [
-            one
-            for one, used in zip(sums, aggregate.settings["sum"], strict=True)
-            if isinstance(used, dict) and "scale" in used
-        ]
-        if any(column.declared_scale is None for column in scaled):
+        if has_guessed_scale:
             aggregate.remark("sum", "Each scale is the most decimals in the sample. A value with more is rejected.")
 
     def _window(self, times: Times | None) -> int:

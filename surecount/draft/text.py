@@ -31,11 +31,10 @@ def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
     lines += _table("[[aggregate]]", draft.aggregate)
     if Aggregate(name="a", key=[], window=draft.aggregate.settings["window"]).windows.length_ms >= DAY_MS:
         lines += _table("[topics]", Table({"retention": "400 d"}, {"retention": [_RETENTION]}))
-    if others := listed(sample, draft):
-        rows = [("Other fields", "type", "null", "values"), *(row[:4] for row in others if not row[4])]
+    if others := [row[:4] for row in listed(sample, draft) if not row[4]]:
+        rows = [("Other fields", "type", "null", "values"), *others]
         width = max(len(row[0]) for row in rows)
-        table = [f"# {field:{width}}  {kind:7}  {null:>6}  {values:>7}" for field, kind, null, values in rows]
-        lines += ["", *table] if len(rows) > 1 else []
+        lines += ["", *(f"# {field:{width}}  {kind:7}  {null:>6}  {values:>7}" for field, kind, null, values in rows)]
     return "\n".join(lines) + "\n"
 
 
