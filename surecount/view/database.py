@@ -255,7 +255,11 @@ def _limit(driver: psycopg.Connection[Any] | sqlite3.Connection, timeout_s: floa
 
 
 def secret(file: str | None, variable: str | None) -> str | None:
-    """The content of a secret's file or variable, without the line end; None if neither is given."""
+    """The content of a secret's file or variable, without the line end; None if neither is given.
+
+    It takes more than :func:`surecount.credentials.secret`, which has to agree with Java: variables anywhere in the
+    path, values beyond ASCII, and a byte order mark. SCRAM, PostgreSQL's default login, ignores that mark.
+    """
     if variable is not None:
         if not (text := os.environ.get(variable, "")):
             raise SurecountError(f"view: the environment variable {variable} is not set", "set it, or name a file")

@@ -6,6 +6,7 @@ import hashlib
 import hmac
 import json
 import threading
+from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, replace
@@ -98,13 +99,13 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
     pipeline = answers.pipeline
     token_file, totals_file = pipeline.view.token_file, pipeline.view.totals_token_file
     # Also an error now, and not at the first request, if a file cannot be read.
-    if secret(token_file, None) == secret(totals_file, None) is not None:
+    if _token(token_file) == _token(totals_file) is not None:
         raise SurecountError("view.token_file and view.totals_token_file hold the same token", "change one of them")
 
     def guarded(work: Callable[[Request], Response]) -> Callable[[Request], Awaitable[Response]]:
         def run(request: Request) -> Response:
             try:
-                request.state.reads_records = _check_token(request, secret(token_file, None), secret(totals_file, None))
+                request.state.reads_records = _check_token(request, _token(token_file), _token(totals_file))
                 return work(request)
             except SurecountError as error:
                 status = next((status for kind, status in _STATUS if isinstance(error, kind)), 500)
@@ -242,13 +243,23 @@ def _csv(ask: Callable[[queries.Query], Answer], query: queries.Query, *, adjust
     return Response(text, headers=_HEADERS | headers, media_type="text/csv")
 
 
-def _check_token(request: Request, token: str | None, totals_token: str | None) -> bool:
+def _token(file: str | None) -> bytes | None:
+    text = secret(file, None)
+    return None if text is None else _unmarked(text.encode())
+
+
+def _unmarked(token: bytes) -> bytes:
+    """Drop a byte order mark, unless nothing would be left. A client that reads the token's file sends it, too."""
+    return token.removeprefix(BOM_UTF8) or token
+
+
+def _check_token(request: Request, token: bytes | None, totals_token: bytes | None) -> bool:
     """Return whether a request may read records. Raises _DeniedError if it may read nothing."""
     scheme, _, given = request.headers.get("authorization", "").partition(" ")
 
-    def has(wanted: str | None) -> bool:
-        sent = given.strip().encode("latin-1")  # HTTP's encoding of headers
-        return wanted is not None and hmac.compare_digest(sent, wanted.encode()) and scheme.lower() == "bearer"
+    def has(wanted: bytes | None) -> bool:
+        sent = _unmarked(given.strip().encode("latin-1"))  # HTTP's encoding of headers
+        return wanted is not None and hmac.compare_digest(sent, wanted) and scheme.lower() == "bearer"
 
     if token is None or has(token):
         return True

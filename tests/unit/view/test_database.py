@@ -58,6 +58,15 @@ def test_a_password_file_that_goes_away_is_an_outage(postgres: Postgres, tmp_pat
         database.connect()
 
 
+@needs_postgres
+def test_a_password_file_may_have_a_byte_order_mark(postgres: Postgres, tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.write_text(PASSWORD, encoding="utf-8-sig")
+    database = Database("shop", config.Store(store=postgres.url, password_file=str(file)))
+    database.connect().close()
+    database.close()
+
+
 @pytest.mark.parametrize("content", [b"", b"\n", b"a\nb", b"a\0", b"\xff"])
 def test_a_secret_has_to_be_one_line(content: bytes, tmp_path: Path) -> None:
     (tmp_path / "secret").write_bytes(content)
