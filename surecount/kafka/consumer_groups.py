@@ -20,6 +20,7 @@ from surecount.waiting import wait_until
 
 _TIMEOUT_S = 2.0
 """Of one request, which is repeated for clients.TIMEOUT_S."""
+_PATIENT_S = 50.0
 
 
 def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closing[Consumer]:
@@ -90,23 +91,37 @@ def asking(
 def _ask(
     kafka: Kafka, group: str, consumer: Consumer, wanted: list[ClientPartition]
 ) -> dict[tuple[str, int], tuple[int, str]]:
+    found = positions(kafka, group, consumer, wanted)
+    return {(one.topic, one.partition): (one.offset, one.metadata or "") for one in found if one.offset >= 0}
+
+
+def positions(
+    kafka: Kafka, group: str, consumer: Consumer, wanted: list[ClientPartition], *, patient: bool = False
+) -> list[ClientPartition]:
+    """Ask a group's consumer what is committed. Raises RefusedError if a right is missing, or SurecountError.
+
+    If ``patient``, it waits longer, as for an open transaction, and also asks again after the error of a partition.
+    """
+    request_s, timeout_s = (clients.TIMEOUT_S, _PATIENT_S) if patient else (_TIMEOUT_S, clients.TIMEOUT_S)
+    what = f"the offsets of group {group!r}"
     failure: list[str] = []
 
     def ask() -> list[ClientPartition]:
         try:
-            return consumer.committed(wanted, timeout=_TIMEOUT_S)
-        except KafkaException as error:
+            found = consumer.committed(wanted, timeout=request_s)
+        except KafkaException as error:  # for example while the group coordinator moves
             if lacks_right(error.args[0]) or lacks_right(reported(consumer)):
-                right = Right("group", group, ("Describe",))
-                raise unauthorized(kafka, right, f"the offsets of group {group!r} can't be read") from error
+                raise unauthorized(kafka, Right("group", group, ("Describe",)), f"{what} can't be read") from error
             failure[:] = [clients.reason(error)]
             return []
+        for one in found:
+            if one.error is not None:
+                if lacks_right(one.error):
+                    raise unauthorized(kafka, Right("topic", one.topic, ("Describe",)), f"{what} can't be read")
+                if not patient:
+                    raise SurecountError(f"{what} can't be read: {one.error.str()}")
+                failure[:] = [one.error.str()]
+                return []
+        return found
 
-    found = wait_until(ask, clients.TIMEOUT_S, f"the offsets of group {group!r}", seen=lambda: failure[-1])
-    for one in found:
-        if one.error is not None:
-            what = f"the offsets of group {group!r} can't be read"
-            if lacks_right(one.error):
-                raise unauthorized(kafka, Right("topic", one.topic, ("Describe",)), what)
-            raise SurecountError(f"{what}: {one.error.str()}")
-    return {(one.topic, one.partition): (one.offset, one.metadata or "") for one in found if one.offset >= 0}
+    return wait_until(ask, timeout_s, what, seen=lambda: failure[-1])

@@ -25,9 +25,8 @@ from surecount.history.versions import History
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided, read_journal
 from surecount.journal.writing import Transaction
-from surecount.kafka import clients, topics
+from surecount.kafka import clients, consumer_groups, topics
 from surecount.kafka.admin import Admin
-from surecount.kafka.consumer_groups import consumer_of
 from surecount.kafka.patterns import resolved
 from surecount.kafka.reader import Ranges
 from surecount.kafka.transactional_producer import FENCED, Offsets, Record
@@ -42,7 +41,6 @@ from surecount.rejects.targets import Targets as Targets
 from surecount.rejects.targets import check_chosen as check_chosen
 from surecount.rejects.targets import check_fits, key_and_header_bytes
 from surecount.versions import version_of
-from surecount.waiting import wait_until
 
 _VERSION = 1
 """The version of the committed positions, in their metadata."""
@@ -50,7 +48,6 @@ _VERSION = 1
 # A chunk is one transaction.
 _CHUNK_RECORDS = 2_000
 _CHUNK_BYTES = 8 << 20
-_TIMEOUT_S = 50.0
 # max.message.bytes of a topic limits whole batches. A record that is larger than this has its own batch.
 _BATCH_BYTES = 16 << 10
 
@@ -270,19 +267,9 @@ class _Positions:
         return self._known[reason]
 
     def _ask(self, group: str) -> tuple[Any, dict[int, int]]:
-        failure: list[str] = []
-
-        def committed() -> list[ClientPartition]:
-            try:
-                found = consumer.committed(self._topic_partitions, timeout=clients.TIMEOUT_S)
-            except KafkaException as error:  # for example while the group coordinator moves
-                failure[:] = [clients.reason(error)]
-                return []
-            failure[:] = [partition.error.str() for partition in found if partition.error is not None]
-            return [] if failure else found
-
-        with consumer_of(self._pipeline.kafka, group, self._isolation) as consumer:
-            found = wait_until(committed, _TIMEOUT_S, f"the position of group {group}", seen=lambda: failure[0])
+        kafka = self._pipeline.kafka
+        with consumer_groups.consumer_of(kafka, group, self._isolation) as consumer:
+            found = consumer_groups.positions(kafka, group, consumer, self._topic_partitions, patient=True)
             return consumer.consumer_group_metadata(), _offsets_of(group, found)
 
 

@@ -36,6 +36,7 @@ from surecount.waiting import wait_until
 from tests.support import backups
 from tests.support.journal_entries import close, recount, void
 from tests.support.pipelines import keep_forever, read_committed, running_stack
+from tests.support.rejects import reject
 from tests.support.terminal import invoke, refusal
 
 PIPELINE = """
@@ -78,11 +79,12 @@ class Shop:
         topics.ensure_outputs(self.admin)
         self._grants = 0
 
-    def allow(self, *roles, journal=True):
+    def allow(self, *roles, journal=True, without=lambda _right: False):
         """Grant the rights of roles, and wait until the broker has a right that was granted after them."""
         self._grants += 1
         last, who = f"{self.user.name}.granted-{self._grants}", principal(self.user.kafka)
-        grant(self.admin.kafka, [one.right for one in needed(self.user, roles, journal=journal)], who)
+        rights = [one.right for one in needed(self.user, roles, journal=journal)]
+        grant(self.admin.kafka, [right for right in rights if not without(right)], who)
         grant(self.admin.kafka, [Right("topic", last, ("Describe",))], who)
         wait_until(lambda: Admin(self.user.kafka).topic_operations([last])[last] is None, 120, "the rights")
 
@@ -105,6 +107,18 @@ class Shop:
     def delete(self, topic):
         self.client.delete_topics([topic])[topic].result(120)
         wait_until(lambda: not topics.existing(self.admin.kafka, [topic]), 120, "the deletion")
+
+
+def test_a_replay_names_the_missing_right_on_its_group(stack: Stack, tmp_path: Path) -> None:
+    shop = Shop(stack, tmp_path, "groupless")
+    shop.send(
+        shop.user.topics.rejects,
+        "a",
+        headers=[*reject("groupless.ingest", pathway="main", topic="groupless.in").headers],
+    )
+    shop.allow("operator", without=lambda right: right.kind == "group" and "groupless" in right.name)
+    with pytest.raises(SurecountError, match=r"lacks Describe .*groupless\.replay\.missing_field"):
+        replay(shop.user)
 
 
 def test_a_replay_leaves_out_what_the_journal_has_and_warns_if_it_is_hidden(stack: Stack, tmp_path: Path) -> None:
