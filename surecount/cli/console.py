@@ -97,7 +97,7 @@ def with_rest_tls(command: Any) -> Any:
     @wraps(command)
     def called(*arguments: Any, **named: Any) -> Any:
         for name, (variable, _) in files.items():
-            if (file := named.pop(name)) is not None:
+            if (file := named.pop(name, None)) is not None:
                 os.environ[variable] = file
         return command(*arguments, **named)
 

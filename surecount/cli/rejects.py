@@ -27,6 +27,7 @@ from surecount.cli.console import (
     print_json,
     progress,
     table,
+    with_rest_tls,
 )
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
@@ -145,6 +146,7 @@ def count(pipeline: PipelineFile, as_json: AsJson = False) -> None:
 
 
 @app.command()
+@with_rest_tls
 def replay(
     pipeline: PipelineFile,
     reason: Annotated[

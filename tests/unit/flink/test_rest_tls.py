@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from surecount.cli.console import with_rest_tls
 from surecount.cli.main import COMMANDS, load
 from surecount.errors import SurecountError
 from surecount.flink.client import check_client_tls
@@ -45,10 +46,19 @@ def test_unusable_certificate_files_are_refused(named: dict[str, str], message: 
 
 
 def test_every_command_with_the_option_flink_has_options_for_certificates() -> None:
-    options = {name: {o for p in load(name).params for o in p.opts} for name in COMMANDS}
-    assert {"submit", "start", "status"} & {name for name, found in options.items() if "--flink" in found}
+    def options_of(name, command):
+        yield name, {option for parameter in command.params for option in parameter.opts}
+        for inner, subcommand in getattr(command, "commands", {}).items():
+            yield from options_of(f"{name} {inner}", subcommand)
+
+    options = dict(pair for name in COMMANDS for pair in options_of(name, load(name)))
+    assert all("--flink" in options[name] for name in ("submit", "start", "status", "rejects replay"))
     for name, found in options.items():
         assert ({"--ca", "--cert", "--key"} <= found) == ("--flink" in found), name
+
+
+def test_a_command_can_be_called_without_the_added_options() -> None:
+    assert with_rest_tls(lambda flink: flink)(URL) == URL
 
 
 def test_a_client_without_keys_does_not_submit_over_tls(tmp_path: Path) -> None:
