@@ -17,6 +17,7 @@ from surecount.chaos.running import RunningCounts
 from surecount.chaos.seen import EventKind, Output, Record, TimelineEvent
 from surecount.config import Kafka, Pipeline
 from surecount.engine import times
+from surecount.engine.reasons import RejectedError
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.history.log import KafkaLog
@@ -130,7 +131,8 @@ class Watcher:
                     self._last[record.topic_partition] = record.offset
                     if record.output == "results":
                         self.results[int(self._now())] += 1
-                        with suppress(ValueError, KeyError, TypeError):  # the judge reports unreadable results
+                        # The judge reports unreadable results.
+                        with suppress(ValueError, KeyError, TypeError, RejectedError):
                             end_ms = times.from_rfc3339(orjson.loads(record.value)["end"])
                             self.newest_end_ms = max(self.newest_end_ms, end_ms)
                 elif error.fatal() or error.code() in _SKIPPING:
