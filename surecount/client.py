@@ -291,7 +291,7 @@ class Client:
         grouping keeps them. Without ``open``, only closed windows count: ``as_of.watermark`` says up to when.
         ``on_note`` learns of other gaps, for example that a job does not run.
         """
-        from surecount.ops.query_notes import job_states, warnings
+        from surecount.ops.query_notes import about_question, job_states, warnings
         from surecount.view import places, queries
         from surecount.view.answers import Answers
 
@@ -317,7 +317,9 @@ class Client:
         asked = queries.parse(pipeline, aggregate, former=answers.former, **texts)
         answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
         jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink)
-        for note in warnings(asked, answer, jobs):
+        # With the usual time limit: a note is not worth the wait for all rows.
+        about = about_question(Answers(pipeline), asked, answer, self._file, texts["key"], in_python=True)
+        for note in (*warnings(asked, answer, jobs), *about):
             self._on_note(note)
         return answer
 

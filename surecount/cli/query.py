@@ -14,7 +14,7 @@ from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cli.rows import print_csv, print_table
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.query_notes import about_key, current, job_states, warnings
+from surecount.ops.query_notes import about_question, current, job_states, warnings
 from surecount.view import places, queries
 from surecount.view.answers import Answer, Answers
 from surecount.view.queries import Query
@@ -125,12 +125,7 @@ def query(
     else:
         _print_rows(asked, answer, as_csv=as_csv, verbatim=verbatim)
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
-    notes = [*warnings(asked, answer, jobs)]
-    if asked.aggregate.name not in loaded.spec().by_name:
-        notes.append(f"{asked.aggregate.name} is no longer in {pipeline.name}: newer input is not counted in it")
-    if key and not answer.rows and after is None:
-        notes += about_key(answers, asked, ", ".join(key))
-    for note in notes:
+    for note in (*warnings(asked, answer, jobs), *about_question(answers, asked, answer, pipeline, key or ())):
         err.print(f"note: {note}", style="yellow", soft_wrap=True)
     if not as_json:
         err.print(current(answer, are_jobs_known=jobs is not None), style="dim", soft_wrap=True)

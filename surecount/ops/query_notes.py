@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -69,7 +69,20 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
     yield from answer.notes
 
 
-def about_key(answers: Answers, query: Query, written: str) -> Iterator[str]:
+def about_question(
+    answers: Answers, query: Query, answer: Answer, file: Path, key: Sequence[str], *, in_python: bool = False
+) -> Iterator[str]:
+    """Say if the aggregate has left the pipeline's file, and why ``key``, as it was written, has no rows.
+
+    With ``in_python``, advice names the parameters of ``Client.query``, and not options.
+    """
+    if query.aggregate.name not in answers.pipeline.spec().by_name:
+        yield f"{query.aggregate.name} is no longer in {file.name}: newer input is not counted in it"
+    if key and not answer.rows and query.after is None:
+        yield from about_key(answers, query, ", ".join(key), in_python=in_python)
+
+
+def about_key(answers: Answers, query: Query, written: str, *, in_python: bool = False) -> Iterator[str]:
     """Say why a question about the key ``written`` has no rows."""
     if query.at_least:
         return  # it may just not have reached the number
@@ -79,7 +92,8 @@ def about_key(answers: Answers, query: Query, written: str) -> Iterator[str]:
             yield f"{written} has no window in this time; its first one starts at {first[0]['start']}"
         else:
             groups = " ".join(f"--group-by {name}" for name in query.key)
-            yield f"no window of {query.aggregate.name} has the key {written}; `{groups}` without --key lists the keys"
+            listing = f"`group_by={[*query.key]}` without key" if in_python else f"`{groups}` without --key"
+            yield f"no window of {query.aggregate.name} has the key {written}; {listing} lists the keys"
 
 
 def current(answer: Answer, *, are_jobs_known: bool = True) -> str:

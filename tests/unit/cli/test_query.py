@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from surecount import config
+from surecount import Client, config
 from surecount.cli import console
 from surecount.cli.main import app
 from surecount.errors import SurecountError
@@ -141,6 +141,21 @@ def test_an_unknown_key_is_told_from_a_key_without_windows_in_this_time(file):
     assert "no window of per_customer has the key customer=adda" in query(file, "--key", "customer=adda")[1]
     note = query(file, "--key", "customer=ada", "--from", "2026-02-01", "--group-by", "day", "--json")[1]
     assert "customer=ada has no window in this time; its first one starts at 2026-01-05T00" in note
+
+
+def test_the_client_has_the_notes_on_keys_and_former_aggregates(file):
+    def notes(**asked):
+        found = []
+        Client(file, on_note=found.append).query("per_customer", **asked)
+        return found
+
+    assert notes(key={"customer": "ada"}) == []
+    assert notes(key={"customer": "adda"}) == [
+        "no window of per_customer has the key customer=adda; `group_by=['customer']` without key lists the keys"
+    ]
+    assert "customer=ada has no window in this time" in notes(key={"customer": "ada"}, since="2026-02-01")[0]
+    Path(file).write_text(Path(file).read_text().replace("per_customer", "hourly"))
+    assert notes() == ["per_customer is no longer in shop.toml: newer input is not counted in it"]
 
 
 def test_the_aggregate_is_needed_if_there_are_several(file):
