@@ -116,6 +116,7 @@ class Share:
 
     def take(self, size: int) -> None:
         """Take memory. Raises RequestError if too much is used."""
+        # Two threads call this. It needs no lock while it has no call or loop: CPython switches threads only there.
         if self._memory.used + size > self._memory.most:
             raise RequestError("the spool is busy with other requests", status=503, after_s=1)
         self._memory.used += size
