@@ -15,6 +15,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -52,6 +53,8 @@ public final class Internals {
 
     /** The parts by their heading, such as {@code [java source]}. */
     static final Map<String, List<Part>> PARTS = read();
+
+    private static final Set<Part> LISTED = PARTS.values().stream().flatMap(List::stream).collect(Collectors.toSet());
 
     private Internals() {}
 
@@ -149,7 +152,7 @@ public final class Internals {
     private static <M extends AccessibleObject> M listed(Object owner, String member, Lookup<M> lookup) {
         for (Class<?> type = owner.getClass(); type != null; type = type.getSuperclass()) {
             Part part = new Part(type.getName(), member);
-            if (PARTS.values().stream().anyMatch(parts -> parts.contains(part))) {
+            if (LISTED.contains(part)) {
                 try {
                     M found = lookup.in(type);
                     found.setAccessible(true);
