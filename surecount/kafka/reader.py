@@ -103,7 +103,8 @@ def open_consumer(kafka: Kafka, **settings: object) -> Consumer:
 
 def raise_unreadable(kafka: Kafka, message: Message, error: KafkaError) -> NoReturn:
     """Raise SurecountError for a consumer's error that does not pass."""
-    failure = f"{message.topic()}-{message.partition()} cannot be read"
+    what = f"{message.topic()}-{message.partition()}" if message.topic() else "records"  # a group's error has no topic
+    failure = f"{what} cannot be read"
     rights = (Right("topic", message.topic() or "", ("Read",)), Right("group", AUDIT_GROUP, ("Describe",)))
     check_allowed(kafka, error, failure, rights)
     raise (DeletedError if error.code() in _OUT_OF_RANGE else SurecountError)(f"{failure}: {error.str()}")

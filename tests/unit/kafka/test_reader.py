@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
+from confluent_kafka import KafkaError
 
 from surecount.config import Kafka
-from surecount.kafka.reader import NoAnswerError, TopicReader, open_consumer
+from surecount.kafka.reader import NoAnswerError, TopicReader, open_consumer, raise_unreadable
+from surecount.kafka.refusals import RefusedError
 
 NOWHERE = "127.0.0.1:1"
 
@@ -22,3 +26,9 @@ def test_a_cluster_that_does_not_answer_is_an_error() -> None:
     ):
         while not reader.done:
             reader.poll()
+
+
+def test_an_error_of_the_group_names_no_partition() -> None:
+    message = SimpleNamespace(topic=lambda: None, partition=lambda: 0)
+    with pytest.raises(RefusedError, match=r"^records cannot be read: .*lacks Describe"):
+        raise_unreadable(Kafka(bootstrap_servers=NOWHERE), message, KafkaError(KafkaError.GROUP_AUTHORIZATION_FAILED))
