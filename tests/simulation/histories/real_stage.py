@@ -42,6 +42,8 @@ class RealStage:
         self.now_ms = ms
 
     def _start(self, command: str, arguments: Sequence[str]) -> subprocess.Popen[str]:
+        if command == "void":  # by the real clock, all open windows are overdue, so it would wait for them in vain
+            arguments = [*arguments, "--wait=0"]
         return subprocess.Popen(
             [*COMMAND, *command.split(), f"{self.name}.toml", *arguments], cwd=self.folder, env=self._variables,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
