@@ -13,6 +13,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 _LONG = re.compile(r"\bmark\.long\b")
 THIRD, HALF, WHOLE = Fraction(1, 3), Fraction(1, 2), Fraction(1)
+SPARE = Fraction(0)
+"""The share of a group that has no deadlines. It runs beside all others, mostly while they wait."""
 
 
 @dataclass(frozen=True)
@@ -39,7 +41,7 @@ class Group:
 
 QUICK = (
     Group("unit", 7, WHOLE, "unit/*", options="-n auto --dist worksteal"),
-    Group("restore", 2.5, HALF, "cluster/test_life job/test_kept_savepoints"),
+    Group("restore", 2, HALF, "cluster/test_life job/test_kept_savepoints"),
     Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources job/test_fields"),
 )
 """The groups of `make test`, which has 10 minutes."""
@@ -50,49 +52,49 @@ DEFAULT = Group("other", 11, THIRD)
 # fmt: off
 REST = (
     DEFAULT,
-    Group("histories", 7, THIRD, command=("-m", "tests.simulation.histories", "--processes", "1")),
-    Group("slow-unit", 3, THIRD,
+    Group("histories", 30, SPARE, command=("-m", "tests.simulation.histories", "--processes", "1")),
+    Group("slow-unit", 3.5, THIRD,
           "unit/simulation/test_bills unit/simulation/test_dead_ends unit/simulation/test_inline_audit "
           "unit/simulation/test_inline_tools unit/simulation/test_followed_ingest unit/audit/follow/test_follow "
           "unit/audit/adjustments/test_proof unit/flink/test_own_packages unit/cli/test_serve"),
-    Group("chaos", 5, 2 * THIRD, "cluster/test_chaos"),
-    Group("measures", 9, THIRD,
+    Group("chaos", 3.5, 2 * THIRD, "cluster/test_chaos"),
+    Group("measures", 8, THIRD,
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
           "job/test_event_times"),
     Group("recount", 5, THIRD,
           "cluster/test_amended_inputs job/test_counting job/test_day_sent_again job/test_continuous_audit"),
-    Group("periods", 7, THIRD,
+    Group("periods", 6.5, THIRD,
           "cluster/test_periods job/test_journal_operations job/test_audit_journal job/test_sifter job/test_replay "
           "job/test_kafka_contracts"),
-    Group("python", 9, THIRD,
+    Group("python", 9.5, THIRD,
           "cluster/test_python job/test_own_streams cluster/test_schema_registry job/test_waiting job/test_transform"),
-    Group("hostile", 8, THIRD,
+    Group("hostile", 7, THIRD,
           "job/test_adversary job/test_large_records job/test_worker_memory job/test_many_windows"),
-    Group("channels", 4, THIRD, "cluster/test_lost_channels"),
-    Group("submit", 8, THIRD,
+    Group("channels", 2.5, THIRD, "cluster/test_lost_channels"),
+    Group("submit", 6.5, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_private_parts cluster/test_benchmarks "
           "cluster/test_pathways job/test_relay"),
-    Group("send", 9, THIRD, "job/test_send* job/test_admin job/test_spool*"),
-    Group("view", 8, THIRD, "job/test_view* cluster/test_view_page"),
-    Group("doctor", 7.5, THIRD,
+    Group("send", 7.5, THIRD, "job/test_send* job/test_admin job/test_spool*"),
+    Group("view", 8.5, THIRD, "job/test_view* cluster/test_view_page"),
+    Group("doctor", 7, THIRD,
           "cluster/test_doctor* cluster/test_topic_ids cluster/test_transactions job/test_flink_metrics "
           "cluster/test_topic_pattern"),
-    Group("monitor", 6, THIRD, "cluster/test_monitor* cluster/test_alerts"),
-    Group("stack", 4, THIRD, "cluster/test_stack cluster/test_entrypoint cluster/test_cli"),
+    Group("monitor", 6.5, THIRD, "cluster/test_monitor* cluster/test_alerts"),
+    Group("stack", 2.5, THIRD, "cluster/test_stack cluster/test_entrypoint cluster/test_cli"),
     Group("upgrade", 11, THIRD,
           "cluster/test_upgrade cluster/test_refusals cluster/test_two_operators cluster/test_backup"),
-    Group("failover", 2, THIRD, "cluster/test_high_availability"),
-    Group("released-samples", 6.5, THIRD, "cluster/test_released_samples cluster/test_view*"),
-    Group("released", 12, THIRD, "cluster/test_released*"),
-    Group("tutorials", 8.5, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
-    Group("security", 17, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
-    Group("wheel", 10, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
-    Group("any-kafka", 6, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
-    Group("oauth", 4, THIRD, "cluster/test_oauth", is_platform=True),
-    Group("company", 11, THIRD, "cluster/test_company", is_platform=True),
-    Group("stock-flink", 11, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
-    Group("s3", 9, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
-    Group("hosts", 5.5, 2 * THIRD, "hosts/*", is_platform=True),
+    Group("failover", 1, THIRD, "cluster/test_high_availability"),
+    Group("released-samples", 4.5, THIRD, "cluster/test_released_samples cluster/test_view*"),
+    Group("released", 11.5, THIRD, "cluster/test_released*"),
+    Group("tutorials", 7.5, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
+    Group("security", 14, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
+    Group("wheel", 8, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
+    Group("any-kafka", 4.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
+    Group("oauth", 1, THIRD, "cluster/test_oauth", is_platform=True),
+    Group("company", 6.5, THIRD, "cluster/test_company", is_platform=True),
+    Group("stock-flink", 10, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
+    Group("s3", 5.5, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
+    Group("hosts", 4.5, 2 * THIRD, "hosts/*", is_platform=True),
 )
 """The groups that `make test-all` adds."""
 # fmt: on
@@ -102,7 +104,7 @@ GROUPS = {group.name: group for group in (*QUICK, *REST)}
 
 def in_order(groups: Collection[Group]) -> list[Group]:
     """Platforms come last. Large groups come first, so that small ones fill the machine up to the end."""
-    return sorted(groups, key=lambda group: (group.is_platform, -group.share, -group.minutes))
+    return sorted(groups, key=lambda group: (group.is_platform, group.share != SPARE, -group.share, -group.minutes))
 
 
 def group_of(file: str, markers: Collection[str] = ()) -> Group | None:

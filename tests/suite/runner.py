@@ -13,7 +13,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.suite.groups import HALF, ROOT, Group, files_of
+from tests.suite.groups import HALF, ROOT, SPARE, Group, files_of
 
 PASSED, FAILED, LEFT_OUT = "passed", "FAILED", "left out"
 HANGS_AFTER_MINUTES = 15.0
@@ -24,6 +24,8 @@ OVERTIME_MINUTES = 12.0
 
 _POLL_S = 0.05
 _CLEAN_UP_S = 60.0
+_SPARE_NICENESS = 8
+"""A sixth of the usual weight, so that the group still ends before the others."""
 
 
 @dataclass(frozen=True)
@@ -57,6 +59,8 @@ class _Process:
                 [sys.executable, *arguments], cwd=ROOT, start_new_session=True, stdin=subprocess.DEVNULL,
                 stdout=None if group.share > HALF else log, stderr=subprocess.STDOUT,
             )  # fmt: skip
+        if group.share == SPARE:
+            _lower_priority(self._popen.pid)
 
     def outcome(self) -> Outcome | None:
         """None while it runs."""
@@ -102,6 +106,13 @@ class _Process:
         return ", ".join(dict.fromkeys(tests))
 
 
+def _lower_priority(pid: int) -> None:
+    """Linux may share the cores among sessions first, and then needs the niceness of the process's own session."""
+    with suppress(OSError):
+        os.setpriority(os.PRIO_PGRP, pid, _SPARE_NICENESS)
+        Path(f"/proc/{pid}/autogroup").write_text(str(_SPARE_NICENESS))
+
+
 def run(groups: Sequence[Group], minutes: float = float("inf")) -> list[Outcome]:
     """Start the groups in their order, and return an outcome for each. A failure does not stop other groups.
 
@@ -139,7 +150,7 @@ def _out_of_time(group: Group, minutes: float, why: str) -> Outcome:
 
 def pace_of(outcomes: Sequence[Outcome]) -> float:
     """How long the groups that passed took, as a multiple of their estimates; at least a half."""
-    passed = [outcome for outcome in outcomes if outcome.state == PASSED]
+    passed = [outcome for outcome in outcomes if outcome.state == PASSED and outcome.group.share != SPARE]
     estimated = sum(outcome.group.minutes for outcome in passed)
     return max(0.5, sum(outcome.minutes for outcome in passed) / estimated) if estimated else 1.0
 

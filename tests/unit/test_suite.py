@@ -10,7 +10,7 @@ import pytest
 
 from tests.suite import __main__ as command
 from tests.suite import runner
-from tests.suite.groups import DEFAULT, GROUPS, HALF, REST, ROOT, WHOLE, Group, files_of, group_of, in_order
+from tests.suite.groups import DEFAULT, GROUPS, HALF, REST, ROOT, SPARE, WHOLE, Group, files_of, group_of, in_order
 from tests.suite.runner import FAILED, LEFT_OUT, PASSED, Outcome, pace_of, run
 from tests.support.examples import full_suite_only
 
@@ -109,3 +109,11 @@ def test_estimates_follow_the_pace_of_the_groups_that_passed() -> None:
     group = program("any", "", 4)
     assert pace_of([]) == 1
     assert pace_of([Outcome(group, PASSED, 6), Outcome(group, PASSED, 10), Outcome(group, FAILED, 0.1)]) == 2
+
+
+def test_a_spare_group_runs_beside_a_whole_one_with_less_priority_and_sets_no_pace(tmp_path: Path) -> None:
+    waits = f"import os, time\nwhile not os.path.exists(r'{tmp_path}/began'): time.sleep(0.01)\nassert os.nice(0) > 0"
+    spare = program("spare", waits, share=SPARE)
+    whole = program("whole", f"open(r'{tmp_path}/began', 'w')", share=WHOLE)
+    assert [outcome.state for outcome in run(in_order([whole, spare]), 1)] == [PASSED] * 2
+    assert pace_of([Outcome(spare, PASSED, 30)]) == 1
