@@ -23,7 +23,7 @@ from surecount.generator.generate import Options
 from surecount.kafka import topics
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
-from tests.support.environment import LESS_CPU
+from tests.support.environment import LESS_CPU, switch_threads_less
 from tests.support.examples import examples
 from tests.support.pipelines import FAILED, Load, Running, keep_forever, running_stack
 
@@ -36,6 +36,7 @@ def pytest_configure() -> None:
     # SIGTERM ends pytest like Ctrl-C, so that fixtures stop the processes that they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     os.environ.update({name: value for name, value in LESS_CPU.items() if name not in os.environ})
+    switch_threads_less()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:

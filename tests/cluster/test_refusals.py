@@ -47,7 +47,7 @@ key = ["country"]
 window = "1 min"
 
 [checkpoint]
-interval = "1 s"
+interval = "2 s"
 """
 
 

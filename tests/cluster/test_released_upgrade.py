@@ -61,9 +61,14 @@ def test_ingest_spool_view_and_audit_of_the_release_continue(
     folder = tmp_path / "shop"
     folder.mkdir()
     alternate = f'[view.alternate]\nstore = "{postgres.url}"\npassword_env = "VIEW_PASSWORD"\n'
-    shop = Shop(folder, PRESENT, scenario, alternate)
+
+    def edit(text: str) -> str:
+        # Most of the time the jobs are idle, and their checkpoints slow the commands down.
+        return text.replace('interval = "1 s"', 'interval = "2 s"') + alternate
+
+    shop = Shop(folder, PRESENT, scenario, edit)
     try:
-        run_release(Shop(folder, release, scenario, alternate), wait_for_postgres)
+        run_release(Shop(folder, release, scenario, edit), wait_for_postgres)
         assert postgres.rows("SELECT version FROM shop._view") < [(VERSION,)]
         continue_and_check(shop)
         assert postgres.rows("SELECT version FROM shop._view") == [(VERSION,)]

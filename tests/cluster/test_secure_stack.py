@@ -62,7 +62,7 @@ sum = ["amount"]
 window = "2 s"
 
 [checkpoint]
-interval = "1 s"
+interval = "2 s"
 
 """
 WHO = "User:surecount"

@@ -34,23 +34,25 @@ from tests.released.events import (
     time_of,
 )
 from tests.savepoints.records import T0
+from tests.support.environment import QUIET_FLINK
 from tests.support.pipelines import read_committed
 
 WAIT_S = 180
 PERIOD = "first"
 
 # Small files of snapshots go into `_metadata`. A checkpoint then refers to no path, and can be kept as a sample.
-_UP = ("up", "--kafka-port", 0, "--flink-port", 0, "--set", "execution.checkpointing.data-inline-threshold=1mb")
+_SETTINGS = {"execution.checkpointing.data-inline-threshold": "1mb", **QUIET_FLINK}
+_UP = ("up", "--kafka-port", 0, "--flink-port", 0, *(f"--set={key}={value}" for key, value in _SETTINGS.items()))
 
 
 class Shop:
     """The folder of a user, with a stack, and a ``version`` of surecount. ``printed`` has JSON outputs by command.
 
-    ``more_settings`` is appended to the pipeline file.
+    ``edit`` changes the text of the pipeline file.
     """
 
-    def __init__(self, folder: Path, version: Checkout, scenario: Scenario, more_settings: str = "") -> None:
-        self.folder, self.version, self.scenario, self._more_settings = folder, version, scenario, more_settings
+    def __init__(self, folder: Path, version: Checkout, scenario: Scenario, edit: Callable[[str], str] = str) -> None:
+        self.folder, self.version, self.scenario, self._edit = folder, version, scenario, edit
         self.stack = Stack(folder / ".surecount")
         self.printed: dict[str, Any] = {}
         self._urls: dict[str, str] = {}
@@ -68,7 +70,7 @@ class Shop:
         """Start the stack. Its ports are free ones, so the pipeline file gets the new address."""
         self.version.run(self.folder, *_UP)
         file = self.scenario.write_pipeline(self.folder, self.stack.bootstrap_servers)
-        file.write_text(file.read_text() + self._more_settings)
+        file.write_text(self._edit(file.read_text()))
 
     def ask(self, command: str, *arguments: object, codes: tuple[int, ...] = (0,)) -> Any:
         """Run a command with ``--json``, and keep what it prints."""

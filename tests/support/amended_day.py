@@ -15,7 +15,7 @@ from tests.support.pipelines import Running, life_of
 
 PIPELINE = """
 [checkpoint]
-interval = "1 s"
+interval = "2 s"
 
 [[aggregate]]
 name = "usage"

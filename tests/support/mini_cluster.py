@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from surecount.local.layout import PROJECT
+from tests.support.environment import LESS_CPU
 
 
 def run_python(folder: Path, *arguments: str | Path, is_activated: bool = False) -> str:
@@ -26,7 +27,7 @@ def run_python(folder: Path, *arguments: str | Path, is_activated: bool = False)
         "PYTHONPATH": str(PROJECT),
         "TMPDIR": str(folder),
         "FLINK_LOG_DIR": str(folder),
-        "JAVA_TOOL_OPTIONS": f"-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Djava.io.tmpdir={folder}",
+        "JAVA_TOOL_OPTIONS": f"{LESS_CPU['JAVA_TOOL_OPTIONS']} -XX:+UseSerialGC -Djava.io.tmpdir={folder}",
     }
     done = subprocess.run(
         [sys.executable, "-m", __name__, *map(str, arguments)],
