@@ -41,59 +41,59 @@ class Group:
 
 QUICK = (
     Group("unit", 7, WHOLE, "unit/*", options="-n auto --dist worksteal"),
-    Group("restore", 2, HALF, "cluster/test_life job/test_kept_savepoints"),
-    Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources job/test_fields"),
+    Group("restore", 2.5, HALF, "cluster/test_life job/test_kept_savepoints"),
+    Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources"),
 )
 """The groups of `make test`, which has 10 minutes."""
 
-DEFAULT = Group("other", 11, THIRD)
+DEFAULT = Group("other", 11.5, THIRD)
 """The files that no group names, and the tests marked ``long`` in the files of `make test`."""
 
 # fmt: off
 REST = (
     DEFAULT,
-    Group("histories", 30, SPARE, command=("-m", "tests.simulation.histories", "--processes", "1")),
-    Group("slow-unit", 3.5, THIRD,
+    Group("histories", 27, SPARE, command=("-m", "tests.simulation.histories", "--processes", "1")),
+    Group("slow-unit", 4, THIRD,
           "unit/simulation/test_bills unit/simulation/test_dead_ends unit/simulation/test_inline_audit "
           "unit/simulation/test_inline_tools unit/simulation/test_followed_ingest unit/audit/follow/test_follow "
           "unit/audit/adjustments/test_proof unit/flink/test_own_packages unit/cli/test_serve"),
-    Group("chaos", 3.5, 2 * THIRD, "cluster/test_chaos"),
-    Group("measures", 8, THIRD,
+    Group("chaos", 3, 2 * THIRD, "cluster/test_chaos"),
+    Group("measures", 7.5, THIRD,
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
           "job/test_event_times"),
-    Group("recount", 5, THIRD,
+    Group("recount", 5.5, THIRD,
           "cluster/test_amended_inputs job/test_counting job/test_day_sent_again job/test_continuous_audit"),
-    Group("periods", 6.5, THIRD,
+    Group("periods", 6, THIRD,
           "cluster/test_periods job/test_journal_operations job/test_audit_journal job/test_sifter job/test_replay "
           "job/test_kafka_contracts"),
     Group("python", 9.5, THIRD,
           "cluster/test_python job/test_own_streams cluster/test_schema_registry job/test_waiting job/test_transform"),
-    Group("hostile", 7, THIRD,
+    Group("hostile", 6.5, THIRD,
           "job/test_adversary job/test_large_records job/test_worker_memory job/test_many_windows"),
-    Group("channels", 2.5, THIRD, "cluster/test_lost_channels"),
-    Group("submit", 6.5, THIRD,
+    Group("channels", 3.5, THIRD, "cluster/test_lost_channels"),
+    Group("submit", 5, THIRD,
           "job/test_bounded job/test_own_decode job/test_internals job/test_private_parts cluster/test_benchmarks "
-          "cluster/test_pathways job/test_relay"),
-    Group("send", 7.5, THIRD, "job/test_send* job/test_admin job/test_spool*"),
-    Group("view", 8.5, THIRD, "job/test_view* cluster/test_view_page"),
-    Group("doctor", 7, THIRD,
+          "cluster/test_pathways job/test_relay job/test_fields"),
+    Group("send", 8.5, THIRD, "job/test_send* job/test_admin job/test_spool*"),
+    Group("view", 7.5, THIRD, "job/test_view* cluster/test_view_page"),
+    Group("doctor", 6.5, THIRD,
           "cluster/test_doctor* cluster/test_topic_ids cluster/test_transactions job/test_flink_metrics "
           "cluster/test_topic_pattern"),
-    Group("monitor", 6.5, THIRD, "cluster/test_monitor* cluster/test_alerts"),
-    Group("stack", 2.5, THIRD, "cluster/test_stack cluster/test_entrypoint cluster/test_cli"),
-    Group("upgrade", 11, THIRD,
+    Group("monitor", 5, THIRD, "cluster/test_monitor* cluster/test_alerts"),
+    Group("stack", 3, THIRD, "cluster/test_stack cluster/test_entrypoint cluster/test_cli"),
+    Group("upgrade", 11.5, THIRD,
           "cluster/test_upgrade cluster/test_refusals cluster/test_two_operators cluster/test_backup"),
     Group("failover", 1, THIRD, "cluster/test_high_availability"),
-    Group("released-samples", 4.5, THIRD, "cluster/test_released_samples cluster/test_view*"),
-    Group("released", 11.5, THIRD, "cluster/test_released*"),
-    Group("tutorials", 7.5, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
-    Group("security", 14, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
-    Group("wheel", 8, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
-    Group("any-kafka", 4.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
+    Group("released-samples", 5, THIRD, "cluster/test_released_samples cluster/test_view*"),
+    Group("released", 11, THIRD, "cluster/test_released*"),
+    Group("tutorials", 7, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
+    Group("security", 13, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
+    Group("wheel", 6.5, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
+    Group("any-kafka", 5.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
     Group("oauth", 1, THIRD, "cluster/test_oauth", is_platform=True),
-    Group("company", 6.5, THIRD, "cluster/test_company", is_platform=True),
-    Group("stock-flink", 10, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
-    Group("s3", 5.5, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
+    Group("company", 8, THIRD, "cluster/test_company", is_platform=True),
+    Group("stock-flink", 8, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
+    Group("s3", 7, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
     Group("hosts", 4.5, 2 * THIRD, "hosts/*", is_platform=True),
 )
 """The groups that `make test-all` adds."""
