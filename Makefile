@@ -36,7 +36,7 @@ histories: setup ## simulated years with kills, against a plain model: make hist
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)
 
-test: setup ## unit tests, and jobs with a real kill and a restore: about 9 minutes; ARGS="PATH …" goes to pytest
+test: setup ## unit tests, and jobs with a real kill and a restore: about 10 minutes; ARGS="PATH …" goes to pytest
 ifeq ($(ARGS),)
 	@$(BIN)/python -m tests.suite --quick
 else
