@@ -14,7 +14,8 @@ from tests.simulation.histories import planted
 from tests.support.environment import LESS_CPU
 from tests.support.seeds import of_commit
 
-FIXED = range(1, 51)
+FIXED = (*range(1, 49), 482848363, 482848386)
+"""Only the last two find the planted faults ``close_ignores_old_rejects`` and ``ingest_ignores_recounts``."""
 NEW = 50
 _SHORTENED = 2
 
