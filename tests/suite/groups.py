@@ -103,7 +103,7 @@ GROUPS = {group.name: group for group in (*QUICK, *REST)}
 
 
 def in_order(groups: Collection[Group]) -> list[Group]:
-    """Platforms come last. Large groups come first, so that small ones fill the machine up to the end."""
+    """Spare groups come first, and platforms last. Small groups follow large ones, to fill the machine to the end."""
     return sorted(groups, key=lambda group: (group.is_platform, group.share != SPARE, -group.share, -group.minutes))
 
 
