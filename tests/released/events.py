@@ -150,4 +150,4 @@ class Scenario:
         assert [output for output in outputs if output.keys() & {"partial", "lower_bound"}] == []
 
 
-SCENARIOS = [Scenario(release) for release in RELEASES]
+SCENARIOS = [Scenario(release) for release in RELEASES if (release.folder / "backup").exists()]

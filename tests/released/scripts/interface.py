@@ -30,6 +30,8 @@ ROOT = Path(surecount.__file__).parents[1]
 Listed = dict[str, list[str]]
 
 _WRITERS = re.compile(r"to_dict|as_json|\b_json\(|print_json\(|json\.dumps\(")
+_REFERENCED = {"sc": "surecount", "datastream": "surecount.datastream"}
+_ALL_NAMES_PUBLIC = ("0.1.0", "0.2.0")
 _ALL_JSON = ("surecount.cli.plan", "surecount.cli.page_health")
 
 
@@ -208,6 +210,23 @@ def python() -> dict[str, dict[str, str | None]]:
     return listed
 
 
+def referenced() -> dict[str, dict[str, str | None]]:
+    """Like :func:`python`, but only what the Python reference lists, at the place where it does."""
+    page = (ROOT / "docs" / "reference" / "python.md").read_text()
+    words = set(re.findall(r"\w+", page))
+    listed: dict[str, dict[str, str | None]] = {}
+    for prefix, module in _REFERENCED.items():
+        names = listed.setdefault(module, {})
+        for name in sorted(set(re.findall(rf"^(?:#+|\|) `{prefix}\.(\w+)`", page, re.MULTILINE))):
+            value = getattr(import_module(module), name)
+            taken = parameters(value)
+            names[name] = None if re.search(r"\b_", taken or "") else taken  # a private constructor
+            if inspect.isclass(value):
+                for member in sorted(members(value) & words):
+                    names[f"{name}.{member}"] = parameters(getattr(value, member, None))
+    return listed
+
+
 def documented(names: dict[str, dict[str, str | None]]) -> list[str]:
     """The names in the docs, the examples and each ``__all__``, and the classes that their signatures lead to."""
     pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "examples").rglob("*.py")]
@@ -250,7 +269,10 @@ def _annotations(value: Any) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    parts = {
-        part.__name__: part() for part in (commands, required, settings, routes, metrics, codes, json_fields, python)
-    }
-    print(json.dumps({**parts, "documented": documented(parts["python"])}, indent=0))
+    parts = {part.__name__: part() for part in (commands, required, settings, routes, metrics, codes, json_fields)}
+    if surecount.__version__ in _ALL_NAMES_PUBLIC:
+        parts["python"] = python()
+        parts["documented"] = documented(parts["python"])
+    else:
+        parts["python"] = referenced()
+    print(json.dumps(parts, indent=0))

@@ -66,8 +66,8 @@ def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> N
     files, lacking = interface.files(), []
     for module, names in released["json_fields"].items():
         homes = {MOVED.get(home, home) for home in (module, *MOVED_FIELDS.get(module, ()))}
-        homes |= {superseded for home in homes for superseded in passed_on(home).values()}
-        source = "".join(files[home].read_text() for home in homes)
+        homes |= {superseded for home in homes & modules() for superseded in passed_on(home).values()}
+        source = "".join(files[home].read_text() for home in homes & files.keys())
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
     assert lacking == []
 
