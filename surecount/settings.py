@@ -419,6 +419,10 @@ class State(TypedDict, total=False):
     """Number of parts that the keys are split into. Choose more than the highest parallelism you will need."""
     max_parallelism: int
     """Highest parallelism that `rescale` can set."""
+    placement: Literal["even", "hashed"] | None
+    """How buckets are assigned to subtasks. With `even`, subtasks get equal shares. With `hashed`, some get several
+    times their share. Without it, a first `submit` takes `even`, a snapshot keeps what it has, and a job that surecount
+    has not submitted takes `hashed`."""
 
 
 class Store(TypedDict, total=False):

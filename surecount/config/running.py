@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from pydantic import Field
 
 from surecount.config.base import Model
@@ -20,10 +22,16 @@ class Checkpoint(Model):
 class State(Model):
     """The layout of state. These settings are fixed as long as state is kept."""
 
+    dumped_if_set = ("placement",)
+
     buckets: int = Field(16, ge=1, le=4096)
     """Number of parts that the keys are split into. Choose more than the highest parallelism you will need."""
     max_parallelism: int = Field(128, ge=1, le=32768)
     """Highest parallelism that `rescale` can set."""
+    placement: Literal["even", "hashed"] | None = None
+    """How buckets are assigned to subtasks. With `even`, subtasks get equal shares. With `hashed`, some get several
+    times their share. Without it, a first `submit` takes `even`, a snapshot keeps what it has, and a job that surecount
+    has not submitted takes `hashed`."""
 
 
 class Performance(Model):
