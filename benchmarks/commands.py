@@ -40,6 +40,10 @@ from benchmarks import (
 )
 from benchmarks.cases import CASES
 from benchmarks.drills.run import run as run_drills
+from benchmarks.live import backlog
+from benchmarks.live import beside_sql as live
+from benchmarks.live.report import load as load_live_runs
+from benchmarks.live.runs import Schedule
 from benchmarks.meter import beside_sql, tenfold
 from benchmarks.session import Session
 from surecount.local.flink import parse_settings
@@ -68,7 +72,7 @@ def compare_command(
     to: Annotated[Path, typer.Option(help="Write table and runs to this folder.")] = Path("bench-reports"),
     stack: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Use this running stack, also for `meter` and `tenfold`, and leave it up."),
+        typer.Option(metavar="DIR", help="Use this running stack, also for `live`, `meter` and `tenfold`."),
     ] = None,
     released: Annotated[
         Path | None, typer.Option(metavar="CHECKOUT", help="Also run the surecount of this checkout, also for `meter`.")
@@ -103,6 +107,56 @@ def meter_command(
     """Compare surecount with Flink SQL on a meter's work: many customers, windows, aggregates and ids."""
     plan = beside_sql.Plan(row or list(beside_sql.ROWS), only or (), rounds, scale, limit, warm_up, profile)
     beside_sql.run(context.obj, plan, to, as_json=as_json)
+
+
+@app.command("live")
+def live_command(
+    context: typer.Context,
+    rate: Annotated[
+        list[int] | None, typer.Option(min=1, help="Send this many events per second. Repeatable. Default: 1000, 5000.")
+    ] = None,
+    subtasks: Annotated[
+        list[int] | None, typer.Option(min=1, help="Run on this many subtasks. Repeatable. Default: 1, 2, 4, 8.")
+    ] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(help=f"Run only this program: {', '.join(live.PROGRAMS)}. Repeatable.")
+    ] = None,
+    rounds: Annotated[int, typer.Option(min=0, help="Repeat each run this often, programs alternating.")] = 3,
+    warm_up: Annotated[int, typer.Option(min=0, help="Let each job run for at least this many seconds first.")] = 10,
+    first_warm_up: Annotated[int, typer.Option(min=0, help="The same for the first job of each program.")] = 40,
+    seconds: Annotated[int, typer.Option(min=10, help="Measure each rate for this many seconds.")] = 20,
+    silence: Annotated[int, typer.Option(min=0, help="Measure the silence for this many seconds; 0 skips it.")] = 10,
+    profile: Annotated[bool, typer.Option("--profile", help="Also print the CPU time by group of threads.")] = False,
+    add: Annotated[
+        list[Path] | None,
+        typer.Option(exists=True, dir_okay=False, help="Include the runs of this earlier JSON file. Repeatable."),
+    ] = None,
+    publish: Annotated[bool, typer.Option("--publish", help="Write the tables into docs/results.md.")] = False,
+    to: Annotated[Path, typer.Option(help="Write tables and runs to this folder.")] = Path("bench-reports"),
+) -> None:
+    """Compare the cores that surecount and Flink SQL take for the reference meter, live, on several subtasks."""
+    schedule = Schedule(rate or Schedule.rates, warm_up, seconds, silence, profile)
+    plan = live.Plan(only or live.PROGRAMS, subtasks or live.SUBTASKS, rounds, schedule, first_warm_up)
+    earlier = [ran for file in add or [] for ran in load_live_runs(file)]
+    tables = live.run(context.obj, plan, to, earlier)
+    if publish:
+        pages.publish("live", tables, compare.machine())
+
+
+@app.command("backlog")
+def backlog_command(
+    context: typer.Context,
+    subtasks: Annotated[
+        list[int] | None, typer.Option(min=1, help="Run on this many subtasks. Repeatable. Default: 1, 8.")
+    ] = None,
+    events: Annotated[int, typer.Option(min=backlog.FEW + 1, help="Set the number of events.")] = 3_000_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, alternately.")] = 3,
+    warm_up: Annotated[bool, typer.Option(help="Begin with a run that does not count.")] = True,
+    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 300,
+    profile: Annotated[bool, typer.Option("--profile", help="Also print the CPU time by group of threads.")] = False,
+) -> None:
+    """Compare the CPU time that a backlog of the reference meter takes on one subtask and on several."""
+    backlog.run(context.obj, backlog.Plan(subtasks or (1, 8), events, rounds, warm_up, limit, profile))
 
 
 @app.command("tenfold")

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from statistics import median
+from typing import Any
 
 import psutil
 
@@ -88,7 +89,7 @@ def warm_up(session: Session, driver: Driver, peers: Mapping[str, Peer], size: i
             session.warm.add(peer.about.name)
 
 
-def keep(to: Path, name: str, runs: Sequence[Run], text: str, picture: str = "") -> None:
+def keep(to: Path, name: str, runs: Sequence[Any], text: str, picture: str = "") -> None:
     """Print a table, and write it to the folder ``to``, with all runs as JSON and an optional SVG chart."""
     if not runs:
         return

@@ -26,7 +26,7 @@ PAGE = PROJECT / "docs/results.md"
 _SECTION = re.compile(r"^<!-- bench ([^\n]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 _TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 # These commands use the session's stack, as does the comparison, whose arguments begin with an option.
-_SHARING = ("-", "deduplication", "distinct", "growth", "meter", "recount", "tenfold")
+_SHARING = ("-", "backlog", "deduplication", "distinct", "growth", "live", "meter", "recount", "tenfold")
 
 
 def run(only: Sequence[str], session: Session, invoke: Callable[[list[str]], object], *, empty: bool = False) -> None:
@@ -49,8 +49,13 @@ def run(only: Sequence[str], session: Session, invoke: Callable[[list[str]], obj
         where = machine()
         with redirect_stdout(_Copying()) as printed:
             invoke(shlex.split(arguments))
-        page = with_tables(PAGE.read_text(encoding="utf-8"), arguments, printed.getvalue(), where)
-        PAGE.write_text(page, encoding="utf-8")
+        publish(arguments, printed.getvalue(), where)
+
+
+def publish(arguments: str, printed: str, where: str) -> None:
+    """Replace the tables of a benchmark in the page, as :func:`with_tables` does."""
+    page = with_tables(PAGE.read_text(encoding="utf-8"), arguments, printed, where)
+    PAGE.write_text(page, encoding="utf-8")
 
 
 def commands(page: str, *, empty: bool = False) -> list[str]:

@@ -105,7 +105,7 @@ def batches(
     for first in range(0, records.count, size):
         rows = drawn.event[first : first + size]
         texts = {
-            "id": _uuids(drawn.ids[rows]),
+            "id": uuids(drawn.ids[rows]),
             "time": rfc3339(drawn.ms[rows] + start_ms),
             "type": pa.array(drawn.type[rows]).cast(pa.string()),
             "customer": pc.ascii_lpad(pa.array(drawn.customer[rows]).cast(pa.string()), 6, "0"),
@@ -131,7 +131,8 @@ def ensure_filled(on: Stage, records: Records) -> None:
                 send(partition, times[partition::PARTITIONS], values[partition::PARTITIONS])
 
 
-def _uuids(ids: NDArray[np.uint8]) -> pa.Array:
+def uuids(ids: NDArray[np.uint8]) -> pa.Array:
+    """Return rows of 16 bytes as the text of UUIDs."""
     digits = np.frombuffer(ids.tobytes().hex().encode(), np.uint8).reshape(-1, 32)
     dashed = np.ascontiguousarray(np.insert(digits, [8, 12, 16, 20], ord("-"), axis=1))
     return pa.array(dashed.view("S36").ravel(), pa.binary()).cast(pa.string())

@@ -71,7 +71,7 @@ def measure(name: str, peer: Peer, work: Workload, jobs: Jobs, limit_s: int, *, 
     pids, sampled = list(peer.cluster()), Profile(peer.host) if profile else None
     try:
         with err.status(f"{work.name}: {name}"), Usage(lambda: pids) as usage:
-            spans = [_span(submit(), limit_s, sampled) for submit in jobs.submits]
+            spans = [span_of(submit(), limit_s, sampled) for submit in jobs.submits]
     except SurecountError as error:
         err.print(error.message, markup=False, highlight=False, soft_wrap=True)
         return replace(run, wrong=error.message.splitlines()[0])
@@ -86,7 +86,7 @@ def measure(name: str, peer: Peer, work: Workload, jobs: Jobs, limit_s: int, *, 
     )  # fmt: skip
 
 
-def _span(job: FlinkRun, limit_s: int, profile: Profile | None) -> tuple[float, float]:
+def span_of(job: FlinkRun, limit_s: int, profile: Profile | None) -> tuple[float, float]:
     """Wait for the end of a job. Returns its start in seconds since 1970, and its duration."""
     try:
         seconds = job.stage.elapsed(job.job, limit_s, profile.sample if profile else lambda: None)

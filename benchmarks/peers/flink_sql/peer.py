@@ -46,7 +46,7 @@ class FlinkSql(FlinkPeer):
         return running(self.stage, self.submit(work, "aggregate"))
 
     def submit(self, work: Work, task: str, more: Mapping[str, object] = MappingProxyType({})) -> str:
-        """Submit the job of a task, ``aggregate``, ``deduplicate`` or ``meter``, and return its id.
+        """Submit the job of a task, ``aggregate``, ``deduplicate``, ``meter`` or ``live``, and return its id.
 
         ``more`` has what the task needs besides the work. Raises SurecountError with the end of the client's log.
         """

@@ -34,7 +34,8 @@ def submit(url: str, work: Work) -> str:
     t = TableEnvironment.create(
         EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(configuration).build()
     )
-    *tables, insert = {"aggregate": aggregate, "deduplicate": deduplicate, "meter": meter}[work["task"]](work)
+    tasks = {"aggregate": aggregate, "deduplicate": deduplicate, "meter": meter, "live": live}
+    *tables, insert = tasks[work["task"]](work)
     for table in tables:
         t.execute_sql(table)
     return str(t.execute_sql(insert).get_job_client().get_job_id())
@@ -54,7 +55,8 @@ def settings(url: str, work: Work) -> dict[str, str]:
         "table.local-time-zone": "UTC",
         **({"pipeline.jars": ";".join(work["jars"])} if work["jars"] else {}),
         **({"table.exec.state.ttl": "1 h"} if work["task"] == "deduplicate" else {}),
-        **(AS_SURECOUNT if work["task"] == "meter" else {}),
+        **(AS_SURECOUNT if work["task"] in ("meter", "live") else {}),
+        **(FOR_LIVE if work["task"] == "live" else {}),
         **({"table.exec.state.ttl": work["ids_kept"]} if work.get("ids_kept") else {}),
         **(FOR_LOOKUPS if work.get("ids_kept") and work["has_filters"] else {}),
     }
@@ -101,9 +103,7 @@ def meter(work: Work) -> list[str]:
     events = "SELECT * FROM source"
     if work["ids_kept"]:
         fields += ["source STRING", "id STRING", "arrived AS PROCTIME()"]
-        events = """SELECT * FROM (
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM source
-        ) WHERE place = 1"""
+        events = FIRST_OF_EACH_ID
     inserts = [
         f"""INSERT INTO results
             SELECT CAST('{name}' AS STRING), ROW(subject), window_start, window_end, events, ROW(tokens) FROM (
@@ -122,6 +122,44 @@ def meter(work: Work) -> list[str]:
             `end` TIMESTAMP(3), `count` BIGINT, `sum` ROW<tokens BIGINT>)
             WITH ({sink(work)}, 'json.timestamp-format.standard' = 'ISO-8601')""",
         # The planner gives the statements of a set one source and, if their columns have equal types, one sink.
+        f"EXECUTE STATEMENT SET BEGIN {' '.join(inserts)} END",
+    ]
+
+
+def live(work: Work) -> list[str]:
+    """Return the statements of the reference meter, without end. Results have the fields of surecount's.
+
+    ``types`` has the event type of each aggregate. The ``monthly`` ones also have a maximum and a distinct count. A
+    window cannot be a calendar month, so theirs has the length and the start of the present one, ``month_ms``.
+    """
+    start_ms, end_ms = work["month_ms"]
+    month = f"{interval(end_ms - start_ms)}, {interval(start_ms % (end_ms - start_ms))}"
+    inserts = []
+    for name, kind in work["types"].items():
+        window = interval(work["window_ms"])
+        measures = "CAST(NULL AS BIGINT) AS most, CAST(NULL AS BIGINT) AS users"
+        if name in work["monthly"]:
+            window = month
+            measures = "MAX(tokens) AS most, NULLIF(COUNT(DISTINCT `user`), 0) AS users"
+        inserts.append(
+            f"""INSERT INTO results
+            SELECT CAST('{name}' AS STRING), ROW(subject), window_start, window_end, events, ROW(total), ROW(most),
+                ROW(users)
+            FROM (
+                SELECT subject, window_start, window_end, COUNT(*) AS events, SUM(tokens) AS total, {measures}
+                FROM TUMBLE(TABLE events, DESCRIPTOR(`time`), {window})
+                WHERE type = '{kind}'
+                GROUP BY subject, window_start, window_end);"""
+        )
+    return [
+        f"""CREATE TEMPORARY TABLE source (source STRING, id STRING, type STRING, subject STRING,
+            `time` TIMESTAMP_LTZ(3), `data` ROW<`user` STRING, tokens BIGINT>, arrived AS PROCTIME(),
+            WATERMARK FOR `time` AS `time` - {interval(work["out_of_orderness_ms"])}) WITH ({source(work)})""",
+        f"""CREATE TEMPORARY VIEW events AS
+            SELECT type, subject, `time`, `data`.`user` AS `user`, `data`.tokens AS tokens FROM ({FIRST_OF_EACH_ID})""",
+        f"""CREATE TEMPORARY TABLE results (`aggregate` STRING, `key` ROW<subject STRING>, `start` TIMESTAMP(3),
+            `end` TIMESTAMP(3), `count` BIGINT, `sum` ROW<tokens BIGINT>, `max` ROW<tokens BIGINT>,
+            `distinct` ROW<users BIGINT>) WITH ({sink(work)}, 'json.timestamp-format.standard' = 'ISO-8601')""",
         f"EXECUTE STATEMENT SET BEGIN {' '.join(inserts)} END",
     ]
 
@@ -176,6 +214,14 @@ def select(work: Work, time: str, i: int) -> str:
 AS_SURECOUNT = {"pipeline.object-reuse": "true", "execution.checkpointing.incremental": "true"}
 # Nearly every id is new. With a filter, RocksDB finds that out without reading its files.
 FOR_LOOKUPS = {"state.backend.rocksdb.use-bloom-filter": "true"}
+FOR_LIVE = {
+    "table.exec.source.idle-timeout": "30 s",  # as surecount's idle_after
+    # Otherwise queries that need different columns would each remove the copies.
+    "table.optimizer.reuse-optimize-block-with-digest-enabled": "true",
+}
+FIRST_OF_EACH_ID = """SELECT * FROM (
+    SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM source
+) WHERE place = 1"""
 BINARY_COLUMNS = {
     "avro": """specversion STRING NOT NULL, id STRING NOT NULL, source STRING NOT NULL, type STRING NOT NULL,
         subject STRING NOT NULL, `time` TIMESTAMP(3) NOT NULL,
