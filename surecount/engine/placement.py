@@ -20,7 +20,7 @@ HASHED: Final = "hashed"
 _KEY_LIMIT = 1 << 31
 _ROW_HASH = 62
 """``Row.of(key).hashCode() - key``."""
-_KEYS_AT_ONCE = 1 << 15
+_KEYS_AT_ONCE = 1 << 13
 """How many keys a step of the search hashes. They fit the processor's cache."""
 
 
@@ -33,7 +33,8 @@ def keys(placement: str, buckets: int, key_groups: int) -> tuple[int, ...]:
     if placement == HASHED:
         return tuple(range(buckets))
     if placement == EVEN:
-        return tuple(_least_keys(_even_groups(buckets, key_groups), key_groups).tolist())
+        groups = _even_groups(buckets, key_groups).tolist()
+        return tuple(_least_key(bucket, buckets, group, key_groups) for bucket, group in enumerate(groups))
     raise ValueError(f"unknown placement {placement!r}")
 
 
@@ -62,25 +63,18 @@ def _even_groups(buckets: int, key_groups: int) -> NDArray[np.uint32]:
     return ((slice_ends - 1) // buckets).astype(np.uint32)
 
 
-def _least_keys(wanted: NDArray[np.uint32], key_groups: int) -> NDArray[np.uint32]:
-    """For each bucket b, return the least ``b + k * buckets`` in its ``wanted`` group.
+def _least_key(bucket: int, buckets: int, group: int, key_groups: int) -> int:
+    """Return the least ``bucket + k * buckets`` in a key group.
 
-    A bucket without such an int32 keeps b. That takes thousands of buckets and groups, and then hits one in millions.
+    Without such an int32, return ``bucket``. That takes thousands of buckets and groups, and then hits one in millions.
     """
-    buckets = len(wanted)
-    least = np.arange(buckets, dtype=np.uint32)
-    missing = least.copy()
-    first_k = 0
-    end_k = _KEY_LIMIT // buckets
-    while len(missing) and first_k < end_k:
-        next_k = min(end_k, first_k + max(1, _KEYS_AT_ONCE // len(missing)))
-        candidates = missing[:, None] + np.arange(first_k, next_k, dtype=np.uint32) * np.uint32(buckets)
-        hits = _groups_of(candidates, key_groups) == wanted[missing, None]
-        has_hit = hits.any(axis=1)
-        least[missing[has_hit]] = candidates[has_hit, hits[has_hit].argmax(axis=1)]
-        missing = missing[~has_hit]
-        first_k = next_k
-    return least
+    step = buckets * min(_KEYS_AT_ONCE, 4 * key_groups)
+    for first in range(bucket, _KEY_LIMIT, step):
+        candidates = np.arange(first, min(first + step, _KEY_LIMIT), buckets, dtype=np.uint32)
+        hits = candidates[_groups_of(candidates, key_groups) == group]
+        if len(hits):
+            return int(hits[0])
+    return bucket
 
 
 def _groups_of(row_keys: NDArray[np.uint32], key_groups: int) -> NDArray[np.uint32]:
