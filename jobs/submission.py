@@ -53,7 +53,7 @@ def run(
     ``bundles`` returns the bundle of each Python operator by name. ``settings`` are Flink settings of this job alone.
     """
     arguments = _arguments(description)
-    pipeline = following(load(arguments.pipeline), arguments.zones)
+    pipeline = pipeline_to_run(arguments)
     name = arguments.name or default_name(pipeline, kind, arguments.pathway)
     if pipeline.performance.replace_internals:
         plan_without_beam()
@@ -61,6 +61,15 @@ def run(
     environment.set_parallelism(arguments.parallelism)
     build(environment, pipeline, arguments)
     execute(environment, name, bundles(pipeline), awaits_savepoint=arguments.await_savepoint)
+
+
+def pipeline_to_run(arguments: argparse.Namespace) -> Pipeline:
+    """Load the pipeline file, with the time zone rules and the placement that the run has in the ledger."""
+    pipeline = following(load(arguments.pipeline), arguments.zones)
+    if arguments.placement is None:  # surecount has not submitted this job
+        return pipeline
+    state = pipeline.state.model_copy(update={"placement": arguments.placement})
+    return pipeline.model_copy(update={"state": state})
 
 
 def default_name(pipeline: Pipeline, kind: JobKind, pathway: str | None) -> str:
@@ -223,4 +232,6 @@ def _arguments(description: str | None) -> argparse.Namespace:
     )  # fmt: skip
     parser.add_argument("--name", help="set the job's name; the default is PIPELINE.JOB")
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")
+    # No flag: whoever submits the job by hand sets state.placement in the file.
+    parser.set_defaults(placement=os.environ.get("SURECOUNT_PLACEMENT"))
     return parser.parse_args()

@@ -416,7 +416,7 @@ class State(TypedDict, total=False):
     """The layout of state. These settings are fixed as long as state is kept."""
 
     buckets: int
-    """Number of parts that the keys are split into. Choose more than the highest parallelism you will need."""
+    """Number of parts that the keys are split into. A job can use at most one subtask for each."""
     max_parallelism: int
     """Highest parallelism that `rescale` can set."""
     placement: Literal["even", "hashed"] | None

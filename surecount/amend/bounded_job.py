@@ -11,6 +11,7 @@ from typing import Any
 from surecount import clock
 from surecount.config import Job, Pipeline
 from surecount.config.kept_rules import KeptRules
+from surecount.engine.placement import EVEN
 from surecount.engine.recount.task import VARIABLE, Task
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink import job_jars
@@ -74,7 +75,7 @@ class BoundedJob:
         run = Run(
             number=1, job_id=task.mark, started_ms=now_ms(), snapshot=None, parallelism=self.parallelism, bounded=True,
             config={}, config_hash="", code_hash="", versions={}, transactional_id_prefix="",
-            limits=limits_of(pipeline), zones=self.zones,
+            limits=limits_of(pipeline), zones=self.zones, placement=pipeline.state.placement or EVEN,
         )  # fmt: skip
         environment = job_jars.choose(flink, self.environment).environment
         settings = job_settings.to_add(flink.settings(), self.environment)

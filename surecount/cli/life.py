@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -95,13 +96,23 @@ def rescale(
     accept: Accept = None,
     as_json: AsJson = False,
 ) -> None:
-    """Restart jobs from savepoints, with another parallelism."""
+    """Restart jobs from savepoints, with another parallelism.
+
+    It says how many subtasks each job can use, and how evenly this parallelism divides its buckets.
+    """
     with opened(pipeline, directory, flink) as (loaded, life):
         jobs = chosen_jobs(loaded, job)
+        by_job = life.subtasks(jobs, parallelism)
         ids = life.rescale(jobs, parallelism, accept or ())
-        if not as_json:
-            _print_unchanged(jobs, ids, f"has parallelism {parallelism} already")
-        _print(ids, "job", "runs as", as_json=as_json)
+        if as_json:
+            figures = {chosen: asdict(subtasks) for chosen, subtasks in by_job.items()}
+            print_json([{"name": new.name, "job": ids[new], "subtasks": figures.get(new)} for new in ids])
+            return
+        for chosen, subtasks in by_job.items():
+            if not subtasks.is_too_many:  # otherwise a note has said it
+                out.print(subtasks.describe(chosen.name), soft_wrap=True)
+        _print_unchanged(jobs, ids, f"has parallelism {parallelism} already")
+        _print(ids, "job", "runs as", as_json=False)
 
 
 def print_note(note: str) -> None:

@@ -119,6 +119,7 @@ def _to_dict(listed: Listed) -> dict[str, Any]:
                 "started_ms": run.started_ms,
                 "snapshot": run.snapshot,
                 "parallelism": run.parallelism,
+                "placement": None if listed.job.is_relay else run.placement,
                 "accepted": run.accepted,
                 "generation": run.recovery_number,
                 "stopped_with": run.stopped_with,

@@ -25,7 +25,7 @@ class State(Model):
     dumped_if_set = ("placement",)
 
     buckets: int = Field(16, ge=1, le=4096)
-    """Number of parts that the keys are split into. Choose more than the highest parallelism you will need."""
+    """Number of parts that the keys are split into. A job can use at most one subtask for each."""
     max_parallelism: int = Field(128, ge=1, le=32768)
     """Highest parallelism that `rescale` can set."""
     placement: Literal["even", "hashed"] | None = None

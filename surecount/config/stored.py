@@ -10,8 +10,12 @@ from surecount.config.kept_rules import KeptRules, following
 
 
 def config_of(pipeline: Pipeline) -> dict[str, Any]:
-    """The whole configuration of a pipeline, with defaults, but without ``properties``, which may hold secrets."""
+    """The whole configuration of a pipeline, with defaults, but without ``properties``, which may hold secrets.
+
+    It also lacks ``state.placement``. A run records the placement that it has, whether or not the file states it.
+    """
     content = pipeline.model_dump(mode="json")
+    content["state"].pop("placement", None)
     content["kafka"].pop("properties", None)
     for pathway in content["source"]["pathway"]:
         pathway.pop("properties", None)

@@ -263,8 +263,8 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "parallelism",
-        "each job's parallelism, against the number of partitions that it reads",
-        "a source subtask without a partition takes a slot and reads nothing",
+        "each job's parallelism, against its partitions, its buckets and their placement",
+        "a subtask without a partition reads nothing, one without a bucket counts nothing, and each takes a slot",
         "`surecount rescale`, or add partitions",
         job_rules.parallelism,
     ),

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Literal
 
 from surecount.doctor.facts import Broken, Facts, Unknown, UnknownFactError
+from surecount.flink.subtasks import Subtasks
 
 State = Literal["ok", "unknown", "warn", "broken", "fail"]
 ORDER: tuple[State, ...] = ("ok", "unknown", "warn", "broken", "fail")
@@ -18,11 +19,19 @@ _BROKEN_FIX = "fix the error above; until then, this check cannot find its hazar
 
 @dataclass(frozen=True)
 class Finding:
-    """One observation. ``mend`` replaces the check's general advice."""
+    """One observation. ``mend`` replaces the check's general advice. ``subtasks`` are the figures behind ``seen``."""
 
     state: State
     seen: str
     mend: str = ""
+    subtasks: Subtasks | None = None
+
+    def to_dict(self) -> dict[str, Any]:
+        """Convert to JSON."""
+        content: dict[str, Any] = {"state": self.state, "seen": self.seen}
+        if self.subtasks is not None:
+            content["subtasks"] = asdict(self.subtasks)
+        return content
 
 
 def unchecked(fact: Unknown, subject: str = "") -> Finding:
@@ -83,7 +92,7 @@ class Row:
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
-        findings = [{"state": finding.state, "seen": finding.seen} for finding in self.findings]
+        findings = [finding.to_dict() for finding in self.findings]
         return {
             "id": self.check.id,
             "state": self.state,

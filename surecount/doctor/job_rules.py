@@ -10,6 +10,7 @@ from surecount.doctor.findings import Finding, unchecked
 from surecount.doctor.formatting import rough_duration, timestamp
 from surecount.flink.lost_channels import fix_of
 from surecount.flink.run_ledger import Lost, Run, begun
+from surecount.flink.subtasks import subtasks_of
 
 RECENT_MS = 600_000
 """A restart is an alarm for this long."""
@@ -165,7 +166,7 @@ def slots(facts: Facts) -> Iterator[Finding]:
 
 
 def parallelism(facts: Facts) -> Iterator[Finding]:
-    """A source has no more subtasks than partitions."""
+    """A job has no more subtasks than its partitions and its buckets can keep busy."""
     runs = require(facts.runs)
     started = {job: runs[job.short_name][-1] for job in facts.pipeline.jobs if runs.get(job.short_name)}
     yield from _per_job(started, lambda job: _parallelism(facts, job, started[job]))
@@ -175,8 +176,13 @@ def parallelism(facts: Facts) -> Iterator[Finding]:
 
 def _parallelism(facts: Facts, job: Job, last: Run) -> Finding:
     partitions = len(_inputs(facts, job))
-    message = f"{job} has parallelism {last.parallelism}, and reads {partitions} partitions"
-    return Finding("warn" if last.parallelism > partitions else "ok", message)
+    if job.is_relay:
+        message = f"{job} has parallelism {last.parallelism}, and reads {partitions} partitions"
+        return Finding("warn" if last.parallelism > partitions else "ok", message)
+    subtasks = subtasks_of(last.pipeline(), last.placement, last.parallelism, partitions)
+    if subtasks.is_too_many:
+        return Finding("warn", subtasks.describe(str(job)), f"`surecount rescale`: {subtasks.fix}", subtasks)
+    return Finding("ok", subtasks.describe(str(job)), subtasks=subtasks)
 
 
 def idle_partitions(facts: Facts) -> Iterator[Finding]:

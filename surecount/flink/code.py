@@ -102,6 +102,11 @@ def program(folder: Path, kind: JobKind) -> Path:
     return (ours if ours.is_dir() else folder / "jobs") / f"{kind}.py"
 
 
+def can_place_evenly(folder: Path) -> bool:
+    """Whether the code in a folder of :func:`package_for` knows the even placement. That of 0.3.0 does not."""
+    return (folder / "surecount" / "engine" / "placement.py").is_file()
+
+
 def _our_files() -> dict[str, Path]:
     found = (path for pattern in _SHIPPED for path in (PROJECT / "surecount").glob(pattern))
     return {str(path.relative_to(PROJECT)): path for path in found}

@@ -52,7 +52,8 @@ class WaitingClient:
     def can_submit(self, run: Run) -> bool:
         """Whether it still waits, and has built the job that ``run`` describes."""
         built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "recovery_number", "topic_ids")
-        is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, "limits", "zones"))
+        variables = ("limits", "zones", "placement")
+        is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, *variables))
         return is_same and run.snapshot is not None and self.process.poll() is None
 
     def submit(self, run: Run) -> tuple[int, str]:
@@ -197,6 +198,7 @@ def _variables(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]
     zones.write_text(json.dumps(run.zones), encoding="utf-8")
     return {
         "SURECOUNT_ZONES": str(zones),
+        "SURECOUNT_PLACEMENT": run.placement,
         "SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids),
         "SURECOUNT_EARLIER": str(file),
         "SURECOUNT_LIMITS": json.dumps(run.limits),

@@ -35,11 +35,14 @@ from surecount.config import Pipeline
 from surecount.config.kept_rules import KeptRules
 from surecount.config.stored import config_of as config_of  # a released name
 from surecount.config.stored import pipeline_of
+from surecount.engine.placement import HASHED
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
 from surecount.versions import version_of
 
 VERSION = 1
+_EVEN_RUN_VERSION = 2
+"""The version of a run with the even placement. Releases up to 0.3.0 refuse it; they would restore it as hashed."""
 LEDGER = "surecount-ledger"
 
 _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]{32})\.json")
@@ -100,6 +103,7 @@ class Run:
     - ``zones``: the rules of each aggregate's time zone, with their versions of tzdata. Not stored if it is empty.
     - ``ends``: for a bounded run, the ends of the source topics just before the start. It reads at least that far, and
       may finish without a commit of its offsets. It is in a file of its own, which earlier versions ignore.
+    - ``placement``: that of the run's state, which ``config`` lacks. Not stored if it is ``hashed``.
 
     Added from later events:
 
@@ -135,6 +139,7 @@ class Run:
     zones: KeptRules = field(default_factory=dict, repr=False)
     ends: tuple[tuple[str, int, int], ...] = ()
     has_finished: bool = False
+    placement: str = HASHED
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
         """The pipeline of this run, with the ``properties``, ``security`` and registry of the ``present`` pipeline.
@@ -201,6 +206,10 @@ class Ledger:
         for name in ("limits", "zones"):
             if not content[name]:
                 del content[name]
+        if run.placement == HASHED:
+            del content["placement"]
+        else:
+            content["version"] = _EVEN_RUN_VERSION
         if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
         if ends:
@@ -308,7 +317,7 @@ class Ledger:
         path = f"{self._folder.uri}/{name}"
         try:
             content: dict[str, Any] = json.loads(self._folder.read(name))
-            version_of(content, VERSION, path)
+            version_of(content, _EVEN_RUN_VERSION if "-run-" in name else VERSION, path)
             if "version" not in content:
                 raise ValueError("it has no version")
         except ValueError as error:
@@ -342,6 +351,7 @@ def _run(content: dict[str, Any], events: Mapping[str, dict[str, Any] | None]) -
     return Run(
         **{
             **{name: value for name, value in content.items() if name != "generation"},
+            "version": VERSION,  # that of a file follows from the placement
             "recovery_number": content.get("generation", 0),
             "offsets": _offsets(content["offsets"]),
             "begins": _offsets(content.get("begins", ())),

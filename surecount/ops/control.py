@@ -10,8 +10,10 @@ from surecount.doctor import Row, refuse_to_start
 from surecount.errors import SurecountError
 from surecount.flink.accepted import check_accepted
 from surecount.flink.rest import Flink
+from surecount.flink.snapshots import Folders
+from surecount.flink.subtasks import Subtasks
 from surecount.kafka import topics
-from surecount.ops import rejected
+from surecount.ops import placing, rejected
 from surecount.ops.life import Life, OnNote, log_note
 from surecount.ops.namesakes import refuse_namesakes
 from surecount.ops.upgrade import Upgrade, refused
@@ -43,9 +45,9 @@ def prepare(
 ) -> None:
     """Check that ``jobs`` can start, and create the pipeline's missing output topics.
 
-    Raises SurecountError if a source topic is missing, if one of the doctor's checks fails, or if a job of the same
-    name runs that is not in the run ledger. ``accepted`` has the codes of refusals to ignore. Without a
-    ``parallelism``, each job takes that of its last run.
+    Raises SurecountError if a source topic is missing, if one of the doctor's checks fails, if a job of the same
+    name runs that is not in the run ledger, or if state has another placement. ``accepted`` has the codes of refusals
+    to ignore. Without a ``parallelism``, each job takes that of its last run. One that a job cannot use gets a note.
     """
     check_accepted(accepted)
     for note in topics.check_sources(pipeline):
@@ -55,7 +57,13 @@ def prepare(
         for row in refuse_to_start(pipeline, flink, environment, jobs, parallelism, accepted):
             on_note(note_of(row))
         namesakes.result()
+    folders = Folders.of(flink)
+    placing.refuse_other_placement(pipeline, folders, jobs)
     topics.ensure_outputs(pipeline)
+    if parallelism is not None and parallelism > 1:
+        for job, subtasks in placing.subtasks(pipeline, folders, jobs, parallelism).items():
+            if subtasks.is_too_many:
+                on_note(f"{subtasks.describe(job.name)}\n  → {subtasks.fix}")
 
 
 def note_of(row: Row) -> str:
@@ -73,6 +81,10 @@ class Control(Life):
     def plans(self, jobs: Sequence[Job], parallelism: int | None = None) -> list[Plan]:
         """Plan the upgrade of each job, like :meth:`Upgrade.plans`."""
         return self._upgrade().plans(jobs, parallelism)
+
+    def subtasks(self, jobs: Sequence[Job], parallelism: int) -> dict[Job, Subtasks]:
+        """Say how many subtasks each job can use, and how a parallelism divides its buckets. Relays have none."""
+        return placing.subtasks(self._pipeline, self._folders(), jobs, parallelism)
 
     def upgrade(
         self, plans: Sequence[Plan], *, within_s: float, parallelism: int | None = None, accepted: Collection[str] = ()

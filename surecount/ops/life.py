@@ -10,6 +10,7 @@ from pathlib import Path
 
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
+from surecount.flink import placement_rules
 from surecount.flink.access import prove_ledgers, prove_restart
 from surecount.flink.bounded import wait_for_end, wait_until_running
 from surecount.flink.launch import WaitingClient
@@ -328,7 +329,10 @@ class Life:
     def _note_other_version(self, job: Job) -> None:
         """Warn if the run that was submitted is one that another command had recorded with other settings."""
         last = newest(self.ledger(job).runs())
-        if last and self._code is None and last.config_hash != hash_of(config_of(self._pipeline)):
+        if last is None or self._code is not None:
+            return
+        has_other_settings = last.config_hash != hash_of(config_of(self._pipeline))
+        if has_other_settings or placement_rules.conflict(self._pipeline, job, last):
             self._on_note(
                 f"another command started run {last.number} of {job.name} with another version of the pipeline "
                 "file\n  → `surecount upgrade` applies the present version"

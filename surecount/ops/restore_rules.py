@@ -14,6 +14,7 @@ from surecount.config.describe import field_text
 from surecount.config.topic_patterns import matches
 from surecount.engine.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, MeasureKind
 from surecount.errors import SurecountError
+from surecount.flink import placement_rules
 from surecount.flink.accepted import ACCEPTABLE, NAMESAKE
 from surecount.flink.run_ledger import Run
 from surecount.flink.snapshots import Snapshot, lineage
@@ -85,6 +86,7 @@ def check_restore(
         *_namesake(job.name, newest or snapshot, runs, committed or {}),
         *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot, runs)),
         *_names_again(pipeline, job, snapshot.run, runs),
+        *_placement(pipeline, job, snapshot.run),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
         raise SurecountError(
@@ -269,6 +271,7 @@ def refused_successor(
     was = run.pipeline()
     yield from _changes(was, pipeline, job)
     yield from _names_again(pipeline, job, run, runs)
+    yield from _placement(pipeline, job, run)
     yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
@@ -310,6 +313,11 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
                 f"its {kind} are in {before}, but topics.{kind} is {after}",
                 "change it back; the audit reads one topic only",
             )
+
+
+def _placement(pipeline: Pipeline, job: Job, run: Run) -> Iterator[Refusal]:
+    if conflict := placement_rules.conflict(pipeline, job, run):
+        yield Refusal("placement", *conflict)
 
 
 def changed_mode(was: Pipeline) -> Refusal:

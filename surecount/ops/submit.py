@@ -9,11 +9,12 @@ from pathlib import Path
 
 from surecount.config import Job, Pipeline
 from surecount.config.kept_rules import KeptRules, kept
+from surecount.engine.placement import EVEN, HASHED
 from surecount.errors import SurecountError
-from surecount.flink import job_jars, zone_rules
+from surecount.flink import job_jars, placement_rules, zone_rules
 from surecount.flink.accepted import check_accepted
 from surecount.flink.client import versions
-from surecount.flink.code import check_decode, hash_of_code, package_for, unzip_code, zip_code
+from surecount.flink.code import can_place_evenly, check_decode, hash_of_code, package_for, unzip_code, zip_code
 from surecount.flink.job_jars import JobJars
 from surecount.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.flink.rest import RUNNING_STATES, Flink
@@ -24,6 +25,7 @@ from surecount.flink.storage import uri_of
 from surecount.kafka import consumer_groups, patterns, topics
 from surecount.kafka.record_limits import limits_of
 from surecount.local import job_settings
+from surecount.ops.placing import runs_with_buckets
 from surecount.ops.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
 from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_successor
 from surecount.ops.unfinished import Outcome, check_not_finished, check_same, outcome_of
@@ -88,7 +90,7 @@ def submit(
     with _shipped_code(start.pipeline, pipeline_file, start.code) as shipped:
         jars = job_jars.choose(flink, environment, None if start.code is None else shipped)
         settings = job_settings.to_add(flink.settings(), environment)
-        run = unsubmitted or _record(start, origin, ledger, runs, shipped, jars, on_step)
+        run = unsubmitted or _record(start, origin, folders, ledger, runs, shipped, jars, on_step)
         if run.recovery_number:
             _commit_offsets(start.job, origin)
         on_step(Step.SUBMITTING.of(job.name))
@@ -204,6 +206,7 @@ def _shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | Non
 def _record(
     start: _Start,
     origin: Snapshot | None,
+    folders: Folders,
     ledger: Ledger,
     runs: Sequence[Run],
     shipped: Path,
@@ -234,12 +237,31 @@ def _record(
         begins=first_offsets(job),
         ends=last_offsets(job) if start.bounded else (),
         recovery_number=origin.recovery_number if origin else last.recovery_number if last else 0,
+        placement=_placement(start, origin, folders, shipped),
     )
     ledger.keep_code(run.code_hash, zip_code(shipped))
     jars.keep(ledger)
     on_step(Step.RECORDING.of(job.name))
     ledger.add(run)
     return run
+
+
+def _placement(start: _Start, origin: Snapshot | None, folders: Folders, shipped: Path) -> str:
+    """The placement of a new run. Raises SurecountError if that must be even, and the ``shipped`` code is too old."""
+    pipeline = start.pipeline
+    if origin is None:
+        placement = placement_rules.for_run(pipeline, start.job, None, runs_with_buckets(pipeline, folders))
+    else:
+        placement = placement_rules.for_run(pipeline, start.job, origin.run)
+    if placement != EVEN or can_place_evenly(shipped):
+        return placement
+    if origin is None and pipeline.state.placement is None:
+        return HASHED
+    raise SurecountError(
+        f'{start.job.name} has the placement "even", which the code of surecount 0.3.0 and earlier does not know',
+        "start it with the present code: `surecount start`",
+        exit_code=1,
+    )
 
 
 def _zones(pipeline: Pipeline, job: Job, runs: Sequence[Run], *, is_rollback: bool = False) -> KeptRules:

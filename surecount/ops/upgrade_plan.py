@@ -13,7 +13,7 @@ from surecount.config.conditions import Condition
 from surecount.config.describe import field_text, window_text
 from surecount.engine.aggregate_changes import added_measures
 from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
-from surecount.flink import zone_rules
+from surecount.flink import placement_rules, zone_rules
 from surecount.flink.job_jars import SHIPPED, hashes
 from surecount.flink.run_ledger import Run, config_of, hash_of
 from surecount.history.other_rules import may_accept_more
@@ -85,6 +85,7 @@ def plan(
         *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
         *(_running(was, pipeline) if job.kind == "aggregate" else ()),
         *_settings(was, pipeline),
+        *_placement(pipeline, job, run),
         *(_remembered(was, pipeline) if pipeline.deduplicates and job.kind == pipeline.reading_job.kind else ()),
         *_code(run, code_hash, versions),
         *_parallelism(run, parallelism),
@@ -172,6 +173,12 @@ def _settings(was: Pipeline, now: Pipeline) -> Iterator[str]:
         else:
             old, new = _text(before.get(name)), _text(after.get(name))
         yield f"{name}: {old} → {new}"
+
+
+def _placement(pipeline: Pipeline, job: Job, run: Run) -> Iterator[str]:
+    """To state the placement that a job has, or to leave it out, is no change."""
+    if placement_rules.conflict(pipeline, job, run):
+        yield f"state.placement: {run.placement} → {pipeline.state.placement}"
 
 
 def _written(conditions: Sequence[Condition]) -> str:

@@ -92,7 +92,8 @@ class Cluster:
 
     def _save_time(self, patch: pytest.MonkeyPatch) -> None:
         # Jobs run the code of this process. To copy, hash and zip it would take longer than all else in a command.
-        patch.setattr(code, "_our_files", lambda: {"surecount/__init__.py": code.PROJECT / "surecount/__init__.py"})
+        looked_for = ("surecount/__init__.py", "surecount/engine/placement.py")
+        patch.setattr(code, "_our_files", lambda: {name: code.PROJECT / name for name in looked_for})
         patch.setattr(metadata, "version", version_of)
         patch.setattr(os, "fsync", lambda _: None)
         # A command parses the pipeline of each run in the ledger many times.

@@ -17,8 +17,7 @@ from pyflink.common import WatermarkStrategy
 from pyflink.common.typeinfo import PrimitiveArrayTypeInfo, RowTypeInfo
 
 from surecount import datastream
-from surecount.config import Pipeline, load
-from surecount.config.kept_rules import following
+from surecount.config import Pipeline
 from surecount.jobs import connectors, submission
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink import blocks, inline
@@ -79,7 +78,7 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
         patch.setattr(os, "environ", dict(variables))
         _replace_pyflink(patch, [program, connectors, datastream, datastream.inline])
         parsed = submission._arguments(None)
-        pipeline = following(load(parsed.pipeline), parsed.zones)
+        pipeline = submission.pipeline_to_run(parsed)
         program.build(environment, pipeline, parsed)
     checkpoint_ms = pipeline.checkpoint.interval if environment.takes_checkpoints else None
     pickled = cloudpickle.dumps(environment.operators)

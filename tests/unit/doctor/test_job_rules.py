@@ -31,7 +31,7 @@ from tests.support.healthy_pipeline import (
 # fmt: off
 PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
     ("slots", "warn", {"slots": Slots(1, {"ingest": 1, "aggregate": 1})}, "1 slot(s) are free, 2 needed by ingest"),
-    ("parallelism", "warn", {"runs": {"aggregate": (replace(RUN, parallelism=3),)}}, "parallelism 3, and reads 2"),
+    ("parallelism", "warn", {"runs": {"aggregate": (replace(RUN, parallelism=3),)}}, "can use 2 subtasks"),
     ("idle_partitions", "warn", {
         **with_pipeline(source={"topics": ["in"], "idle_after": "10 min"}),
         **kafka(offsets={("in", 0): Offsets(5, 5, 5), ("in", 1): Offsets(0, 9, 9)})}, "1 of 2 partitions are empty"),

@@ -201,3 +201,12 @@ def test_the_ends_of_a_bounded_run_leave_its_file_readable_for_earlier_versions(
     assert ledger(tmp_path).runs() == [run]
     [file] = tmp_path.rglob("*-run-*.json")
     assert "ends" not in json.loads(file.read_text())
+
+
+@pytest.mark.parametrize(("placement", "stored"), [("hashed", (1, None)), ("even", (2, "even"))])
+def test_only_an_even_run_has_a_version_that_earlier_releases_refuse(tmp_path: Path, placement, stored) -> None:
+    run = replace(a_run(), placement=placement)
+    ledger(tmp_path).add(run)
+    [content] = (json.loads(path.read_text()) for path in tmp_path.rglob("*.json"))
+    assert (content["version"], content.get("placement")) == stored
+    assert ledger(tmp_path).runs() == [run]
