@@ -35,17 +35,21 @@ def size(
     values: Annotated[
         int | None, typer.Option(min=1, help="Expect this many distinct values in a window, over all its keys.")
     ] = None,
+    parallelism: Annotated[
+        int | None, typer.Option(min=1, max=32768, help="Plan for this parallelism; default: the least that is enough.")
+    ] = None,
 ) -> None:
     """Estimate the slots, memory, disk and network that a pipeline needs.
 
-    docs/sizing.md says which factors of the model are measured. Neither Kafka nor Flink has to run.
+    docs/sizing.md says which factors of the model are measured. Neither Kafka nor Flink has to run. Without
+    state.placement, it plans a new pipeline: set "hashed" for one that surecount 0.3.0 or earlier has started.
     """
     loaded = config.load(pipeline)
     stated_ms = KAFKA_RETENTION_MS if loaded.topics.retention is None else loaded.topics.retention
     retention_ms = stated_ms if retention is None else parsed_option("--retention", config.parse_duration, retention)
     if not math.isfinite(rate):
         raise SurecountError(f"--rate {rate}: not a rate", "write 1000 for a thousand records a second")
-    load = Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots, values)
+    load = Load(rate, keys, value_bytes, key_bytes, retention_ms, replicas, slots, values, parallelism)
     found = estimate(loaded, load)
     if as_json:
         print_json(dataclasses.asdict(found))
@@ -54,7 +58,7 @@ def size(
 
 
 def view(found: Estimate) -> RenderableType:
-    """Show warnings, then what is needed by group, then settings."""
+    """Show warnings, what is needed by group, the subtasks that each job can use, and settings."""
     warnings = [Text(f"warning: {warning}", style="yellow") for warning in found.warnings]
     needs = table("what", numbers=["needs"])
     needs.add_column("from", overflow="fold")
@@ -66,7 +70,9 @@ def view(found: Estimate) -> RenderableType:
         needs.add_row(f"  {need.what}", amount(need), need.source)
     settings = [indented(f"{name}: {value}", 2) for name, value in found.settings.items()]
     note = "Kafka's figures are before compression. docs/sizing.md explains the model."
-    return Group(*warnings, Trimmed(needs), "", Text("settings that provide it", style="bold"), *settings, "", note)
+    subtasks = [Text(of_job.describe(job)) for job, of_job in found.subtasks.items()]
+    heading = Text("settings that provide it", style="bold")
+    return Group(*warnings, Trimmed(needs), "", *subtasks, "", heading, *settings, "", note)
 
 
 def amount(need: Need) -> str:

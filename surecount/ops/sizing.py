@@ -7,21 +7,24 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from surecount.config import Job, Pipeline, format_duration
 from surecount.config.describe import window_text
-from surecount.engine.spec import Aggregate
-from surecount.ops import measure_sizes
+from surecount.engine.placement import EVEN
+from surecount.engine.spec import Aggregate, Place
+from surecount.flink.subtasks import Subtasks, subtasks_of
+from surecount.ops import cpu_model, measure_sizes
 
 MIB = 1 << 20
 
 Unit = Literal["", "B", "B/s"]
 Group = Literal["Flink", "memory of a TaskManager", "disk", "Kafka"]
 
-# Seconds of one slot for a record, by docs/results.md: 2 shared cores, which also ran the broker.
+# Seconds of one slot for a record of a backlog, by docs/results.md: 2 shared cores, which also ran the broker.
 START_S = 3.7
 """What is left of a run's time at 0 records, between 2,000,000 and 10,000,000 records over 1,000 keys."""
 RECORD_S = 1.1e-6
@@ -30,7 +33,7 @@ BYTE_S = 0.7e-9
 PARTIAL_S = 3.8e-6
 """For each key and window in a batch: 5,000,000 records over 1,000,000 keys."""
 AGGREGATE_S = 0.5e-6
-"""For each aggregate after the first: 5,000,000 records by three keys."""
+"""For each aggregate after the first that counts a record: 5,000,000 records by three keys."""
 MEASURE_S = 0.03e-6
 """The mean of min, max, avg and latest: 1,000,000 records over 1,000 keys, outside of Flink."""
 DISTINCT_S = 0.22e-6
@@ -113,6 +116,7 @@ class Load:
     - ``retention_ms``, ``replicas``: of all topics. A retention of -1 is forever.
     - ``slots``: slots of a TaskManager.
     - ``values``: for each ``distinct``, the different values of all keys in a window; None for one in each record.
+    - ``parallelism``: of each job; None for the least that is enough.
     """
 
     rate: float
@@ -123,6 +127,7 @@ class Load:
     replicas: int = 3
     slots: int = 2
     values: int | None = None
+    parallelism: int | None = None
 
 
 @dataclass(frozen=True)
@@ -131,30 +136,39 @@ class Need:
 
     group: Group
     what: str
-    amount: int
+    amount: float
     unit: Unit
     source: str
 
 
 @dataclass(frozen=True)
 class Estimate:
-    """What a pipeline needs, the settings that provide it, and warnings about the pipeline file."""
+    """What a pipeline needs, the settings that provide it, and warnings about the pipeline file.
+
+    ``subtasks`` has each job with buckets, by its short name.
+    """
 
     needs: tuple[Need, ...]
     settings: dict[str, str]
     warnings: tuple[str, ...]
+    subtasks: dict[str, Subtasks] = field(default_factory=dict)
 
 
 def estimate(pipeline: Pipeline, load: Load) -> Estimate:
-    """Estimate the needs of all jobs of a pipeline together."""
-    parallelism = {job: _parallelism(pipeline, job, load) for job in pipeline.jobs}
+    """Estimate the needs of all jobs of a pipeline together. Without ``state.placement``, it counts as new."""
+    placement = pipeline.state.placement or EVEN
+    work = {job: _work(pipeline, job, placement, load) for job in pipeline.jobs}
+    parallelism = {job: load.parallelism or work[job].least_parallelism(HEADROOM) for job in work}
     slots = sum(parallelism.values())
+    cores = sum(work[job].cores(parallelism[job]) for job in work)
     # With few slots, one TaskManager has no more than it needs.
     load = replace(load, slots=min(load.slots, slots))
-    memory = _memory(pipeline, load, parallelism)
+    reading = pipeline.reading_job
+    memory = _memory(pipeline, load, work[reading].busiest_part(parallelism[reading]))
     partitions = HEADROOM * max(parallelism.values())
     needs = [
-        *(Need("Flink", f"parallelism of {job}", number, "", _speed(job)) for job, number in parallelism.items()),
+        *(Need("Flink", f"parallelism of {job}", number, "", _speed(job, load)) for job, number in parallelism.items()),
+        Need("Flink", "cores in use", round(cores, 2), "", "for each subtask, and for each event"),
         Need("Flink", "slots", slots, "", "about a core each; recount needs 1 more"),
         Need("Flink", "TaskManagers", math.ceil(slots / load.slots), "", f"slots for each: {load.slots}"),
         *memory.needs,
@@ -162,7 +176,11 @@ def estimate(pipeline: Pipeline, load: Load) -> Estimate:
         Need("Kafka", "partitions", partitions, "", "of a source topic: twice the parallelism"),
         *_network(pipeline, load),
     ]
-    return Estimate(tuple(needs), memory.settings(load.slots), tuple(_warnings(pipeline, load, parallelism)))
+    overloads = (warning for job in work for warning in _overload(work[job], parallelism[job]))
+    warnings = (*_warnings(pipeline, load, parallelism), *overloads)
+    with_buckets = [job for job in pipeline.jobs if not job.is_relay]
+    subtasks = {job.short_name: subtasks_of(pipeline, placement, parallelism[job]) for job in with_buckets}
+    return Estimate(tuple(needs), memory.settings(load.slots), warnings, subtasks)
 
 
 def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
@@ -173,13 +191,30 @@ def seconds_per_record(pipeline: Pipeline, job: Job, load: Load) -> float:
     if job.is_relay:
         return RECORD_S + size
     batch = min(pipeline.performance.batch_records, _MAX_BATCH / max(1, load.value_bytes))
-    # How many different keys are expected among the records of a batch.
-    distinct = load.keys * -math.expm1(-batch / load.keys)
-    aggregates = len(pipeline.aggregate)
-    others = [measure for aggregate in pipeline.spec().aggregates for measure in aggregate.others]
-    measuring = sum(DISTINCT_S if measure.traits.keeps_set else MEASURE_S for measure in others)
+    aggregates = pipeline.spec().aggregates
+    counting = _most_counting(aggregates)
+    part = counting / len(aggregates)  # of the records, for each aggregate
+    # How many different keys an aggregate is expected to have among the records of a batch.
+    distinct = load.keys * -math.expm1(-part * batch / load.keys)
+    others = [measure for aggregate in aggregates for measure in aggregate.others]
+    measuring = part * sum(DISTINCT_S if measure.traits.keeps_set else MEASURE_S for measure in others)
     measuring += INLINE_S if pipeline.is_inline else 0
-    return RECORD_S + size + measuring + AGGREGATE_S * (aggregates - 1) + PARTIAL_S * aggregates * distinct / batch
+    return RECORD_S + size + measuring + AGGREGATE_S * (counting - 1) + PARTIAL_S * len(aggregates) * distinct / batch
+
+
+def _most_counting(aggregates: Sequence[Aggregate]) -> int:
+    """Return how many aggregates can count the same record. Those that want other values of a field cannot."""
+    wanted: dict[Place, list[set[object]]] = defaultdict(list)
+    for aggregate in aggregates:
+        conditions = [condition for condition in aggregate.where if condition.allowed and condition.required]
+        for place, allowed in {condition.field.place: condition.allowed for condition in conditions}.items():
+            wanted[place].append(set(allowed or ()))
+    most = len(aggregates)
+    for choices in wanted.values():
+        by_value = Counter(value for allowed in choices for value in allowed)
+        indifferent = len(aggregates) - len(choices)
+        most = min(most, indifferent + max(by_value.values()))
+    return most
 
 
 def state_bytes(pipeline: Pipeline, load: Load) -> int:
@@ -242,11 +277,28 @@ def worker_bytes(pipeline: Pipeline, load: Load, held_ids: float) -> int:
     return max(_LEAST_WORKER, round(WORKER_SPARE * parts + ID_MEMORY_BYTES * held_ids))
 
 
-def _parallelism(pipeline: Pipeline, job: Job, load: Load) -> int:
-    return max(1, math.ceil(HEADROOM * load.rate * seconds_per_record(pipeline, job, load)))
+def _work(pipeline: Pipeline, job: Job, placement: str, load: Load) -> cpu_model.Work:
+    """An event costs what one of the reference meter does, or more if this pipeline is slower in a backlog."""
+    event_s = max(cpu_model.event_seconds(pipeline, job), seconds_per_record(pipeline, job, load))
+    return cpu_model.Work(pipeline, job, placement, load.rate * event_s)
 
 
-def _speed(job: Job) -> str:
+def _overload(work: cpu_model.Work, parallelism: int) -> Iterator[str]:
+    if parallelism > min(work.pipeline.state.buckets, work.pipeline.state.max_parallelism) and not work.job.is_relay:
+        return  # another warning names the setting
+    if work.busiest_cores(parallelism, HEADROOM) <= 1:
+        return
+    cores = work.busiest_cores(parallelism)
+    outcome = "falls behind" if cores > 1 else "catches up slowly after an outage"
+    yield (
+        f"the busiest subtask of {work.job} needs {cores:.2f} cores at parallelism {parallelism}, and has about one: "
+        f"the job {outcome}"
+    )
+
+
+def _speed(job: Job, load: Load) -> str:
+    if load.parallelism is not None:
+        return "as given"
     measured = "assumed speed" if job.is_relay else "measured speed"
     return f"{measured}, at twice the rate"
 
@@ -299,13 +351,12 @@ def _mb(size: int) -> str:
     return f"{math.ceil(size / MIB)} mb"
 
 
-def _memory(pipeline: Pipeline, load: Load, parallelism: dict[Job, int]) -> _Memory:
-    """Estimate the memory of a TaskManager whose slots all run the job that needs most."""
+def _memory(pipeline: Pipeline, load: Load, part_of_ids: float) -> _Memory:
+    """Estimate the memory of a TaskManager whose slots all run the subtask that needs most, with this part of ids."""
     keeps_values = pipeline.source.decode is None
     heap = _READ_AHEAD + 2 * _MAX_BATCH + _SINK_BUFFER + (_WHOLE_VALUES if keeps_values else 0)
-    subtasks = parallelism.get(pipeline.reading_job, 1)
-    worker = worker_bytes(pipeline, load, ids(pipeline, load) / subtasks)
-    indexes = round(_id_index_bytes(pipeline, load) / subtasks)
+    worker = worker_bytes(pipeline, load, ids(pipeline, load) * part_of_ids)
+    indexes = round(_id_index_bytes(pipeline, load) * part_of_ids)
     total_heap = _FRAMEWORK + round(load.slots * heap * _G1_SPARE)
     direct = _FRAMEWORK + load.slots * _DIRECT
     rocksdb, workers = load.slots * (_ROCKSDB + indexes), load.slots * worker

@@ -34,3 +34,10 @@ def test_a_wrong_retention_is_named(shop: Path) -> None:
 
 def test_an_infinite_rate_is_refused(shop: Path) -> None:
     assert refusal("size", shop, *LOAD, "--rate", "inf").startswith("--rate inf: not a rate")
+
+
+def test_it_plans_a_given_parallelism_and_says_how_uneven_that_is(shop: Path) -> None:
+    shown = " ".join(invoke("size", shop, *LOAD, "--parallelism", 5).split())
+    assert "aggregate can use 16 subtasks (16 buckets, even placement); at parallelism 5, the busiest has 4" in shown
+    subtasks = json.loads(invoke("size", shop, *LOAD, "--parallelism", 5, "--json"))["subtasks"]["aggregate"]
+    assert (subtasks["usable"], subtasks["busiest_share"]) == (16, 1.25)

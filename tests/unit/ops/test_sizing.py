@@ -14,7 +14,7 @@ import pytest
 from surecount import config
 from surecount.config import Pipeline
 from surecount.engine.columns import Columns
-from surecount.ops import sizing
+from surecount.ops import cpu_model, sizing
 from surecount.ops.sizing import MIB, Load, estimate
 from tests.support.window_logs import WindowsOperator
 
@@ -203,3 +203,83 @@ def test_a_month_has_few_results_and_outlasts_the_retention() -> None:
 def test_a_transform_is_not_in_the_estimate() -> None:
     [warning] = estimate(pipeline(transform="a:b", fields=["c"]), LOAD).warnings
     assert warning.startswith("source.transform is your own function")
+
+
+def typed_meter(state: dict[str, Any] | None = None, *, types: int = 12, **source: str) -> Pipeline:
+    """Twelve hourly aggregates, each for one of so many event types."""
+    one_type = {"key": ["subject"], "sum": ["data.tokens"], "window": "1 h"}
+    aggregates = [
+        {"name": f"a{number}", "where": [{"field": "type", "equals": f"t{number % types}"}], **one_type}
+        for number in range(12)
+    ]
+    source = {"topics": ["in"], "format": "cloudevents", **source}
+    return config.parse({"name": "p", "source": source, "aggregate": aggregates, "state": state or {}}, "p.toml")
+
+
+LARGE_LOAD = Load(rate=100_000, keys=1_000_000, value_bytes=200, parallelism=16)
+
+
+def test_a_record_costs_only_in_the_aggregates_that_can_count_it() -> None:
+    """Row 2 of the benchmark ``meter`` took 11.3 s. Its customers are uneven, so a batch has fewer keys."""
+    each, shared = typed_meter(), typed_meter(types=1)
+    times = [sizing.seconds_per_record(meter, meter.aggregate_job, METER_LOAD) for meter in (each, shared)]
+    assert 11.3 < sizing.START_S + 3_150_000 * times[0] < 1.5 * 11.3
+    assert times[1] > 2 * times[0]
+
+
+def test_cores_are_a_cost_for_each_subtask_and_one_for_each_event() -> None:
+    large = typed_meter(deduplicate="inline")
+    event_s = max(cpu_model.EVENT_WITH_ID_S, sizing.seconds_per_record(large, large.aggregate_job, LARGE_LOAD))
+    found = estimate(large, LARGE_LOAD)
+    cores = 16 * cpu_model.SUBTASK_CORES + 100_000 * event_s
+    assert needs(large, LARGE_LOAD)["cores in use"] == pytest.approx(cores, abs=0.01)
+    assert (found.subtasks["aggregate"].usable, found.subtasks["aggregate"].most_buckets) == (16, 1)
+    silent = replace(LARGE_LOAD, rate=0.001)
+    assert needs(large, silent)["cores in use"] == pytest.approx(16 * cpu_model.SUBTASK_CORES, abs=0.01)
+
+
+@pytest.mark.parametrize(
+    ("placement", "event_cores", "parallelism"),
+    [("even", 0.5, 1), ("even", 1.9, 2), ("even", 2.9, 4), ("even", 4.5, 6), ("even", 9, 16), ("hashed", 1.9, 3)],
+)
+def test_the_busiest_subtask_decides_the_parallelism(placement, event_cores, parallelism) -> None:
+    """``event_cores`` is in units of what one subtask has left for events."""
+    shop = pipeline()
+    work = cpu_model.Work(shop, shop.aggregate_job, placement, event_cores * (1 - cpu_model.SUBTASK_CORES))
+    assert work.least_parallelism(1) == parallelism
+
+
+def test_the_docs_plan_the_large_meter_as_the_model_does() -> None:
+    monthly = {"window": "1 month", "max": ["data.tokens"], "distinct": ["data.user"]}
+    aggregates = [
+        {"name": f"a{number}", "key": ["subject"], "sum": ["data.tokens"], **kind}
+        | {"where": [{"field": "type", "equals": f"t{number}"}]}
+        for number, kind in enumerate([{"window": "1 h"}, monthly] * 6)
+    ]
+    source = {"topics": ["in"], "format": "cloudevents", "deduplicate": "inline", "horizon": "1 d", "remember": "400 d"}
+    large = config.parse({"name": "p", "source": source, "aggregate": aggregates}, "p.toml")
+    load = replace(LARGE_LOAD, values=10_000_000)
+    found, least = needs(large, load), needs(large, replace(load, parallelism=None))
+    rows = [
+        f"| cores in use | {found['cores in use']:.1f} |",
+        f"| least parallelism, by CPU alone | {least['slots']} |",
+        f"| TaskManagers of 2 slots | {found['TaskManagers']}, of {found['whole process'] / 1e9:.1f} GB each |",
+        f"| state | {found['state, on all TaskManagers'] / 1e12:.0f} TB, nearly all of it remembered ids |",
+        f"| read from Kafka | {found['read by the jobs'] / 1e6:.0f} MB/s |",
+        f"| a subtask, at any rate | {cpu_model.SUBTASK_CORES:.2f} cores |",
+        f"| an event | {cpu_model.EVENT_S * 1e6:.1f} µs |",
+        f"| an event, with inline deduplication | {cpu_model.EVENT_WITH_ID_S * 1e6:.1f} µs |",
+    ]
+    page = Path("docs/sizing.md").read_text(encoding="utf-8")
+    missing = [row for row in rows if row not in page]
+    assert not missing, "\n".join(missing)
+
+
+def test_a_hashed_pipeline_needs_more_memory_for_ids_and_falls_behind_sooner() -> None:
+    even, hashed = (typed_meter({"placement": name}, deduplicate="inline") for name in ("even", "hashed"))
+    assert needs(hashed, LARGE_LOAD)["managed, Python"] > needs(even, LARGE_LOAD)["managed, Python"]
+    event_s = max(cpu_model.EVENT_WITH_ID_S, sizing.seconds_per_record(even, even.aggregate_job, LARGE_LOAD))
+    load = replace(LARGE_LOAD, rate=7 * (1 - cpu_model.SUBTASK_CORES) / event_s)
+    assert not estimate(even, load).warnings
+    [warning] = estimate(hashed, load).warnings
+    assert warning.endswith("the job falls behind")
