@@ -33,6 +33,9 @@ SETTINGS = {
     "taskmanager.memory.jvm-metaspace.size": "512 mb",
     # For surecount's batches: 100 MB a slot.
     "taskmanager.memory.task.off-heap.size": "800 mb",
+    # On 8 subtasks, Flink SQL starts 120 tasks at once. On two cores, they keep the TaskManager from answering.
+    "heartbeat.timeout": "2 min",
+    "pekko.ask.timeout": "2 min",
 }
 """The Flink settings of the one TaskManager, on which both programs run."""
 
