@@ -19,8 +19,12 @@ from benchmarks.peers.on_flink import FlinkRun
 from benchmarks.peers.ours.peer import Ours
 from benchmarks.peers.peer import Peer
 from benchmarks.peers.work import Work
+from benchmarks.stage import Stage
 from surecount.config import Kafka
+from surecount.engine.placement import buckets_by_subtask
 from surecount.errors import SurecountError
+from surecount.flink.run_ledger import Ledger
+from surecount.flink.snapshots import Folders
 from surecount.kafka import topics
 
 _HOUR_MS = 3_600_000
@@ -52,6 +56,13 @@ class Submitted:
         (vertex,) = (vertex for vertex in flink.vertices(self.run.job) if "deduplicate" in vertex["name"])
         subtasks = flink.get(f"/jobs/{self.run.job}/vertices/{vertex['id']}")["subtasks"]
         return [subtask["metrics"]["read-bytes"] for subtask in subtasks]
+
+
+def placed_buckets(on: Stage, name: str) -> list[int]:
+    """Return the number of buckets that each subtask has in the run of surecount's pipeline ``name``."""
+    (run,) = Ledger(Folders.of(on.flink).savepoints, f"{name}.aggregate").runs()
+    state = run.pipeline().state
+    return buckets_by_subtask(run.placement, state.buckets, state.max_parallelism, run.parallelism)
 
 
 def submitted(peer: Peer, name: str, topic: str, subtasks: int) -> AbstractContextManager[Submitted]:

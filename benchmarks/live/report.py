@@ -56,6 +56,7 @@ class LiveRun:
     - ``results``: how many were checked.
     - ``wrong``: errors in them, or why the job has failed.
     - ``busiest_bytes``: what surecount's busiest deduplicating subtask has received, as a multiple of its fair share.
+    - ``busiest_buckets``: the same for the subtask with the most buckets.
     """
 
     program: str
@@ -64,12 +65,15 @@ class LiveRun:
     results: int = 0
     wrong: str = ""
     busiest_bytes: float | None = None
+    busiest_buckets: float | None = None
 
     def lines(self) -> str:
         """Return a line of text for the run, and one for each phase."""
         head = f"{self.program} on {self.subtasks}: {self.wrong or f'{self.results:,} exact results'}"
         if self.busiest_bytes:
             head += f", busiest subtask {self.busiest_bytes:.2f} × its share of the bytes"
+        if self.busiest_buckets:
+            head += f" and {self.busiest_buckets:.2f} × of the buckets"
         return "\n  ".join([head, *(phase.line() for phase in self.phases)])
 
 
@@ -110,8 +114,11 @@ def _results_table(runs: Sequence[LiveRun]) -> str:
     for subtasks in sorted({run.subtasks for run in runs}):
         ours = [run for run in runs if (run.program, run.subtasks) == (OURS, subtasks)]
         sql = [run for run in runs if (run.program, run.subtasks) == (SQL, subtasks)]
-        rows.append([subtasks, _share([run.busiest_bytes for run in ours]), _verdict(ours), _verdict(sql)])
-    return markdown(["subtasks", "busiest subtask, bytes", "results of surecount", "results of Flink SQL"], rows)
+        of_bytes = _share([run.busiest_bytes for run in ours])
+        of_buckets = _share([run.busiest_buckets for run in ours])
+        rows.append([subtasks, of_bytes, of_buckets, _verdict(ours), _verdict(sql)])
+    heads = "subtasks", "busiest subtask, bytes", "buckets", "results of surecount", "results of Flink SQL"
+    return markdown(heads, rows)
 
 
 def _profiles(runs: Sequence[LiveRun]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from benchmarks.events import producing
 from benchmarks.live import reference
 from benchmarks.live.cores import Cores
 from benchmarks.live.feed import Feed, Supply, ticking
-from benchmarks.live.jobs import Submitted, submitted
+from benchmarks.live.jobs import Submitted, placed_buckets, submitted
 from benchmarks.live.reference import CHECKPOINT_S, PARTITIONS
 from benchmarks.live.report import LAG_S, LiveRun, Phase, busiest
 from benchmarks.meter.totals import read_lines
@@ -75,6 +75,7 @@ def measure(program: str, peer: FlinkPeer, subtasks: int, schedule: Schedule, ev
             run = replace(run, results=len(right), wrong=reference.wrong(right, read_lines(job.kafka, job.outputs)))
             if isinstance(peer, Ours):
                 run = replace(run, busiest_bytes=busiest(job.deduplicated_bytes()))
+                run = replace(run, busiest_buckets=busiest(placed_buckets(peer.host, name)))
     except SurecountError as error:
         err.print(error.message, markup=False, highlight=False, soft_wrap=True)
         run = replace(run, wrong=error.message.splitlines()[0])

@@ -126,10 +126,13 @@ def test_flink_sql_gets_the_present_month():
 
 
 def test_a_table_has_medians_and_no_ratio_for_a_job_that_lags_or_is_wrong():
-    ours = [LiveRun("surecount", 4, (phase(5_000, cores),), busiest_bytes=2.0) for cores in (0.4, 0.9, 0.2)]
+    ours = [
+        LiveRun("surecount", 4, (phase(5_000, cores),), busiest_bytes=2.0, busiest_buckets=1.5)
+        for cores in (0.4, 0.9, 0.2)
+    ]
     sql = LiveRun("flink-sql", 4, (phase(5_000, 1.0),))
     assert "| 5,000 | 4 | 0.40 | 0.10 | 1.00 | 0.40 | 0.40 0.90 0.20 | 1.00 |" in report.tables([*ours, sql])
-    assert "| 4 | 2.00 × |" in report.tables([*ours, sql])
+    assert "| 4 | 2.00 × | 1.50 × | exact | exact |" in report.tables([*ours, sql])
     lagging = replace(sql, phases=(phase(5_000, 1.0, lags=True),))
     assert "| 1.00, **1 of 2 lag** | – |" in report.tables([*ours, sql, lagging])
     failed = report.tables([*ours, sql, replace(sql, wrong="3 missing")])
