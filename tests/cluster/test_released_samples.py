@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
+from functools import partial
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -20,7 +22,7 @@ from surecount.kafka.admin import Admin
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.released.events import APPENDED, BEFORE, CLOSING, FILE, LATE_AFTER, NEW, SCENARIOS, WAITING, Scenario
+from tests.released.events import APPENDED, BEFORE, CLOSING, FILE, LATE_AFTER, NEW, SCENARIOS, WAITING, Scenario, passed
 from tests.released.samples import kept_topic
 from tests.released.scenario import PERIOD, WAIT_S
 from tests.savepoints.make import count, produce
@@ -43,7 +45,7 @@ def shop(scenario: Scenario, stack: Stack, tmp_path: Path) -> Iterator[Running]:
     topics.ensure_source(run.pipeline, 1)
     keep_forever(run.pipeline)
     topics.ensure_outputs(run.pipeline)
-    kept = {file.stem for file in (scenario.release.folder / "topics").iterdir()}
+    kept = {file.stem for file in (scenario.folder / "topics").iterdir()}
     restore_records(run, scenario, sorted(kept - {*run.pipeline.journal_topics}))
     yield run
     admin = AdminClient(clients.properties(run.pipeline.kafka))
@@ -66,7 +68,7 @@ def restore_records(run: Running, scenario: Scenario, names: list[str]) -> None:
         assert producer.flush(WAIT_S) == 0
 
     for topic in names:
-        rows, end = kept_topic(scenario.release, topic)
+        rows, end = kept_topic(scenario, topic)
         runs = [[row for _, row in same] for _, same in groupby(enumerate(rows), lambda at: at[1]["offset"] - at[0])]
         for records, following in zip(runs, [*(later[0]["offset"] for later in runs[1:]), end], strict=False):
             gap = following - records[-1]["offset"] - 1
@@ -84,11 +86,11 @@ def restore_records(run: Running, scenario: Scenario, names: list[str]) -> None:
 
 def check_counts_on(run: Running, scenario: Scenario) -> None:
     """Send copies of earlier events and new ones, close the open windows, and check old and new outputs."""
-    expected, clean, new = len(BEFORE), count(run, "shop.clean"), [*WAITING, *APPENDED, *NEW]
+    expected, seen, new = len(BEFORE), partial(passed, run.pipeline), [*WAITING, *APPENDED, *NEW]
     for copies, events in ((scenario.again, new), *(([], [event]) for event in CLOSING)):
         produce(run, [scenario.encode(event) for event in (*copies, *events)])
         expected += len(events)
-        wait_until(lambda end=expected: clean() == end, WAIT_S, f"{expected} clean records", 1, seen=clean)
+        wait_until(lambda end=expected: seen() == end, WAIT_S, f"{expected} events to pass", 1, seen=seen)
     results = count(run, "shop.results")
     wait_until(lambda: results() == 3 * scenario.rows, WAIT_S, "the results of three minutes", 1, seen=results)
     report = audit(run.pipeline)
@@ -99,13 +101,19 @@ def check_counts_on(run: Running, scenario: Scenario) -> None:
     }
     assert {books.results for books in report.books} == {len(BEFORE) + len(new) - late}
     scenario.check_outputs(run.pipeline, [*BEFORE, *new])
+    if scenario.has_running:
+
+        def running() -> list[tuple[bytes, bytes | None]]:
+            return [(message.key(), message.value()) for message in run.read("shop.running")]
+
+        wait_until(lambda: scenario.has_running_totals(run.pipeline, running(), CLOSING), WAIT_S, "running totals", 1)
     if scenario.amends:
         assert PERIOD in run_command(run.file.parent, "periods", "verify", FILE)
 
 
 @pytest.mark.usefixtures("shop", "no_jobs_left")  # the jobs end before their topics are deleted
 def test_jobs_continue_from_checkpoints(shop: Running, scenario: Scenario) -> None:
-    kept = scenario.release.folder
+    kept = scenario.folder
     if scenario.amends:
         run_command(shop.file.parent, "journal", FILE, "--restore", str(kept / "backup"))
     shutil.copytree(kept / "checkpoints", shop.stack.checkpoints_dir, dirs_exist_ok=True)
@@ -120,9 +128,9 @@ def test_jobs_continue_from_checkpoints(shop: Running, scenario: Scenario) -> No
 
 
 @pytest.mark.usefixtures("shop", "no_jobs_left")
-def test_the_backup_is_recovered_and_a_dry_run_tells(shop: Running, scenario: Scenario) -> None:
+def test_the_savepoints_of_the_backup_continue_with_another_parallelism(shop: Running, scenario: Scenario) -> None:
     folder, text = shop.file.parent, shop.file.read_text()
-    recover = ("recover", str(scenario.release.folder / "backup"), FILE, "--dir", str(shop.stack.directory))
+    recover = ("recover", str(rescaled_backup(scenario, folder / "backup")), FILE, "--dir", str(shop.stack.directory))
     shop.file.write_text(f"{text}\n[state]\nbuckets = 8\n")
     refused = run_command(folder, *recover, "--dry-run", expect=1)
     assert "its state has 16 buckets" in refused and "can start" not in refused
@@ -130,4 +138,17 @@ def test_the_backup_is_recovered_and_a_dry_run_tells(shop: Running, scenario: Sc
     assert "can start from the backup without loss" in run_command(folder, *recover, "--dry-run")
     assert not [*shop.stack.savepoints_dir.glob(f"{LEDGER}/shop.*/*.json")]
     assert "shop.aggregate runs as" in run_command(folder, *recover)
+    for job in shop.pipeline.jobs:
+        vertices = shop.flink.vertices(shop.flink.running(job.name).id)
+        assert max(vertex["parallelism"] for vertex in vertices) == scenario.rescaled
     check_counts_on(shop, scenario)
+
+
+def rescaled_backup(scenario: Scenario, target: Path) -> Path:
+    """Copy the backup. ``recover`` takes the parallelism from its ledger, so there the copy has another one."""
+    shutil.copytree(scenario.folder / "backup", target)
+    for file in target.glob(f"savepoints/{LEDGER}/*/*-run-*.json"):
+        run = json.loads(file.read_text())
+        assert run["parallelism"] == scenario.parallelism != scenario.rescaled
+        file.write_text(json.dumps({**run, "parallelism": scenario.rescaled}))
+    return target

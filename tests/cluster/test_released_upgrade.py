@@ -40,6 +40,7 @@ from tests.support.pipelines import KEPT_LOGS
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800), needs_postgres]
+VIEW_VERSIONS = {"0.1.0": 1, "0.2.0": 4, "0.3.0": 5}
 
 
 @pytest.fixture
@@ -50,8 +51,13 @@ def postgres(monkeypatch: pytest.MonkeyPatch) -> Iterator[Postgres]:
         yield server
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS, ids=str)
-def test_ingest_spool_view_and_audit_of_the_release_continue(
+# Each takes minutes. So only `make soak` runs those between the oldest, with an ingest job, and the newest, inline.
+@pytest.mark.parametrize(
+    "scenario",
+    [SCENARIOS[0], *(pytest.param(between, marks=pytest.mark.soak) for between in SCENARIOS[1:-1]), SCENARIOS[-1]],
+    ids=str,
+)
+def test_jobs_spool_view_and_audit_of_the_release_continue(
     scenario: Scenario, postgres: Postgres, tmp_path: Path
 ) -> None:
     if not has_commit(commit := scenario.release.commit):
@@ -69,7 +75,7 @@ def test_ingest_spool_view_and_audit_of_the_release_continue(
     shop = Shop(folder, PRESENT, scenario, edit)
     try:
         run_release(Shop(folder, release, scenario, edit), wait_for_postgres)
-        assert postgres.rows("SELECT version FROM shop._view") < [(VERSION,)]
+        assert postgres.rows("SELECT version FROM shop._view") == [(VIEW_VERSIONS[scenario.release.version],)]
         continue_and_check(shop)
         assert postgres.rows("SELECT version FROM shop._view") == [(VERSION,)]
     except BaseException:
@@ -96,34 +102,36 @@ def continue_and_check(shop: Shop) -> None:
     scenario = shop.scenario
     assert shop.audited.windows == scenario.rows
     shop.up()
-    shop.ask("start", FILE)
+    shop.ask("start", FILE, "--parallelism", scenario.rescaled)
     events = [*BEFORE, *WAITING]
     with shop.spool(), shop.readers():
-        shop.wait_for("clean", len(events))
+        shop.wait_for_passed(len(events))
         # The spool still knows the requests that the release has accepted.
         assert shop.post(POSTED[1], "second").headers["Idempotent-Replayed"] == "true"
 
         with (shop.folder / "events.jsonl").open("ab") as file:
             file.write(scenario.lines(APPENDED))
         assert shop.ask("send", FILE, "events.jsonl", "--id", "events", "--resume")["records"] == len(APPENDED)
-        # Ingest still knows the ids of earlier events, and the void ones.
+        # The job still knows the ids of earlier events, and the void ones.
         shop.post([*scenario.again, *NEW], "new")
         events += [*APPENDED, *NEW]
         for number, closing in enumerate(CLOSING):
-            shop.wait_for("clean", len(events) + number)
+            shop.wait_for_passed(len(events) + number)
             shop.post([closing], f"closing {number}")
 
         # The release has replayed the first two rejects, and recounted the backfill. Those of its replay are left.
         replay = shop.ask("rejects replay", FILE)
         assert sum(row["count"] for row in replay["replayed"]) == len(BAD)
         shop.wait_for("rejects", 3 * len(BAD) + len(scenario.backfill))
-        shop.wait_for("duplicates", len(COPIES) + len(scenario.again))
+        shop.wait_for_duplicates(len(COPIES) + len(scenario.again))
         shop.wait_for("results", 3 * scenario.rows)
         scenario.check_outputs(shop.pipeline, events)
         if scenario.amends:
             continue_the_journal(shop)
         on_time, events = len(events) - 1 - len(LATE_AFTER), scenario.counted(events)
         shop.wait_for_readers(3 * scenario.rows, len(events))
+        if scenario.has_running:
+            shop.wait_for_running(CLOSING)
         wait_for_postgres(shop)
         shop.inspect()
         rows = shop.rows()
@@ -143,7 +151,7 @@ def continue_and_check(shop: Shop) -> None:
     shop.ask("query", FILE, "sums")
     shop.ask("stop", FILE)
     shop.ask("backup", FILE, "second-backup")
-    assert fields.missing(scenario.release.kept("outputs.json"), shop.printed) == []
+    assert fields.missing(scenario.kept("outputs.json"), shop.printed) == []
 
 
 def continue_the_journal(shop: Shop) -> None:

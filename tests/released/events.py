@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 
 from surecount.config import Pipeline
+from surecount.history import dropped
+from surecount.history.log import KafkaLog
 from tests.released.checkout import FIRST, HERE, RELEASES, Release
 from tests.savepoints import records
 from tests.savepoints.records import T0
@@ -41,6 +45,7 @@ POSTED = [[event(number) for number in range(first, first + 50)] for first in (1
 LATE = event(340, late=True)
 BEFORE = [*IN_FILE, *POSTED[0], *POSTED[1], LATE]
 CLOSED = [counted for counted in BEFORE if counted["ts"] < T0 + MINUTE]
+OPEN = [counted for counted in BEFORE if counted not in CLOSED]
 COPIES = IN_FILE[:5]
 WAITING = [event(number) for number in range(200, 220)]
 """Accepted by the spool of the release, while Kafka is down. The open window has the user of the first ten."""
@@ -56,12 +61,39 @@ CLOSING = [event(1_200), event(1_201)]
 
 @dataclass(frozen=True)
 class Scenario:
-    """What differs between the runs of releases."""
+    """What differs between the runs of releases. One with ``is_inline`` has no ingest job."""
 
     release: Release
+    is_inline: bool = False
 
     def __str__(self) -> str:
-        return self.release.version
+        return self.release.version + "-inline" * self.is_inline
+
+    @property
+    def folder(self) -> Path:
+        """Where its samples are."""
+        return HERE / str(self)
+
+    def kept(self, name: str) -> Any:
+        """The content of a kept JSON file."""
+        return json.loads((self.folder / name).read_text())
+
+    @property
+    def has_running(self) -> bool:
+        """Whether the release has running totals, inline deduplication, and the ids and digests of the audit."""
+        return self.release not in RELEASES[:2]
+
+    @property
+    def parallelism(self) -> int:
+        """That of the jobs which the release runs."""
+        return 2 if self.has_running else 1
+
+    @property
+    def rescaled(self) -> int:
+        """The parallelism with which its savepoints continue. All jobs together have at most four slots."""
+        if self.is_inline:
+            return 3
+        return 2 if self.parallelism == 1 else 1
 
     @property
     def amends(self) -> bool:
@@ -122,6 +154,11 @@ class Scenario:
     def write_pipeline(self, folder: Path, servers: str) -> Path:
         """Write the pipeline file, with the address of its brokers."""
         text = (HERE / FILE).read_text() + ((HERE / "measures.toml").read_text() if self.amends else "")
+        if self.has_running:
+            text += 'running = "1 s"\n'
+        if self.is_inline:
+            text = text.replace("[source]\n", '[source]\ndeduplicate = "inline"\n')
+            text = text.replace('[topics]\nduplicates = "shop.duplicates"\n\n', "")
         (folder / FILE).write_text(text.replace("localhost:9092", servers))
         return folder / FILE
 
@@ -134,10 +171,19 @@ class Scenario:
         self.check_totals(pipeline, results, [on_time for on_time in events if on_time not in (LATE, *LATE_AFTER)])
         self.check_totals(pipeline, [*results, *(late for late in corrections if "adjustment" not in late)], events)
 
-        duplicates = read_committed(pipeline, "shop.duplicates")
-        assert Counter(copy.value() for copy in duplicates) == Counter(map(self.encode, [*COPIES, *self.again]))
-        differing = [copy.value() for copy in duplicates if "surecount.differs" in dict(copy.headers())]
+        copies = duplicates(pipeline)
+        assert Counter(value for value, _ in copies) == Counter(map(self.encode, [*COPIES, *self.again]))
+        differing = [value for value, differs in copies if differs]
         assert differing == ([self.encode(CHANGED)] if self.amends else [])  # 0.1.0 kept no digests of values
+
+    def has_running_totals(
+        self, pipeline: Pipeline, outputs: list[tuple[bytes, bytes | None]], of: list[Event]
+    ) -> bool:
+        """Whether the keys and values of the running totals leave, once compacted, the totals of these events."""
+        aggregates = [pipeline.spec().by_name["measures"]]
+        totals = [json.loads(value) for value in dict(outputs).values() if value]
+        expected = measures_model.expected([*map(self.as_sent, of)], aggregates)
+        return measures_model.merged(totals, aggregates) == expected
 
     def check_totals(self, pipeline: Pipeline, outputs: list[dict[str, Any]], events: list[Event]) -> None:
         """Check that outputs merge to every measure of these events, and that none is marked as incomplete."""
@@ -150,4 +196,31 @@ class Scenario:
         assert [output for output in outputs if output.keys() & {"partial", "lower_bound"}] == []
 
 
-SCENARIOS = [Scenario(release) for release in RELEASES if (release.folder / "backup").exists()]
+def passed(pipeline: Pipeline) -> int:
+    """The number of events that deduplication has passed on."""
+    if not pipeline.is_inline:
+        return len(read_committed(pipeline, "shop.clean", 0))
+    return sum(fate == dropped.KEPT and value not in BAD for value, fate in _fates(pipeline))
+
+
+def duplicates(pipeline: Pipeline) -> list[tuple[bytes, bool]]:
+    """The values of the copies that deduplication has dropped, each with whether it differs from the first record."""
+    if not pipeline.is_inline:
+        copies = read_committed(pipeline, "shop.duplicates")
+        return [(copy.value(), "surecount.differs" in dict(copy.headers())) for copy in copies]
+    of_copies = (dropped.DUPLICATE, dropped.DIFFERING)
+    return [(value, fate == dropped.DIFFERING) for value, fate in _fates(pipeline) if fate in of_copies]
+
+
+def _fates(pipeline: Pipeline) -> list[tuple[bytes, int]]:
+    """The value of each raw record, and what the list of dropped records says of it."""
+    raw = read_committed(pipeline, "shop.in", 0)
+    offsets = np.array([message.offset() for message in raw], np.int64)
+    with closing(KafkaLog(pipeline.kafka)) as log:
+        codes = dropped.DroppedList(log, pipeline.dropped_topic).fates(("shop.in", 0), offsets).codes
+    return [(message.value(), code) for message, code in zip(raw, codes.tolist(), strict=True)]
+
+
+PLANNED = [*map(Scenario, RELEASES), *(Scenario(release, is_inline=True) for release in RELEASES[2:])]
+SCENARIOS = [scenario for scenario in PLANNED if (scenario.folder / "backup").exists()]
+"""Those whose samples ``make.py`` has written."""

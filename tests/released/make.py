@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from tests.released.checkout import FIRST, FIRST_FORMATS, RELEASES, extracted
-from tests.released.events import Scenario
+from tests.released.events import PLANNED
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
@@ -35,8 +35,11 @@ def main() -> None:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
         if "samples" in parts:
             checkout.build_jars()
-            (work / "shop").mkdir()
-            run_and_keep(Shop(work / "shop", checkout, Scenario(release)), target / release.version)
+            for scenario in PLANNED:
+                if scenario.release is not release or (target / str(scenario) / "backup").exists():
+                    continue
+                (work / str(scenario)).mkdir()
+                run_and_keep(Shop(work / str(scenario), checkout, scenario), target / str(scenario))
 
 
 if __name__ == "__main__":

@@ -15,8 +15,7 @@ from surecount.flink.run_ledger import LEDGER
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from tests.released import fields
-from tests.released.checkout import Release
-from tests.released.events import FILE
+from tests.released.events import FILE, Scenario
 from tests.released.scenario import WITHOUT_CLUSTER, Shop, copy_checkpoints, run_release
 from tests.support.pipelines import read_committed
 
@@ -38,7 +37,7 @@ def run_and_keep(shop: Shop, target: Path) -> None:
     with closing(sqlite3.connect(folder / "shop.db")) as database:
         (target / "view.sql").write_text("\n".join(database.iterdump()) + "\n")
     ledgers = target / "backup" / "savepoints" / LEDGER
-    for archive in (ledgers / "shop.ingest").glob("code-*"):  # the same code as that of the other job
+    for archive in ledgers.glob("*/code-*" if shop.scenario.is_inline else "shop.ingest/code-*"):  # all are equal
         archive.unlink()
     shutil.copytree(
         ledgers / "shop.aggregate", target / LEDGER / "shop.aggregate", ignore=shutil.ignore_patterns("code-*")
@@ -46,6 +45,8 @@ def run_and_keep(shop: Shop, target: Path) -> None:
     shop.version.script("mishaps", target)
     if shop.scenario.amends:
         (target / "report.json").write_text(shop.version.script("gaps"))
+    if shop.scenario.has_running and not shop.scenario.is_inline:
+        shop.version.script("id_log", target / "id_log.zip")
     _remove_names(target, {folder: "/srv/shop", shop.version.root: "/opt/surecount", Path(sys.prefix): "/opt/venv"})
 
 
@@ -95,13 +96,13 @@ def _remove_names(target: Path, paths: dict[Path, str]) -> None:
         file.write_text(text)
 
 
-def kept_topic(release: Release, topic: str) -> tuple[list[dict[str, Any]], int]:
+def kept_topic(scenario: Scenario, topic: str) -> tuple[list[dict[str, Any]], int]:
     """The kept records of a topic, and its end offset. Keys and values, also of headers, are bytes."""
 
     def data(text: str | None) -> bytes | None:
         return None if text is None else text.encode(_BYTES)
 
-    *rows, last = map(json.loads, (release.folder / "topics" / f"{topic}.jsonl").read_text().splitlines())
+    *rows, last = map(json.loads, (scenario.folder / "topics" / f"{topic}.jsonl").read_text().splitlines())
     for row in rows:
         headers = [(name, data(value)) for name, value in row["headers"]]
         row.update(key=data(row["key"]), value=data(row["value"]), headers=headers)

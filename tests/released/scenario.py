@@ -1,4 +1,4 @@
-"""A pipeline with ingest, a spool, a view and a continuous audit, run by commands as a user runs them."""
+"""A pipeline with deduplication, a spool, a view and a continuous audit, run by commands as a user runs them."""
 
 from __future__ import annotations
 
@@ -28,9 +28,12 @@ from tests.released.events import (
     IN_FILE,
     LATE,
     MINUTE,
+    OPEN,
     POSTED,
     WAITING,
     Scenario,
+    duplicates,
+    passed,
     time_of,
 )
 from tests.savepoints.records import T0
@@ -42,7 +45,9 @@ PERIOD = "first"
 
 # Small files of snapshots go into `_metadata`. A checkpoint then refers to no path, and can be kept as a sample.
 _SETTINGS = {"execution.checkpointing.data-inline-threshold": "1mb", **QUIET_FLINK}
-_UP = ("up", "--kafka-port", 0, "--flink-port", 0, *(f"--set={key}={value}" for key, value in _SETTINGS.items()))
+_SET = [f"--set={key}={value}" for key, value in _SETTINGS.items()]
+# Two jobs have two slots each, and a recount needs one.
+_UP = ("up", "--kafka-port", 0, "--flink-port", 0, "--slots", 5, *_SET)
 
 
 class Shop:
@@ -125,6 +130,24 @@ class Shop:
         pipeline, topic = self.pipeline, f"shop.{kind}"
         self.wait(lambda: len(read_committed(pipeline, topic, 0)) == records, f"{records} records in {topic}")
 
+    def wait_for_passed(self, events: int) -> None:
+        """Wait until deduplication has passed on this number of events."""
+        pipeline = self.pipeline
+        self.wait(lambda: passed(pipeline) == events, f"{events} events to pass deduplication")
+
+    def wait_for_duplicates(self, records: int) -> None:
+        pipeline = self.pipeline
+        self.wait(lambda: len(duplicates(pipeline)) == records, f"{records} duplicates")
+
+    def wait_for_running(self, events: list[dict[str, Any]]) -> None:
+        """Wait until the view has the running totals of these events, which are those of the open windows."""
+
+        def counted() -> int:
+            rows = self.get("view", "/v1/measures?open=true").get("rows", [])
+            return sum(row["count"] for row in rows if row.get("open"))
+
+        self.wait(lambda: counted() == len(events), f"running totals of {len(events)} events in the view")
+
     def wait_for_readers(self, windows: int, events: int) -> None:
         """Wait until the continuous audit has checked so many windows, and the view has counted so many events."""
         self.wait(lambda: self.audited.windows >= windows and not self.audited.behind, f"{windows} audited windows")
@@ -174,23 +197,25 @@ def run_release(shop: Shop, before_stop: Callable[[Shop], None] = lambda _: None
         shop.up()
         (folder / "events.jsonl").write_bytes(scenario.first_file)
         shop.ask("send", FILE, "events.jsonl", "--id", "events", "--partitions", 1)
-        shop.ask("submit", FILE)
+        shop.ask("submit", FILE, "--parallelism", scenario.parallelism)
         running.enter_context(shop.spool())
         with shop.readers():
-            shop.wait_for("clean", len(IN_FILE))
+            shop.wait_for_passed(len(IN_FILE))
             shop.post(POSTED[0], "first")
-            shop.wait_for("clean", len(IN_FILE) + len(POSTED[0]))
+            shop.wait_for_passed(len(IN_FILE) + len(POSTED[0]))
             shop.post(POSTED[1], "second")
             shop.wait_for("results", scenario.rows)
             shop.post([*COPIES, LATE], "late")
             shop.ask("rejects replay", FILE)
             shop.wait_for("corrections", len(shop.pipeline.spec().aggregates))
-            shop.wait_for("duplicates", len(COPIES))
+            shop.wait_for_duplicates(len(COPIES))
             shop.wait_for("rejects", 2 * len(BAD))  # the replayed ones are as bad as before
             shop.wait_for_readers(scenario.rows, len(CLOSED))
             if scenario.amends:
                 _amend(shop)
                 shop.wait_for_readers(scenario.rows, len(scenario.counted(CLOSED)))
+            if scenario.has_running:
+                shop.wait_for_running([event for event in OPEN if event not in scenario.voided])
             assert shop.ask("audit", FILE, "--view", codes=(0, 1))["balanced"], shop.printed["audit"]
             before_stop(shop)
             shop.ask("stop", FILE)

@@ -10,16 +10,24 @@ import json
 import re
 import shutil
 import sqlite3
+import zipfile
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
+import numpy as np
 import pytest
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount import config
 from surecount.audit.adjustments.outputs import Shapes, parse
+from surecount.audit.events import EVENTS, id_digests
+from surecount.audit.follow import proven
+from surecount.audit.follow.database import Database
+from surecount.audit.follow.ingest import IdsHead
 from surecount.audit.follow.state import Store, status_of
 from surecount.audit.outputs.results import MalformedError, OutputReader
 from surecount.audit.records.truth import Truth
@@ -28,6 +36,7 @@ from surecount.errors import SurecountError
 from surecount.flink import code
 from surecount.flink.run_ledger import LEDGER, Ledger, config_of, hash_of
 from surecount.flink.storage import Folder
+from surecount.history import dropped
 from surecount.journal import entries
 from surecount.kafka.positioned_producer import OffsetAndMetadata
 from surecount.kafka.spool_positions import HEADER, SpoolPosition
@@ -43,15 +52,24 @@ from surecount.versions import NewerFormatError
 from surecount.view import records
 from surecount.view.reports import Report
 from tests.released import fields
-from tests.released.checkout import Release
-from tests.released.events import BAD, BEFORE, CLOSED, COPIES, FILE, IN_FILE, SCENARIOS, WAITING, Scenario
+from tests.released.checkout import RELEASES, Release
+from tests.released.events import BAD, BEFORE, CLOSED, COPIES, FILE, IN_FILE, OPEN, SCENARIOS, WAITING, Scenario
 from tests.released.samples import kept_topic
 from tests.released.scenario import PERIOD, WITHOUT_CLUSTER
+from tests.released.scripts import id_log
 from tests.support import measures_model
 from tests.support.filled_view import fill
 from tests.support.terminal import invoke
 
-amending = pytest.mark.parametrize("scenario", [scenario for scenario in SCENARIOS if scenario.amends], ids=str)
+
+def only(condition: Callable[[Scenario], bool]) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("scenario", [*filter(condition, SCENARIOS)], ids=str)
+
+
+amending = only(lambda scenario: scenario.amends)
+with_running = only(lambda scenario: scenario.has_running)
+with_ingest = only(lambda scenario: not scenario.is_inline)
+inline = only(lambda scenario: scenario.is_inline)
 
 
 @pytest.fixture(params=SCENARIOS, ids=str)
@@ -60,19 +78,14 @@ def scenario(request: pytest.FixtureRequest) -> Scenario:
 
 
 @pytest.fixture
-def release(scenario: Scenario) -> Release:
-    return scenario.release
+def pipeline(scenario: Scenario) -> Pipeline:
+    return config.load(scenario.folder / "backup" / "pipeline" / FILE)
 
 
 @pytest.fixture
-def pipeline(release: Release) -> Pipeline:
-    return config.load(release.folder / "backup" / "pipeline" / FILE)
-
-
-@pytest.fixture
-def copy(release: Release, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def copy(scenario: Scenario, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A copy of the samples as working directory, with the pipeline file and the database."""
-    folder = Path(shutil.copytree(release.folder, tmp_path / "shop"))
+    folder = Path(shutil.copytree(scenario.folder, tmp_path / "shop"))
     monkeypatch.chdir(folder)
     shutil.copy(folder / "backup" / "pipeline" / FILE, folder)
     with closing(sqlite3.connect(folder / "shop.db")) as database:
@@ -87,13 +100,13 @@ def position(folder: Path, group: str) -> tuple[str, int, str]:
     return next((topic, *at) for topic, at in committed.items())
 
 
-def test_every_kind_of_ledger_entry_is_read(release: Release, pipeline: Pipeline) -> None:
+def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeline) -> None:
     names = {
-        file.name.removeprefix("000001-").removeprefix("000002-") for file in (release.folder / LEDGER).glob("*/*")
+        file.name.removeprefix("000001-").removeprefix("000002-") for file in (scenario.folder / LEDGER).glob("*/*")
     }
     kinds = {name.partition("-")[0].removesuffix(".json") for name in names}
     assert kinds == {"ledger", "run", "stopped", "refused", "lost", "settled", "moved", "recovery", "recovered"}
-    ledger = Ledger(Folder(release.folder.as_uri()), "shop.aggregate")
+    ledger = Ledger(Folder(scenario.folder.as_uri()), "shop.aggregate")
     first, second = ledger.runs()
     assert [ledger.job_id(1), ledger.job_id(2)] == [first.job_id, second.job_id]
     assert (Path(first.stopped_with).name, first.moved.offsets) == (first.moved.savepoint, (("shop.clean", 0, 7),))
@@ -103,30 +116,31 @@ def test_every_kind_of_ledger_entry_is_read(release: Release, pipeline: Pipeline
     assert hash_of(config_of(first.pipeline())) == hash_of(config_of(pipeline)) == first.config_hash
 
 
-def test_the_backup_is_read_with_its_code_and_finds_its_records(release: Release, tmp_path: Path) -> None:
-    folder = Folder((release.folder / "backup").as_uri())
+@with_ingest
+def test_the_backup_is_read_with_its_code_and_finds_its_records(scenario: Scenario, tmp_path: Path) -> None:
+    folder = Folder((scenario.folder / "backup").as_uri())
     content = backup.load(folder)
-    assert (content.surecount, [*content.jobs]) == (release.version, ["ingest", "aggregate"])
+    assert (content.surecount, [*content.jobs]) == (scenario.release.version, ["ingest", "aggregate"])
     ledger = Ledger(folder.folder(backup.SAVEPOINTS), "shop.aggregate")
     [run] = ledger.runs()
     code.unzip_code(ledger.code(run.code_hash), tmp_path)
     assert code.hash_of_code(tmp_path) == run.code_hash
     [read_to] = content.jobs["aggregate"].reads
-    last = kept_topic(release, "shop.clean")[0][-len(read_to.before) :]
+    last = kept_topic(scenario, "shop.clean")[0][-len(read_to.before) :]
     assert read_to.before == tuple(digest(row["key"], row["value"], row["headers"]) for row in last)
 
 
-def test_the_files_of_the_stack_are_read(release: Release) -> None:
-    stack, observed = load_stack(release.folder / "stack.json"), load_observed(release.folder / "state.json")
+def test_the_files_of_the_stack_are_read(scenario: Scenario) -> None:
+    stack, observed = load_stack(scenario.folder / "stack.json"), load_observed(scenario.folder / "state.json")
     assert {process.name for process in stack.processes} == {*observed.processes} >= {"kafka-1", "taskmanager-1"}
 
 
 @pytest.mark.usefixtures("copy")
-def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario, release: Release) -> None:
+def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario) -> None:
     assert invoke("spool", "export", "--dir", "spool").encode() == scenario.lines(WAITING)
     account = json.loads(invoke("spool", "status", "--dir", "spool", "--json"))
     assert (account["sent"], account["waiting"]) == (len(BEFORE) - len(IN_FILE) + len(COPIES), len(WAITING))
-    aside = Aside(release.folder / "aside.jsonl")
+    aside = Aside(scenario.folder / "aside.jsonl")
     assert (aside.refused, aside.lost) == (1, 2)
 
 
@@ -165,40 +179,38 @@ def test_the_state_of_the_continuous_audit_has_its_open_windows(scenario: Scenar
     assert unwritten == {len(BEFORE) - len(CLOSED)}
 
 
-def test_positions_in_kafka_are_read(scenario: Scenario, release: Release) -> None:
+def test_positions_in_kafka_are_read(scenario: Scenario) -> None:
     sent = scenario.first_file
-    _, byte, metadata = position(release.folder, "surecount.shop.send.events")
+    _, byte, metadata = position(scenario.folder, "surecount.shop.send.events")
     send = Position.parse(byte, metadata)
     assert (send.byte, send.line, send.head.digest) == (len(sent), len(IN_FILE) + len(BAD), Head.of(sent).digest)
 
-    _, offset, metadata = position(release.folder, "surecount.shop.spool.")
+    _, offset, metadata = position(scenario.folder, "surecount.shop.spool.")
     spool = SpoolPosition.of("id", OffsetAndMetadata(offset, metadata))
     assert spool.run and spool.position == spool.end == len(BEFORE) - len(IN_FILE) + len(COPIES)
 
-    topic, offset, metadata = position(release.folder, "surecount.shop.replay.")
+    topic, offset, metadata = position(scenario.folder, "surecount.shop.replay.")
     assert _offsets_of("replay", [ClientPartition(topic, 0, offset, metadata)]) == {0: offset}
 
-    topic, offset, metadata = position(release.folder, "shop.view.primary")
+    topic, offset, metadata = position(scenario.folder, "shop.view.primary")
     report = Report.of_partition((topic, 0), offset, metadata)
     assert (report.store, report.state, report.missing) == ("primary", "running", 0)
 
 
 @amending
-def test_positions_of_version_2_are_read(scenario: Scenario, release: Release) -> None:
-    _, byte, metadata = position(release.folder, "surecount.shop.send.backfill")
+def test_positions_of_version_2_are_read(scenario: Scenario) -> None:
+    _, byte, metadata = position(scenario.folder, "surecount.shop.send.backfill")
     send = Position.parse(byte, metadata)
     assert json.loads(metadata)["version"] == 2 and send.converted_from and send.line == len(scenario.backfill)
 
-    report = Report.of_partition(("shop.results", 0), 0, (release.folder / "report.json").read_text())
-    assert release.kept("report.json")["version"] == 2 and (report.missing, report.began_late) == (3, True)
+    report = Report.of_partition(("shop.results", 0), 0, (scenario.folder / "report.json").read_text())
+    assert scenario.kept("report.json")["version"] == 2 and (report.missing, report.began_late) == (3, True)
 
 
-def test_the_view_and_the_audit_read_results_and_corrections(
-    scenario: Scenario, release: Release, pipeline: Pipeline
-) -> None:
+def test_the_view_and_the_audit_read_results_and_corrections(scenario: Scenario, pipeline: Pipeline) -> None:
     reader = OutputReader(Truth(pipeline).plans)
-    results = kept_topic(release, "shop.results")[0]
-    corrections = [row for row in kept_topic(release, "shop.corrections")[0] if b'"adjustment"' not in row["value"]]
+    results = kept_topic(scenario, "shop.results")[0]
+    corrections = [row for row in kept_topic(scenario, "shop.corrections")[0] if b'"adjustment"' not in row["value"]]
     audited = [reader.result(row["key"], row["value"]) for row in results]
     audited += [reader.correction(row["key"], row["value"]) for row in corrections]
     viewed = [records.read(row["value"]) for row in (*results, *corrections)]
@@ -209,20 +221,20 @@ def test_the_view_and_the_audit_read_results_and_corrections(
 
 
 @amending
-def test_the_journal_is_read_from_its_topic_and_from_the_backup(scenario: Scenario, release: Release) -> None:
-    folder = Folder((release.folder / "backup").as_uri())
+def test_the_journal_is_read_from_its_topic_and_from_the_backup(scenario: Scenario) -> None:
+    folder = Folder((scenario.folder / "backup").as_uri())
     journal = backup_journal.load(folder, backup.load(folder).journal)
-    assert release.kept("backup/backup.json")["version"] == 2
-    assert journal.entries == tuple(entries.decode(row["value"], "") for row in kept_topic(release, "shop.journal")[0])
+    assert scenario.kept("backup/backup.json")["version"] == 2
+    assert journal.entries == tuple(entries.decode(row["value"], "") for row in kept_topic(scenario, "shop.journal")[0])
     recount, void, close = journal.entries
     assert (recount.id, void.id, close.id) == ("recount-1", "void-2", "close-3")
     assert {text for [text] in void.ids} == {event["id"] for event in (*scenario.voided, *scenario.void_ahead)}
 
 
 @amending
-def test_the_view_and_the_audit_read_adjustments(scenario: Scenario, release: Release, pipeline: Pipeline) -> None:
+def test_the_view_and_the_audit_read_adjustments(scenario: Scenario, pipeline: Pipeline) -> None:
     shapes, aggregates = Shapes(Truth(pipeline).plans), len(pipeline.spec().aggregates)
-    rows = [row for row in kept_topic(release, "shop.corrections")[0] if b'"adjustment"' in row["value"]]
+    rows = [row for row in kept_topic(scenario, "shop.corrections")[0] if b'"adjustment"' in row["value"]]
     counts = ([1] * len(scenario.backfill) + [-1] * len(scenario.voided)) * aggregates
     assert sorted(records.read(row["value"]).count for row in rows) == sorted(counts)
     audited = [shapes.window(members)[0].adjustment(members) for members in (parse(row["value"]) for row in rows)]
@@ -232,35 +244,133 @@ def test_the_view_and_the_audit_read_adjustments(scenario: Scenario, release: Re
 
 
 @amending
-def test_the_statement_is_verified(scenario: Scenario, release: Release, tmp_path: Path) -> None:
-    close = entries.decode(kept_topic(release, "shop.journal")[0][-1]["value"], "")
-    statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(release, "shop.periods")[0])
+def test_the_statement_is_verified(scenario: Scenario, tmp_path: Path) -> None:
+    close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
+    statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     (tmp_path / "statement.jsonl").write_bytes(statement)
+    assert json.loads(statement.splitlines()[0])["version"] == (2 if scenario.has_running else 1)
     assert PERIOD in invoke("periods", "verify", str(tmp_path / "statement.jsonl"), "--digest", close.digest)
     assert {totals["count"] for totals in close.totals.values()} == {len(scenario.counted(CLOSED))}
 
 
-def test_the_headers_of_records_lead_to_their_origins(scenario: Scenario, release: Release) -> None:
-    raw = {row["offset"]: row for row in kept_topic(release, "shop.in")[0]}
+class KeptLog:
+    """The kept topics, with those methods of a ``KafkaLog`` that the readers of the list and of digests call."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        names = [file.stem for file in (scenario.folder / "topics").iterdir()]
+        self.topics = {name: kept_topic(scenario, name) for name in names}
+
+    def bounds(self, partitions: Iterable[tuple[str, int]]) -> dict[tuple[str, int], tuple[int, int]]:
+        return {at: (0, self.topics[at[0]][1]) for at in partitions}
+
+    def ranges(self, names: Iterable[str]) -> dict[tuple[str, int], tuple[int, int]]:
+        return self.bounds((name, 0) for name in names)
+
+    def read(self, ranges: dict[tuple[str, int], tuple[int, int]]) -> Iterator[SimpleNamespace]:
+        for (topic, _), (begin, end) in ranges.items():
+            rows = [row for row in self.topics[topic][0] if begin <= row["offset"] < end]
+            yield SimpleNamespace(messages=[SimpleNamespace(value=partial(row.get, "value")) for row in rows])
+
+
+@inline
+def test_the_list_of_dropped_records_has_the_fate_of_each_record(scenario: Scenario) -> None:
+    log, raw = KeptLog(scenario), kept_topic(scenario, "shop.in")[0]
+    offsets = np.array([row["offset"] for row in raw])
+    codes = dropped.DroppedList(log, "shop.dropped").fates(("shop.in", 0), offsets).codes.tolist()
+    fates = Counter(
+        (code, str(json.loads(row["value"])["id"]))
+        for code, row in zip(codes, raw, strict=True)
+        if row["value"] not in BAD
+    )
+    expected = {dropped.KEPT: BEFORE, dropped.DUPLICATE: COPIES, dropped.TOO_OLD: scenario.backfill}
+    assert fates == Counter((code, event["id"]) for code, events in expected.items() for event in events)
+
+    first = log.topics["shop.dropped"][0][0]
+    first["value"] = json.dumps({**json.loads(first["value"]), "v": 99}).encode()
+    with pytest.raises(SurecountError, match="version 99"):
+        dropped.DroppedList(log, "shop.dropped").fates(("shop.in", 0), offsets)
+
+
+@with_running
+@pytest.mark.usefixtures("copy")
+def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Scenario, pipeline: Pipeline) -> None:
+    outputs = [(row["key"], row["value"]) for row in kept_topic(scenario, "shop.running")[0]]
+    assert None in dict(outputs).values()  # the tombstones of the closed minute
+    assert scenario.has_running_totals(pipeline, outputs, OPEN)
+    assert sum(records.read_running(value).total.count for value in dict(outputs).values() if value) == len(OPEN)
+
+    rows = json.loads(invoke("query", FILE, "measures", "--open", "--json"))["rows"]
+    counted = [scenario.as_sent(event) for event in OPEN if event not in scenario.voided]
+    assert sum(row["count"] for row in rows if row.get("open")) == len(counted)
+    assert sum(row["sum"]["amount"] for row in rows if row.get("open")) == sum(event["amount"] for event in counted)
+
+
+@with_running
+def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scenario, copy: Path) -> None:
+    close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
+    statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
+    rows = proven.digests_of(statement.splitlines())
+    found = proven.check(copy / "audit", "shop", KeptLog(scenario), close, rows, has_exact_floats=True)
+    assert "sums" in found.rows and found.judged == {"sums", "measures"} and not found.differences
+
+
+@with_running
+def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
+    with closing(Database(copy / "audit" / "shop.ids")) as database:
+        head = IdsHead(**database.head())
+        slices, rows = zip(*database.connection.execute("SELECT slice, row FROM ids"), strict=True)
+    events = np.frombuffer(b"".join(rows), EVENTS)
+    assert {*slices} == {*head.slices}
+    expected = zip(
+        id_digests([event["id"] for event in BEFORE])["id"].tolist(), (event["ts"] for event in BEFORE), strict=True
+    )
+    assert {*expected} <= {*events[["id", "time"]].tolist()}
+
+
+@with_running
+@pytest.mark.parametrize("suffix", ["ids", "windows"])
+def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
+    with closing(Database(copy / "audit" / f"shop.{suffix}")) as database:
+        database.commit({"version": 99})
+        with pytest.raises(NewerFormatError):
+            database.head()
+
+
+@pytest.mark.parametrize("release", RELEASES[2:], ids=str)
+def test_the_id_log_knows_sealed_recent_remembered_and_void_ids(release: Release) -> None:
+    with zipfile.ZipFile(release.folder / "id_log.zip") as archive:
+        bucket = id_log.Bucket({name: archive.read(name) for name in archive.namelist()})
+    assert json.loads(bucket["manifest"])["v"] == 4
+    log = id_log.log_of(bucket)
+    for numbers, time_ms in ((id_log.SEALED, id_log.NOW), (id_log.RECENT, id_log.NOW), (id_log.OLD, id_log.OLD_TIME)):
+        same, other = id_log.admit(log, numbers, time_ms), id_log.admit(log, numbers, time_ms, digest=2)
+        assert same.duplicate.all() and not same.differs.any() and other.differs.all()
+    assert id_log.admit(log, id_log.VOID, id_log.NOW).duplicate.all()
+    assert not id_log.admit(log, range(20_000, 20_100), id_log.NOW).duplicate.any()
+
+
+def test_the_headers_of_records_lead_to_their_origins(scenario: Scenario) -> None:
+    raw = {row["offset"]: row for row in kept_topic(scenario, "shop.in")[0]}
     from_files, rejects = len(IN_FILE) + len(BAD) + len(scenario.backfill), 2 * len(BAD) + len(scenario.backfill)
     assert sum(HEADER in dict(row["headers"]) for row in raw.values()) == len(raw) - from_files
     reasons: Counter[str] = Counter()
-    for topic, records_in_it in (("clean", len(BEFORE)), ("duplicates", len(COPIES)), ("rejects", rejects)):
-        rows = kept_topic(release, f"shop.{topic}")[0]
+    of_ingest = {} if scenario.is_inline else {"clean": len(BEFORE), "duplicates": len(COPIES)}
+    for topic, records_in_it in {**of_ingest, "rejects": rejects}.items():
+        rows = kept_topic(scenario, f"shop.{topic}")[0]
         assert len(rows) == records_in_it
         for row in rows:
             read = Reject(0, row["offset"], row["timestamp"], row["key"], row["value"], tuple(row["headers"]))
-            assert (read.header("version"), read.header("topic")) == (release.version, "shop.in")
+            assert (read.header("version"), read.header("topic")) == (scenario.release.version, "shop.in")
             assert raw[read.number("offset")]["value"] == row["value"]
             reasons[read.reason] += 1
     assert (reasons["not_json"], reasons["missing_field"]) == (2, 2)
 
 
 @pytest.mark.usefixtures("copy")
-def test_commands_without_a_cluster_print_every_released_field(release: Release) -> None:
+def test_commands_without_a_cluster_print_every_released_field(scenario: Scenario) -> None:
     printed = {name: json.loads(invoke(*name.split(), *more, "--json")) for name, more in WITHOUT_CLUSTER.items()}
-    assert printed.keys() <= release.kept("outputs.json").keys()
-    missing = fields.missing(release.kept("outputs.json"), printed)
+    assert printed.keys() <= scenario.kept("outputs.json").keys()
+    missing = fields.missing(scenario.kept("outputs.json"), printed)
     # These are names of jobs, which only a stack knows. test_released_upgrade.py asks one.
     assert [path for path in missing if not path.startswith("query: .jobs.")] == []
 
@@ -330,14 +440,14 @@ def test_a_newer_format_is_refused(name: str, copy: Path) -> None:
         NEWER[name](copy)
 
 
-def test_a_newer_backup_view_and_result_are_refused(release: Release, pipeline: Pipeline, copy: Path) -> None:
+def test_a_newer_backup_view_and_result_are_refused(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
     with pytest.raises(SurecountError, match="version 99"):
         backup.load(Folder(rewrite(copy / "backup" / backup.CONTENTS).parent.as_uri()))
     with closing(sqlite3.connect(copy / "shop.db")) as database, database:
         database.execute("UPDATE _view SET version = 99")
     with pytest.raises(SurecountError, match="version 99"):
         fill(pipeline, pipeline.view, [])
-    result = kept_topic(release, "shop.results")[0][0]
+    result = kept_topic(scenario, "shop.results")[0][0]
     value = result["value"][:-1] + b',"version":2}'
     with pytest.raises(records.UnreadableError, match="newer version"):
         records.read(value)
