@@ -23,6 +23,8 @@ def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid
     properties = producer_properties(pipeline, limit)
     if kind == "dropped":
         properties["surecount.partition"] = "0"  # readers search the list by its order
+    if stated := os.environ.get("SURECOUNT_TRANSACTIONS"):  # see Settlement.java
+        properties["surecount.transactions"] = stated
     largest = room_of_results(limit) if kind in _SINKS_OF_RESULTS else room(limit)
     written = get_gateway().jvm.surecount.Connectors.sink(properties, topic, prefix, _GUARANTEE, largest)
     outgoing.sinkTo(written).name(kind).uid(with_recovery_number(uid, arguments))
@@ -77,7 +79,7 @@ def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict
 
 _GUARANTEE = "EXACTLY_ONCE"
 
-_QUICK_START = {"retry.backoff.ms": "20"}
-"""A restart makes four Kafka clients for each sink and subtask, one after the other."""
+_QUICK_START = {"retry.backoff.ms": "20", "enable.metrics.push": "false", "metric.reporters": ""}
+"""A task starts the producers of its sinks one after the other. Flink has their metrics without JMX or telemetry."""
 
 _SINKS_OF_RESULTS = ("results", "corrections", "running")

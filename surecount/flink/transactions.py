@@ -6,7 +6,9 @@ import json
 import subprocess
 import sys
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from types import MappingProxyType
+from typing import Literal
 
 from surecount.config import Kafka
 from surecount.errors import DeniedError, SurecountError
@@ -16,7 +18,14 @@ from surecount.kafka.security import for_java
 ENDED = ("Empty", "CompleteCommit", "CompleteAbort")
 """States in which a transactional id has no open transaction."""
 
+Outcome = Literal["OPEN", "COMMITTED", "ABORTED", "ABORTED_AND_FORGOTTEN", "UNKNOWN"]
+"""What became of a transaction in a snapshot, as in ``Outcome.java``."""
+
+_Committable = tuple[str, int, int]
+
 _TIMEOUT_S = 60
+_SEARCH_S = 30
+"""The time to search a topic for one transaction."""
 
 
 @dataclass(frozen=True)
@@ -51,12 +60,13 @@ class AdminAnswer:
     """What only the Java client can find out about a cluster.
 
     ``features`` are the finalized feature levels by name. ``hidden`` are the requested transactional ids that this user
-    may not describe.
+    may not describe. ``outcomes`` are those of the requested transactions.
     """
 
     transactions: tuple[Transaction, ...]
     features: Mapping[str, int]
     hidden: tuple[str, ...] = ()
+    outcomes: Mapping[_Committable, Outcome] = field(default_factory=dict)
 
 
 def transactions(kafka: Kafka, environment: Mapping[str, str], prefixes: Collection[str] = ()) -> list[Transaction]:
@@ -70,19 +80,27 @@ def transactions(kafka: Kafka, environment: Mapping[str, str], prefixes: Collect
 
 
 def ask(
-    kafka: Kafka, environment: Mapping[str, str], prefixes: Collection[str] = (), about: Collection[str] = ()
+    kafka: Kafka,
+    environment: Mapping[str, str],
+    prefixes: Collection[str] = (),
+    about: Collection[str] = (),
+    written: Mapping[_Committable, str] = MappingProxyType({}),
 ) -> AdminAnswer:
-    """Like :func:`transactions`, with feature levels, and the ids in ``about`` that this user may not describe."""
+    """Like :func:`transactions`, with feature levels, and the ids in ``about`` that this user may not describe.
+
+    ``written`` has the transactions whose outcome is wanted, each with its topic.
+    """
+    timeout_s = _TIMEOUT_S + _SEARCH_S * len(written)
     command = [sys.executable, "-m", "surecount.flink.transactions_admin"]
-    asked = {"prefixes": list(prefixes), "ended": ENDED, "about": list(about)}
+    asked = {"prefixes": list(prefixes), "ended": ENDED, "about": list(about), "written": list(written.items())}
     question = json.dumps({"properties": for_java(kafka), **asked})
     try:
         done = subprocess.run(
             command, env=dict(environment), input=question, capture_output=True, text=True, check=False,
-            timeout=_TIMEOUT_S,
+            timeout=timeout_s,
         )  # fmt: skip
     except subprocess.TimeoutExpired as error:
-        raise SurecountError(f"{kafka.bootstrap_servers} did not list its transactions in {_TIMEOUT_S} s") from error
+        raise SurecountError(f"{kafka.bootstrap_servers} did not list its transactions in {timeout_s} s") from error
     if done.returncode != 0:
         raise SurecountError(f"Kafka's Java client cannot be run:\n{done.stderr[-2000:]}")
     answer = json.loads(done.stdout)
@@ -93,4 +111,5 @@ def ask(
         Transaction(**{**row, "topic_partitions": tuple((topic, number) for topic, number in row["topic_partitions"])})
         for row in answer["transactions"]
     )
-    return AdminAnswer(found, answer["features"], tuple(answer["hidden"]))
+    outcomes = {tuple(committable): outcome for committable, outcome in answer.get("outcomes", ())}
+    return AdminAnswer(found, answer["features"], tuple(answer["hidden"]), outcomes)

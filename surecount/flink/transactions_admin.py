@@ -2,8 +2,8 @@
 
 Runs as a process, ``python -m surecount.flink.transactions_admin``, with the environment of Flink's command line. It
 reads one line of JSON: the client's ``properties``, ``prefixes`` of transactional ids to list, the states of ``ended``
-transactions, which are left out for other ids, and transactional ids to check in ``about``. It answers with one line of
-JSON.
+transactions, which are left out for other ids, transactional ids to check in ``about``, and transactions with their
+topics in ``written``. It answers with one line of JSON.
 """
 
 from __future__ import annotations
@@ -31,6 +31,10 @@ def main() -> None:
                 "transactions": _transactions(admin, request["prefixes"], request["ended"]),
                 "features": _features(admin),
                 "hidden": _hidden(admin, request["about"]),
+                "outcomes": [
+                    (committable, jvm.surecount.Outcomes(admin, properties, topic).of(*committable).name())
+                    for committable, topic in request["written"]
+                ],
             }
         finally:
             admin.close()

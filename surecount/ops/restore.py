@@ -9,9 +9,9 @@ from typing import TypeVar
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
-from surecount.flink.snapshots import Folders, Snapshot, latest, maker, read, with_translated_offsets
+from surecount.flink.snapshots import Committable, Folders, Snapshot, latest, maker, read, with_translated_offsets
 from surecount.flink.storage import uri_of
-from surecount.flink.transactions import transactions
+from surecount.flink.transactions import AdminAnswer, ask
 from surecount.kafka import consumer_groups, patterns, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
@@ -68,16 +68,37 @@ def find(
         # The job reads a new topic from offset 0. If that is deleted already, the user has to accept the loss.
         trimmed = {topic_partition: EARLIEST for topic_partition, (low, _) in available.items() if low > 0}
         chosen = replace(chosen, offsets={**trimmed, **chosen.offsets})
-    known_transactions = []
+    known = AdminAnswer((), {})
     if chosen.committables and chosen.run.stopped_with != chosen.path:
-        known_transactions = transactions(pipeline.kafka, environment, [job.transactional_id_prefix()])
+        written = _topics_of(chosen.committables, pipeline, job)
+        known = ask(pipeline.kafka, environment, [job.transactional_id_prefix()], written=written)
     ids = None if chosen.moved else ids_of_topics(job)
     committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
     check_restore(
-        pipeline, job, chosen, newest, available, parallelism, accepted, runs, known_transactions, ids, committed,
-        bounded=bounded,
+        pipeline, job, chosen, newest, available, parallelism, accepted, runs, known.transactions, ids, committed,
+        bounded=bounded, outcomes=known.outcomes,
     )  # fmt: skip
     return chosen
+
+
+def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: Job) -> dict[Committable, str]:
+    """The topic of each transaction, by the kind of sink in its id."""
+    by_kind = {
+        "results": pipeline.topics.results,
+        "corrections": pipeline.topics.corrections,
+        "rejects": pipeline.topics.rejects,
+        "clean": pipeline.topics.clean,
+        "duplicate": pipeline.topics.duplicates,
+        "dropped": pipeline.dropped_topic,
+        "running": pipeline.running_topic,
+        "copy": pipeline.relay_topic(job.pathway) if job.pathway else None,
+    }
+    return {
+        committable: topic
+        for committable in committables
+        for kind, topic in by_kind.items()
+        if topic and committable[0].startswith(job.transactional_id_prefix(kind))
+    }
 
 
 def _missing(path: str, more: str) -> SurecountError:

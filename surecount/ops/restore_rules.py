@@ -17,8 +17,8 @@ from surecount.errors import SurecountError
 from surecount.flink import placement_rules
 from surecount.flink.accepted import ACCEPTABLE, NAMESAKE
 from surecount.flink.run_ledger import Run
-from surecount.flink.snapshots import Snapshot, lineage
-from surecount.flink.transactions import Transaction
+from surecount.flink.snapshots import Committable, Snapshot, lineage
+from surecount.flink.transactions import Outcome, Transaction
 from surecount.kafka.markers import may_be_markers
 from surecount.kafka.partition import TopicPartition
 
@@ -32,6 +32,7 @@ _UPGRADE_MS = 3_600_000
 """A run that has a checkpoint so long after its start, and two intervals more, is no failed upgrade."""
 
 _ABORTED = ("PrepareAbort", "CompleteAbort")
+_TRANSACTIONS_GONE = "transactions_gone"
 
 # The kinds of topics that each job always writes. Relays are not listed.
 _OUTPUTS = {"ingest": ("clean", "rejects"), "aggregate": ("results", "corrections", "rejects")}
@@ -65,6 +66,7 @@ def check_restore(
     committed: Mapping[TopicPartition, int] | None = None,
     *,
     bounded: bool = False,
+    outcomes: Mapping[Committable, Outcome] | None = None,
 ) -> None:
     """Raise SurecountError with every refusal whose code is not in ``accepted``.
 
@@ -75,6 +77,7 @@ def check_restore(
     - ``transactions``: the job's transactional ids on the brokers; needed unless the job was stopped with the snapshot.
     - ``ids``: the current ids of the topics that the job reads, if known.
     - ``committed``: the offsets that the job's consumer group has committed.
+    - ``outcomes``: what became of the snapshot's transactions, also by their topics. It goes before ``transactions``.
     """
     refusals = [
         *_order(snapshot, newest),
@@ -82,7 +85,7 @@ def check_restore(
         *_recreated_topics(snapshot, ids or {}),
         *_parallelism(pipeline, snapshot.max_parallelism, parallelism),
         *_bounds(snapshot, bounded=bounded),
-        *_transactions(snapshot, transactions),
+        *_transactions(snapshot, transactions, outcomes or {}),
         *_namesake(job.name, newest or snapshot, runs, committed or {}),
         *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot, runs)),
         *_names_again(pipeline, job, snapshot.run, runs),
@@ -188,28 +191,71 @@ def _recreated_topics(snapshot: Snapshot, ids: Mapping[str, str]) -> Iterator[Re
         )
 
 
-def _transactions(snapshot: Snapshot, transactions: Sequence[Transaction]) -> Iterator[Refusal]:
+def _transactions(
+    snapshot: Snapshot, transactions: Sequence[Transaction], outcomes: Mapping[Committable, Outcome]
+) -> Iterator[Refusal]:
     """Check that each transaction which the snapshot has to commit is still open, or was committed already."""
     if snapshot.run.stopped_with == snapshot.path:
         return  # a job that stops with a savepoint commits them before it ends
     by_id = {transaction.id: transaction for transaction in transactions}
-    gone = []
-    for transactional_id, producer_id, epoch in snapshot.committables:
-        now = by_id.get(transactional_id)
-        if now is None or now.producer_id != producer_id:
-            gone.append(f"{transactional_id}: no longer known to the brokers")
-        # An abort increments the epoch by one. If it is higher, the id was used again, which happens only after a
-        # commit.
-        elif now.state in _ABORTED and now.epoch == epoch + 1:
-            gone.append(f"{transactional_id}: aborted")
-    if gone:
-        more = f", and {len(gone) - 1} more" if len(gone) > 1 else ""
+    aborted = []
+    unknown = []
+    for committable in snapshot.committables:
+        name = committable[0]
+        outcome = outcomes.get(committable) or _by_coordinator(committable, by_id.get(name))
+        if outcome in ("ABORTED", "ABORTED_AND_FORGOTTEN"):
+            aborted.append(name)
+        elif outcome == "UNKNOWN" and not _has_committed_all(snapshot.run):
+            unknown.append(name)
+    advice = "In future, start the job within sink.transaction_timeout, or raise it"
+    if aborted:
         yield Refusal(
-            "transactions_gone",
-            f"it has to commit transactions that exceeded sink.transaction_timeout: {gone[0]}{more}",
-            "they cannot be restored; `surecount audit` names the missing results. In future, start the job within "
-            "sink.transaction_timeout, or raise it",
+            _TRANSACTIONS_GONE,
+            f"it has to commit transactions that exceeded sink.transaction_timeout: {_first(aborted, 'aborted')}",
+            f"`surecount audit` names the missing results, and `surecount recount` restores their numbers. {advice}",
         )
+    if unknown:
+        yield Refusal(
+            _TRANSACTIONS_GONE,
+            "it has to commit transactions that may have exceeded sink.transaction_timeout: "
+            + _first(unknown, "no longer known to the brokers, and not found in its topic"),
+            f"`surecount recount` of the windows that closed last makes their numbers right in both cases. {advice}",
+        )
+
+
+def _first(transactional_ids: Sequence[str], state: str) -> str:
+    first, *others = transactional_ids
+    return f"{first}: {state}, and {len(others)} more" if others else f"{first}: {state}"
+
+
+def _by_coordinator(committable: Committable, now: Transaction | None) -> Outcome:
+    """The outcome of a transaction whose topic was not searched."""
+    _, producer_id, epoch = committable
+    if now is None or now.producer_id != producer_id:
+        return "UNKNOWN"
+    # An abort increments the epoch by one. If it is higher, the id was used again, which a job does only after a commit
+    # or a reported loss.
+    if now.state in _ABORTED and now.epoch == epoch + 1:
+        return "ABORTED"
+    return "OPEN" if now.open and now.epoch == epoch else "COMMITTED"
+
+
+def _has_committed_all(run: Run) -> bool:
+    """A job that stops with a savepoint commits the transactions of all its snapshots before it ends."""
+    return run.stopped_with is not None
+
+
+def statement(snapshot: Snapshot | None, accepted: Collection[str]) -> dict[str, str]:
+    """The environment variable that tells a job's sinks what the ledger knows or the user accepts (Settlement.java).
+
+    It is empty if there is nothing to tell, so that a value in the user's own environment has no effect.
+    """
+    stated = ""
+    if snapshot is not None and _has_committed_all(snapshot.run):
+        stated = f"{snapshot.id}:committed"
+    elif snapshot is not None and _TRANSACTIONS_GONE in accepted:
+        stated = f"{snapshot.id}:lost"
+    return {"SURECOUNT_TRANSACTIONS": stated}
 
 
 def _parallelism(pipeline: Pipeline, was: int, parallelism: int) -> Iterator[Refusal]:

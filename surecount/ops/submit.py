@@ -27,7 +27,7 @@ from surecount.kafka.record_limits import limits_of
 from surecount.local import job_settings
 from surecount.ops.placing import runs_with_buckets
 from surecount.ops.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
-from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_successor
+from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_successor, statement
 from surecount.ops.unfinished import Outcome, check_not_finished, check_same, outcome_of
 from surecount.temporary import Folder
 
@@ -96,8 +96,9 @@ def submit(
         on_step(Step.SUBMITTING.of(job.name))
         try:
             jars.check()
+            variables = jars.environment | statement(origin, start.accepted)
             launch(
-                start.pipeline, flink, jars.environment, start.job, run, shipped.parent, settings=settings,
+                start.pipeline, flink, variables, start.job, run, shipped.parent, settings=settings,
                 moved=_drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
                 earlier=lineage([other for other in runs if other.number <= origin.run.number]) if origin else (),
             )  # fmt: skip
@@ -311,7 +312,7 @@ def offset_resets(job: Job, run: Run) -> list[str]:
     Without them the source would fail. The checks have shown that only transaction markers are missing, or the user has
     accepted the loss.
     """
-    if not run.offsets or run.recovery_number:
+    if not run.offsets:
         return []
     try:
         available = topics.offsets(*patterns.reads(job))

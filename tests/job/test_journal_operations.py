@@ -20,6 +20,7 @@ from surecount.doctor import ask_journal
 from surecount.doctor.ask_rights import lacking
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink.storage import Folder
+from surecount.flink.transactions import ask
 from surecount.journal import parts
 from surecount.journal.entries import Cut, Span
 from surecount.journal.reading import read_journal
@@ -38,6 +39,7 @@ from tests.support.journal_entries import close, recount, void
 from tests.support.pipelines import keep_forever, read_committed, running_stack
 from tests.support.rejects import reject
 from tests.support.terminal import invoke, refusal
+from tests.support.transactions import write_transaction
 
 PIPELINE = """
 name = "{name}"
@@ -233,3 +235,13 @@ def test_the_doctor_finds_what_kafka_has_lost_and_a_backup_restores_it(
     assert "adjustments of void-3, which the backup lacks" in refused()
     next((tmp_path / "backup" / "journal").glob("*.gzip")).write_bytes(b"")
     assert "the statement of november has changed since the backup" in refused()
+
+
+def test_the_rights_of_jobs_suffice_to_settle_a_transaction_from_its_topic(stack: Stack, tmp_path: Path) -> None:
+    shop = Shop(stack, tmp_path, "settled")
+    shop.allow("jobs")
+    topic = shop.user.topics.results
+    prefix = shop.user.aggregate_job.transactional_id_prefix("results")
+    forgotten = (f"{prefix}-0-1", *write_transaction(shop.user.kafka, f"{prefix}-0-0", topic, "commit"))
+    read_committed(shop.admin, topic, settle_s=60)  # waits for the marker
+    assert ask(shop.user.kafka, stack.flink_env(), written={forgotten: topic}).outcomes == {forgotten: "COMMITTED"}

@@ -17,10 +17,7 @@ from surecount.ops.submit import submit
 from surecount.waiting import wait_until
 from tests.support.pipelines import PIPELINE, running_stack
 
-PRODUCER = (
-    "org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.internals.TransactionManager",
-    "isTransactionV2Enabled",
-)
+WRITER = ("org.apache.flink.connector.kafka.sink.ExactlyOnceKafkaWriter", "ownedSubtaskIds")
 GRPC = ("org.apache.beam.vendor.grpc.v1p60p1.io.grpc.internal.AbstractServerStream", "outboundClosed")
 
 
@@ -50,12 +47,12 @@ def stack(tmp_path_factory, request):
             yield running
 
 
-def test_a_sink_that_could_not_repeat_a_commit_is_not_submitted(make, tmp_path):
+def test_a_sink_that_could_not_reserve_its_ids_is_not_submitted(make, tmp_path):
     run = make(PIPELINE)
-    environment = {**run.stack.flink_env(), "FLINK_LIB_DIR": str(lib_without(tmp_path / "lib", *PRODUCER))}
+    environment = {**run.stack.flink_env(), "FLINK_LIB_DIR": str(lib_without(tmp_path / "lib", *WRITER))}
     with pytest.raises(SurecountError) as refusal:
         submit(run.pipeline, run.file, run.flink, environment, job=run.job)
-    assert f"private parts that are missing: {'.'.join(PRODUCER)}; use the versions" in str(refusal.value)
+    assert f"private parts that are missing: {'.'.join(WRITER)}; use the versions" in str(refusal.value)
     assert "replace_internals" not in str(refusal.value)
     assert run.flink.running(run.job.name) is None
 

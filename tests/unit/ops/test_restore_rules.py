@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,7 @@ from surecount.flink.snapshots import Snapshot
 from surecount.flink.storage import Folder
 from surecount.flink.transactions import Transaction
 from surecount.kafka.partition import TopicPartition
-from surecount.ops.restore_rules import EARLIEST, check_restore, refused_successor
+from surecount.ops.restore_rules import EARLIEST, check_restore, refused_successor, statement
 from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
 
 JOB = pipeline().aggregate_job
@@ -108,6 +109,34 @@ def test_a_snapshot_is_refused_if_its_transactions_are_gone(transactions: list[T
         check(PENDING)
     check(PENDING, ("transactions_gone",))
     check(replace(PENDING, run=replace(RUN, stopped_with=PENDING.path)))
+
+
+@pytest.mark.parametrize(
+    ("outcome", "stopped_with", "refused"),
+    [
+        ("OPEN", None, None),
+        ("COMMITTED", None, None),
+        ("ABORTED", None, "results-0-1: aborted"),
+        ("ABORTED_AND_FORGOTTEN", None, "results-0-1: aborted"),
+        ("ABORTED_AND_FORGOTTEN", "a later savepoint", "results-0-1: aborted"),
+        ("UNKNOWN", None, "not found in its topic"),
+        ("UNKNOWN", "a later savepoint", None),
+    ],
+)
+def test_the_topic_settles_a_forgotten_transaction(outcome, stopped_with, refused) -> None:
+    snapshot = replace(PENDING, run=replace(RUN, stopped_with=stopped_with))
+    with pytest.raises(SurecountError, match=refused) if refused else nullcontext():
+        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, outcomes={COMMITTABLE: outcome})
+
+
+def test_the_sinks_are_told_what_the_ledger_knows_or_the_user_accepts() -> None:
+    def stated(snapshot, *accepted):
+        return statement(snapshot, accepted)["SURECOUNT_TRANSACTIONS"]
+
+    stopped = replace(PENDING, run=replace(RUN, stopped_with=PENDING.path))
+    assert stated(stopped) == stated(stopped, "transactions_gone") == f"{PENDING.id}:committed"
+    assert stated(PENDING, "transactions_gone") == f"{PENDING.id}:lost"
+    assert stated(PENDING, "not_newest") == stated(None, "transactions_gone") == ""
 
 
 def test_a_snapshot_of_a_bounded_run_is_only_for_a_bounded_run() -> None:

@@ -93,7 +93,8 @@ public final class AnnouncingSource<T>
                 moved,
                 ReadAhead.begin(clientId),
                 topicIds,
-                progress);
+                progress,
+                properties.get("group.id"));
     }
 
     @Override
@@ -138,6 +139,7 @@ public final class AnnouncingSource<T>
         private final ReadAhead readAhead;
         private final TopicIds topicIds;
         private final Progress progress;
+        private final String group;
         private final Queue<T> announcements = new ArrayDeque<>();
 
         /** Flink waits for this future if there are neither records nor announcements. */
@@ -152,7 +154,9 @@ public final class AnnouncingSource<T>
                 Map<String, Long> moved,
                 ReadAhead readAhead,
                 TopicIds topicIds,
-                Progress progress) {
+                Progress progress,
+                String group) {
+            this.group = group;
             this.progress = progress;
             this.topicIds = topicIds;
             this.readAhead = readAhead;
@@ -186,7 +190,8 @@ public final class AnnouncingSource<T>
         @Override
         public void addSplits(List<KafkaPartitionSplit> splits) {
             List<KafkaPartitionSplit> all = new ArrayList<>(splits.size());
-            for (KafkaPartitionSplit split : splits) {
+            var numbered = GroupOffsets.resolved(splits, () -> GroupOffsets.ask(topicIds.admin(), group));
+            for (KafkaPartitionSplit split : numbered) {
                 if (announcer != null) {
                     announcements.add(announcer.announcement(split.getTopic(), split.getPartition()));
                     // Announcements are emitted before any other record batch, so this keeps the order.

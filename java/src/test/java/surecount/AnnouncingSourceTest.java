@@ -36,7 +36,8 @@ class AnnouncingSourceTest {
                     Map.of("a:5:100", 700L, "b:1:-2", 50L),
                     readAhead,
                     new TopicIds(Map.of()),
-                    progress);
+                    progress,
+                    "group");
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);

@@ -1,19 +1,18 @@
 package org.apache.flink.connector.kafka.sink;
 
-import java.time.Duration;
 import java.util.Collection;
 import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.connector.base.DeliveryGuarantee;
-import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient;
 import surecount.Internals;
 import surecount.ReservedIds;
 
 /**
- * Creates the writer of a Kafka sink with {@link ReservedIds}, and closes its admin client.
+ * Creates the writer of a Kafka sink with {@link ReservedIds}, and lends it an admin client.
  *
- * <p>The connector's writer lists open transactions at its start, and never closes that client. Each restart would leave
- * a thread and connections behind, and the thread would keep the job's classes in the TaskManager forever.
+ * <p>The connector's writer lists open transactions at its start, and never closes its own client. Each restart would
+ * leave a thread and connections behind, and the thread would keep the job's classes in the TaskManager forever.
  *
  * <p>This class is surecount's. It is in the connector's package, because only there it gets a writer whose start fails.
  */
@@ -23,7 +22,7 @@ public final class KafkaWriters {
 
     /** Replaces the sink's {@code restoreWriter}. */
     public static <T> StatefulSinkWriter<T, KafkaWriterState> restore(
-            KafkaSink<T> sink, WriterInitContext context, Collection<KafkaWriterState> state) {
+            KafkaSink<T> sink, WriterInitContext context, Collection<KafkaWriterState> state, AdminClient admin) {
         DeliveryGuarantee guarantee = Internals.get(sink, "deliveryGuarantee");
         if (guarantee != DeliveryGuarantee.EXACTLY_ONCE) {
             return sink.restoreWriter(context, state);
@@ -45,15 +44,8 @@ public final class KafkaWriters {
                 Internals.<Long>get(writer, "restoredCheckpointId"),
                 Internals.get(writer, "producerPool"));
         Internals.set(writer, "namingContext", ids);
-        try {
-            writer.initialize();
-        } finally {
-            Admin admin = Internals.get(writer, "adminClient");
-            if (admin != null) {
-                Internals.set(writer, "adminClient", null);
-                admin.close(Duration.ZERO);
-            }
-        }
+        Internals.set(writer, "adminClient", admin);
+        writer.initialize();
         return writer;
     }
 }
