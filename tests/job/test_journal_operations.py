@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import random
 from collections.abc import Iterator
 from dataclasses import asdict
@@ -30,6 +31,8 @@ from surecount.kafka.admin import Admin
 from surecount.kafka.grants import grant
 from surecount.kafka.rights import Right, needed, principal
 from surecount.kafka.transactional_producer import Record
+from surecount.local.flink import link_jars
+from surecount.local.layout import flink_home
 from surecount.local.stack import Stack
 from surecount.ops import backup_journal
 from surecount.rejects.replay import replay
@@ -244,4 +247,7 @@ def test_the_rights_of_jobs_suffice_to_settle_a_transaction_from_its_topic(stack
     prefix = shop.user.aggregate_job.transactional_id_prefix("results")
     forgotten = (f"{prefix}-0-1", *write_transaction(shop.user.kafka, f"{prefix}-0-0", topic, "commit"))
     read_committed(shop.admin, topic, settle_s=60)  # waits for the marker
-    assert ask(shop.user.kafka, stack.flink_env(), written={forgotten: topic}).outcomes == {forgotten: "COMMITTED"}
+    link_jars(tmp_path / "lib")
+    folders = {"FLINK_HOME": flink_home(), "FLINK_LIB_DIR": tmp_path / "lib", "FLINK_LOG_DIR": tmp_path}
+    environment = os.environ | {name: str(folder) for name, folder in folders.items()}
+    assert ask(shop.user.kafka, environment, written={forgotten: topic}).outcomes == {forgotten: "COMMITTED"}
