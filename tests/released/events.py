@@ -221,6 +221,4 @@ def _fates(pipeline: Pipeline) -> list[tuple[bytes, int]]:
     return [(message.value(), code) for message, code in zip(raw, codes.tolist(), strict=True)]
 
 
-PLANNED = [*map(Scenario, RELEASES), *(Scenario(release, is_inline=True) for release in RELEASES[2:])]
-SCENARIOS = [scenario for scenario in PLANNED if (scenario.folder / "backup").exists()]
-"""Those whose samples ``make.py`` has written."""
+SCENARIOS = [*map(Scenario, RELEASES), *(Scenario(release, is_inline=True) for release in RELEASES[2:])]

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from tests.released.checkout import FIRST, FIRST_FORMATS, RELEASES, extracted
-from tests.released.events import PLANNED
+from tests.released.events import SCENARIOS
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
@@ -35,7 +35,7 @@ def main() -> None:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
         if "samples" in parts:
             checkout.build_jars()
-            for scenario in PLANNED:
+            for scenario in SCENARIOS:
                 if scenario.release is not release or (target / str(scenario) / "backup").exists():
                     continue
                 (work / str(scenario)).mkdir()
