@@ -11,23 +11,26 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import uuid4
 
-from pyflink.common import Types, WatermarkStrategy
+from pyflink.common import WatermarkStrategy
 from pyflink.datastream import DataStream, ProcessFunction, StreamExecutionEnvironment
 from pyflink.datastream.connectors.base import Source
-from pyflink.datastream.data_stream import KeyedStream
 from pyflink.java_gateway import get_gateway
 
+from surecount import _released
 from surecount.config import Job, Pipeline
 from surecount.engine import record_batches, tokens
 from surecount.engine.event_times import OfRecords
+from surecount.jobs import schedule
 from surecount.jobs.sinks import producer_properties as producer_properties  # a released name
 from surecount.jobs.sinks import sink as sink  # a released name
 from surecount.jobs.uids import with_recovery_number
 from surecount.kafka.security import for_java
-from surecount.private_parts import java_class, java_of
+from surecount.private_parts import java_of
 from surecount.udfs.decode import Decode
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
+
+__getattr__ = _released.names(jobs_connectors="key_by_bucket")
 
 _RELAY_TIMEOUT_MS = 600_000
 """How long a relay waits for its cluster when it looks for new partitions. Then the job restarts."""
@@ -38,8 +41,8 @@ _MAX_BATCH_BYTES = 16 << 20
 Values that stay in the JVM count as a quarter of their size.
 """
 
-_GATHERED_FETCHES = {"fetch.min.bytes": str(64 << 10), "fetch.max.wait.ms": "100"}
-"""By default, a broker answers a fetch for each request of a producer."""
+_GATHERED_FETCHES = {"fetch.min.bytes": str(256 << 10), "fetch.max.wait.ms": "250"}
+"""By default, a broker answers a fetch for each request of a producer. ``BatchSchedule.java`` knows this wait."""
 
 _MAX_CLOCK_SKEW_MS = 60_000
 """The accepted difference between the clocks of two machines. Event times further in the future are ignored."""
@@ -67,9 +70,10 @@ def read_batches(
     # Event times are known after decoding only, so watermarks are made there.
     source = environment.from_source(Source(built), WatermarkStrategy.no_watermarks(), uid)
     source.uid(with_recovery_number(uid, arguments))
-    # A partition must not count as idle while its records wait in a batch.
-    longest_ms = min(pipeline.performance.kafka_batch_time, pipeline.source.idle_after // 8)
-    gather = batcher(pipeline, max(batch_time_ms, longest_ms))
+    gather = batcher(pipeline, schedule.shortest_ms(pipeline, batch_time_ms))
+    # Somebody waits for the end of a bounded job, and for a replay or a void.
+    if not arguments.bounded and [*topics] != [pipeline.topics.replay]:
+        gather = gather.scheduled(java.BatchSchedule(*schedule.of_job(pipeline, job, batch_time_ms)))
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 
@@ -200,17 +204,6 @@ def decode_batches(
     )
     routed.uid(f"{uid}_watermarks")
     return Decoded(DataStream(routed), routed.getSideOutput(java.Outgoing.REJECTS))
-
-
-def key_by_bucket(*streams: DataStream) -> KeyedStream:
-    """Key the accepted records of :class:`Decoded` by bucket.
-
-    PyFlink's ``key_by`` would add a Python operator, and send all data to Python and back.
-    """
-    pieces = streams[0].union(*streams[1:]) if len(streams) > 1 else streams[0]
-    key = Types.ROW([Types.INT()]).get_java_type_info()
-    keyed = java_of(pieces).keyBy(java_class(get_gateway().jvm, "KeyByKeySelector")(), key)
-    return KeyedStream(keyed, BYTES, pieces)
 
 
 def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:

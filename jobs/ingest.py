@@ -20,8 +20,9 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.config import Pipeline
 from surecount.engine.clean_rows import sources
-from surecount.jobs.connectors import decode_batches, key_by_bucket, read_batches, split_blocks, watermarks
+from surecount.jobs.connectors import decode_batches, read_batches, split_blocks, watermarks
 from surecount.jobs.connectors import event_times as event_times  # a released name
+from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
 from surecount.jobs.submission import Bundle, run
 from surecount.private_parts import java_of
@@ -67,13 +68,8 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
         list_duplicates=topics.duplicates is not None,
         remember_ms=pipeline.source.remember,
     )
-    admitted = (
-        key_by_bucket(decoded.accepted, replayed.accepted)
-        .process(deduplicate, ADMITTED)
-        .name("deduplicate")
-        .uid("deduplicate")
-        .set_max_parallelism(pipeline.state.max_parallelism)
-    )
+    accepted = [decoded.accepted, replayed.accepted]
+    admitted = Shuffle.of(pipeline).process(accepted, deduplicate, ADMITTED, "deduplicate", {})
     clean = split_blocks(admitted, java.Copies(), "copies")
     too_old = clean.getSideOutput(java.Outgoing.REJECTS)
     rejects = java_of(DataStream(decoded.rejects).union(DataStream(replayed.rejects), DataStream(too_old)))
@@ -88,8 +84,8 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
 def bundles(pipeline: Pipeline) -> Mapping[str, Bundle]:
     """Return how many elements each Python operator gets before the JVM waits for its answers.
 
-    Decoding gets one batch at a time: it returns whole records, which wait on the JVM's heap. ``deduplicate`` gets the
-    records of two batches at once.
+    Decoding gets one batch at a time: it returns whole records, which wait on the JVM's heap. ``deduplicate`` gets up
+    to two elements for each bucket.
     """
     time_ms = pipeline.performance.kafka_batch_time
     one_batch = Bundle(1, time_ms)

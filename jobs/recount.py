@@ -24,15 +24,17 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
 from surecount.config import LARGEST_RECORD, Pipeline
+from surecount.engine import placement
 from surecount.engine.clean_rows import sources
 from surecount.engine.recount.candidates import CLEAN, RAW, WITNESS
 from surecount.engine.recount.task import VARIABLE, Range, Task
 from surecount.engine.spec import SourceTopic
-from surecount.jobs.connectors import batcher, key_by_bucket, record_batch_properties, split_blocks
+from surecount.jobs.connectors import batcher, record_batch_properties, split_blocks
+from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, producer_properties
 from surecount.jobs.submission import Bundle, run
 from surecount.private_parts import java_of
-from surecount.udfs.pyflink_patches import bundled, configured
+from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.recount import AddUp, DecodeAndSelect, DecodeReplayedAndSelect, KeepOneCopy
 from surecount.udfs.rows import BYTES, DECODED, MERGED
 
@@ -48,6 +50,8 @@ _BATCHES = 8
 
 _BATCH_TIME_MS = 500
 """Nobody waits for a single record, and full batches combine best."""
+
+_TALLY_KEY = -1
 
 
 def main() -> None:
@@ -83,15 +87,19 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
             function = kind(judged_by, task, read, role, id_buckets, is_inline=pipeline.is_inline)
             streams.append(decode(batches, function, pipeline, name))
 
+    # The job has no snapshot whose placement it would have to keep. Its last bucket is that of the tallies.
+    key_groups = pipeline.state.max_parallelism
+    keys = (*placement.keys(placement.EVEN, spec.buckets, key_groups), _TALLY_KEY)
+    shuffle = Shuffle(keys, is_even=True, key_groups=key_groups, gather_ms=_BATCH_TIME_MS)
+
     # Keep the records in temporary files, by hash of their id. At the end, combine one copy of each into partials.
     if id_buckets:
-        keep = KeepOneCopy(spec, replace(task, uncounted=None), pipeline.performance.batch_records)
-        kept = configured(key_by_bucket(*streams), keep, DECODED, bundle(pipeline, id_buckets + 1))
-        streams = [kept.name("keep_one_copy").uid("keep_one_copy")]
+        keep = KeepOneCopy(spec, replace(task, uncounted=None), pipeline.performance.batch_records, keys)
+        streams = [shuffle.process(streams, keep, DECODED, "keep_one_copy", bundle(pipeline, id_buckets + 1))]
 
     # Merge the partials of each key and window. At the end, write their totals, and a receipt with their number.
-    totals = configured(key_by_bucket(*streams), AddUp(spec, task.mark), MERGED, bundle(pipeline, spec.buckets))
-    results = split_blocks(totals.name("add_up").uid("add_up"), java.Results(), "unpack")
+    totals = shuffle.process(streams, AddUp(spec, task.mark, keys), MERGED, "add_up", bundle(pipeline, spec.buckets))
+    results = split_blocks(totals, java.Results(), "unpack")
     properties = producer_properties(pipeline, largest_record(pipeline, topics.rejects) or LARGEST_RECORD)
     properties["max.request.size"] = str(LARGEST_RECORD)
     results.sinkTo(java.Recounts.sink(properties, task.scratch)).name("totals").uid("totals")

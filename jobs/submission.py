@@ -162,8 +162,8 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
     """Return the job's Flink settings. Flink's command line has those of ``flink-conf/``."""
     return _configuration(
         {
-            # Records travel in batches already. By default, a batch's watermark waits up to 100 ms in a network buffer.
-            "execution.buffer-timeout.interval": "20 ms",
+            # Records travel in batches already. With a timeout, each shuffle has a thread that wakes also in silence.
+            "execution.buffer-timeout.interval": "0 ms",
             "execution.checkpointing.interval": f"{pipeline.checkpoint.interval} ms",
             "execution.checkpointing.timeout": f"{pipeline.checkpoint.timeout} ms",
             "pipeline.max-parallelism": str(pipeline.state.max_parallelism),

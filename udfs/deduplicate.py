@@ -82,7 +82,7 @@ class Deduplicate(IdState):
         bucket, watermark = context.get_current_key(), context.timer_service().current_watermark()
         if not self._takes_markers(bucket, piece := bytes(value), watermark):
             log = self._log(bucket)
-            for arrived in Records.decode(piece):
+            for arrived in Records.joined(Records.decode(piece)):
                 yield from self._admit(log, arrived, watermark)
 
     def _admit(self, log: PagedIdLog, arrived: Records, watermark: int) -> Iterator[Row]:

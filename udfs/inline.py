@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -13,12 +13,12 @@ from pyflink.datastream import RuntimeContext
 from surecount.engine import combine, flows, id_outcomes, id_pieces, rejected
 from surecount.engine.clean_rows import Arrived
 from surecount.engine.columns import Columns
-from surecount.engine.id_outcomes import DIFFERING, DUPLICATE, IdWatermark, Outcomes
+from surecount.engine.id_outcomes import DIFFERING, DUPLICATE, Outcomes
 from surecount.engine.record_batches import Batch
 from surecount.engine.spec import MAIN_PATHWAY, Spec
 from surecount.udfs.decode import Decode, ReadsReplays
 from surecount.udfs.deduplicate import IdState
-from surecount.udfs.rows import REJECTS
+from surecount.udfs.rows import MORE, REJECTS
 from surecount.udfs.worker import names_limit
 
 DROPPED = -3
@@ -29,7 +29,7 @@ _HEADERS = (*rejected.HEADERS, rejected.READ_AT)
 
 
 class DecodeById(Decode):
-    """Sends the used columns of accepted records, by bucket of the event id. A batch has a piece for every bucket."""
+    """Sends the used columns of accepted records, by bucket of the event id. Bucket 0 gets what was read."""
 
     header_names = _HEADERS
     pathway_of_found = MAIN_PATHWAY
@@ -43,7 +43,7 @@ class DecodeById(Decode):
 
     def _completed(self, pieces: dict[int, bytes], batch: Batch) -> dict[int, bytes]:
         progress = id_pieces.progress(batch, [topic for _, topic in self._decoder.read_topics])
-        return dict.fromkeys(range(self._spec.buckets), b"") | pieces | {0: pieces.get(0, b"") + progress}
+        return pieces | {0: pieces.get(0, b"") + progress} if progress else pieces
 
 
 class DecodeReplayedById(ReadsReplays, DecodeById):
@@ -53,8 +53,8 @@ class DecodeReplayedById(ReadsReplays, DecodeById):
 class DeduplicateAndCombine(IdState):
     """Drops copies, and combines the other records into partials, by bucket of the key.
 
-    A sender goes through all buckets in order. So a batch has ended with the highest bucket of this subtask, and is
-    combined then. No watermark and no aligned checkpoint comes between its pieces.
+    It gets the flushes of ``PieceGatherer.java``. The records of all senders are admitted once for each bucket, and
+    combined once at the end of the flush. No watermark and no checkpoint comes between its elements.
     """
 
     def __init__(self, job: str, spec: Spec, remember_ms: int | None, pathways: dict[str, str]) -> None:
@@ -65,54 +65,63 @@ class DeduplicateAndCombine(IdState):
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
         self._pathways = defaultdict(lambda: MAIN_PATHWAY, self._pathways)
-        self._combine, self._watermark = combine.Combiner(self._spec), IdWatermark()
-        self._outcomes: defaultdict[tuple[int, int], Outcomes] = defaultdict(Outcomes)
-        self._highest = -1
+        self._combine = combine.Combiner(self._spec)
+        self._outcomes = Outcomes()
         self._untouched = {*range(self._spec.buckets)}
 
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
-        bucket, piece = context.get_current_key(), bytes(value)
-        if len(piece) == _NEWEST_BYTES:
-            yield Row(bucket, piece)  # for the windows
+        (watermark,) = id_pieces.WATERMARK.unpack_from(value)
+        pieces = bytes(memoryview(value)[id_pieces.WATERMARK.size :])
+        yield from self._take(context.get_current_key() % self._spec.buckets, pieces, watermark)
+        if context.timestamp() != MORE:
+            outcomes = self._outcomes
+            self._outcomes = Outcomes()
+            yield from self._combined(outcomes)
+            yield from self._listed(outcomes, watermark)
+
+    def _take(self, bucket: int, pieces: bytes, watermark: int) -> Iterator[Row]:
+        if len(pieces) == _NEWEST_BYTES:
+            yield Row(bucket, pieces)  # for the windows
             return
-        if self._takes_markers(bucket, piece, self._watermark.ms):
+        if self._takes_markers(bucket, pieces, watermark):
             return
         if bucket in self._untouched:
             self._untouched.remove(bucket)
             yield Row(bucket, b"")  # the windows set their timers again
-        subtasks, subtask, watermark = id_pieces.SENDER.unpack_from(piece)
-        if subtasks:
-            self._watermark.note(subtasks, subtask, watermark)
-        for frame in id_pieces.frames(piece):
-            yield from self._admit(bucket, frame, self._outcomes[subtasks, subtask], is_replayed=not subtasks)
-        if bucket >= self._highest:
-            self._highest = bucket
-            if (outcomes := self._outcomes.pop((subtasks, subtask), None)) is not None:
-                yield from self._emit(outcomes)
+        filled = []
+        for frame in id_pieces.frames(pieces):
+            if len(frame.rows):
+                filled.append(frame)
+            else:
+                self._outcomes.add_progress(frame)
+        if filled:
+            yield from self._admit(bucket, filled, watermark)
 
-    def _admit(self, bucket: int, frame: id_pieces.Frame, outcomes: Outcomes, *, is_replayed: bool) -> Iterator[Row]:
-        rows, watermark = frame.rows, self._watermark.ms
-        if not len(rows):
-            outcomes.add_progress(frame)
-            return
-        replayed = np.full(len(rows), is_replayed)
+    def _admit(self, bucket: int, frames: list[id_pieces.Frame], watermark: int) -> Iterator[Row]:
+        rows = id_pieces.rows_of(frames)
+        replayed = np.repeat([frame.is_replayed for frame in frames], [len(frame.rows) for frame in frames])
         admitted = self._log(bucket).admit(rows["id"], rows["time"].copy(), watermark, replayed, rows["digest"])
-        outcomes.add(frame, admitted)
-        if admitted.too_old.any():
-            too_old = id_outcomes.whole_records(frame, np.flatnonzero(admitted.too_old), self._pathways)
+        for frame, chosen in self._outcomes.add(frames, admitted):
+            too_old = id_outcomes.whole_records(frame, chosen, self._pathways)
             yield from (Row(REJECTS, block) for block in self._rejects(too_old, admitted, watermark, _HEADERS))
 
-    def _emit(self, outcomes: Outcomes) -> Iterator[Row]:
+    def _combined(self, outcomes: Outcomes) -> Iterator[Row]:
         for columns in outcomes.kept():
             for name, wanted in columns.of_records().wanted.items():
                 if unwanted := len(wanted) - int(np.count_nonzero(wanted)):
                     self._flows.count(flows.FILTERED + name, unwanted)
             yield from (Row(bucket, partials) for bucket, partials in self._combine(columns).items())
+
+    def _listed(self, outcomes: Outcomes, watermark: int) -> Iterator[Row]:
         entries = [*outcomes.entries()]
+        counts = Counter[tuple[str, str]]()
         for topic, _, outcome, offsets in entries:
             if outcome in (DUPLICATE, DIFFERING):
-                self._count_of(self._pathways[topic], flows.DUPLICATES, len(offsets))
+                counts[self._pathways[topic], flows.DUPLICATES] += len(offsets)
             if outcome == DIFFERING:
-                self._count_of(self._pathways[topic], flows.DIFFERING, len(offsets))
-        yield Row(DROPPED, id_outcomes.encode(self._watermark.ms, entries))
+                counts[self._pathways[topic], flows.DIFFERING] += len(offsets)
+        for (pathway, kind), number in counts.items():
+            self._count_of(pathway, kind, number)
+        if entries or outcomes:
+            yield Row(DROPPED, id_outcomes.encode(watermark, entries))

@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from pyflink.common import TypeInformation
-from pyflink.datastream import DataStream, KeyedStream, ProcessFunction
+from pyflink.datastream import DataStream, KeyedStream
 from pyflink.java_gateway import get_gateway
 
 from surecount.private_parts import java_class, java_of, listed, load, replace, require
@@ -43,9 +43,9 @@ def plan_without_beam() -> None:
 
 
 def bundled(
-    batches: DataStream, function: ProcessFunction, output: TypeInformation, settings: Mapping[str, str] = _NO_SETTINGS
+    batches: DataStream, function: Any, output: TypeInformation, settings: Mapping[str, str] = _NO_SETTINGS
 ) -> DataStream:
-    """Like :func:`configured`, with an operator that can end a bundle early: ``BundledBatches.java``."""
+    """Like :func:`configured`, and it can end a bundle early: ``BundledBatches.java``, or ``BundledPieces.java``."""
     return _process(batches, function, output, settings, ends_bundles=True)
 
 
@@ -71,7 +71,8 @@ def _process(
         return stream.process(function, output)
     jvm, is_keyed = get_gateway().jvm, isinstance(stream, KeyedStream)
     theirs = java_class(jvm, "ExternalPythonKeyedProcessOperator" if is_keyed else "ExternalPythonProcessOperator")
-    operator = jvm.surecount.BundledBatches if ends_bundles else theirs
+    ending = jvm.surecount.BundledPieces if is_keyed else jvm.surecount.BundledBatches
+    operator = ending if ends_bundles else theirs
     kind = load("UserDefinedDataStreamFunction.KEYED_PROCESS" if is_keyed else "UserDefinedDataStreamFunction.PROCESS")
     j_function = load("_create_j_data_stream_python_function_info")(function, kind)
     j_output = output.get_java_type_info()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Protocol
 
 from pyflink.common import Row
@@ -106,9 +106,14 @@ class _AtTheEnd(KeyedProcessFunction):
 
     Within a bundle, the JVM buffers output without limit. So there is a timer for each MiB of input, which emits about
     as much.
+
+    ``keys`` has the Flink key of each bucket. Without them, a key is its bucket.
     """
 
     _step: _Step
+
+    def __init__(self, keys: Sequence[int]) -> None:
+        self._buckets = {key: bucket for bucket, key in enumerate(keys)}
 
     def open(self, context: RuntimeContext) -> None:
         prepare_worker(context)
@@ -121,7 +126,8 @@ class _AtTheEnd(KeyedProcessFunction):
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         if self._output is not None:
             raise RuntimeError("records have arrived after the end of the input")
-        self._step.add(context.get_current_key(), bytes(value))
+        key = context.get_current_key()
+        self._step.add(self._buckets.get(key, key), bytes(value))
         self._bytes += len(value)
         while self._timers * _STEP_BYTES <= self._bytes:
             context.timer_service().register_event_time_timer(self._timers or _LAST_WATERMARK)
@@ -150,7 +156,8 @@ class KeepOneCopy(_AtTheEnd):
 
     _step: Unique
 
-    def __init__(self, spec: Spec, task: Task, batch_records: int) -> None:
+    def __init__(self, spec: Spec, task: Task, batch_records: int, keys: Sequence[int] = ()) -> None:
+        super().__init__(keys)
         self._arguments = spec, task, batch_records
 
     def open(self, context: RuntimeContext) -> None:
@@ -166,7 +173,8 @@ class AddUp(_AtTheEnd):
 
     _step: RecountedWindows
 
-    def __init__(self, spec: Spec, mark: str) -> None:
+    def __init__(self, spec: Spec, mark: str, keys: Sequence[int] = ()) -> None:
+        super().__init__(keys)
         self._arguments = spec, mark
 
     def open(self, context: RuntimeContext) -> None:

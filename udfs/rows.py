@@ -14,6 +14,9 @@ DECODED = Types.ROW([Types.INT(), BYTES])
 REJECTS, END = -1, -2
 """REJECTS: a block of rejected records. END: the end of a batch, with its event times."""
 
+MORE = 0
+"""The timestamp of an element from ``PieceGatherer.java`` that is not the last of its flush."""
+
 MERGED = Types.ROW([Types.INT(), BYTES])
 """From :mod:`udfs.windows`. RESULT, CORRECTION or RUNNING, and a block of :mod:`surecount.engine.result_blocks`."""
 RESULT, CORRECTION, RUNNING = 0, 1, 3

@@ -45,8 +45,10 @@ class Windows(BucketState):
     If an aggregate or a measure is new, each subtask of the source first sends every bucket the newest event time of
     its snapshot. These elements precede the first checkpoint. Those after a later restart are ignored.
 
-    ``running`` has the intervals of running totals in ms, by aggregate. A bucket with changed keys has a
-    processing-time timer to write them.
+    ``running`` has the intervals of running totals in ms, by aggregate. A bucket writes its changed keys when it gets
+    partials, or else at a processing-time timer.
+
+    A bucket is known by its Flink key here (:mod:`surecount.engine.placement`).
     """
 
     def __init__(
@@ -85,10 +87,12 @@ class Windows(BucketState):
         partials = bytes(value) if has_partials else b""
         step = self._windows.append(partials, watermark)
         self._running.note(bucket, partials)
-        self._plan_running(bucket, context.timer_service())
+        yield from self._emit(step, bucket, context)
         if has_partials:
             self._waiting.note(step.newest, watermark, now_ms())
-        yield from self._emit(step, bucket, context)
+            # A barrier may follow these partials. A timer would fire after it, and its totals show a checkpoint later.
+            yield from self._step_running(bucket, context.timer_service())
+        self._plan_running(bucket, context.timer_service())
         self._grown[bucket] = self._grown.get(bucket, self._closing_bytes) + len(value)
         if self._grown[bucket] > self._closing_bytes // 4:
             yield from self._report_limit(bucket)
@@ -131,10 +135,17 @@ class Windows(BucketState):
             return  # it is from a snapshot, or an earlier timer has replaced it
         bucket, timers = self._visit(context), context.timer_service()
         del self._running_timers[bucket]
-        if self._pace.allows(began_ms := timers.current_processing_time()):
+        yield from self._step_running(bucket, timers)
+        self._plan_running(bucket, timers)
+
+    def _step_running(self, bucket: int, timers: Any) -> Iterator[Row]:
+        """Take a step of the bucket's rounds, if one is due and the pace allows it."""
+        if (due_ms := self._running.due_ms(bucket)) is None:
+            return
+        began_ms = timers.current_processing_time()
+        if due_ms <= began_ms and self._pace.allows(began_ms):
             yield from (Row(RUNNING, block) for block in self._running.step(bucket, began_ms))
             self._pace.spent(bucket, began_ms, timers.current_processing_time())
-        self._plan_running(bucket, timers)
 
     def _report_limit(self, bucket: int) -> Iterator[Row]:
         self._grown[bucket] = 0

@@ -27,12 +27,13 @@ from surecount.engine.aggregate_changes import AggregateChanges
 from surecount.engine.event_times import EventTimes, OfRecords, of_ingest
 from surecount.engine.spec import SourceTopic
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import key_by_bucket, read_batches, split_blocks
+from surecount.jobs.connectors import read_batches, split_blocks
+from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
 from surecount.private_parts import java_of
 from surecount.udfs import bucket_state
 from surecount.udfs.decode import Decode, DecodeAndCombine
-from surecount.udfs.pyflink_patches import bundled, configured
+from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import DECODED, MERGED
 from surecount.udfs.windows import Windows
 
@@ -199,13 +200,13 @@ def aggregate(
         replayed = records._replayed if isinstance(records, Records) else None
         accepted, rejects, dropped = inline.deduplicate(part, spec, accepted, rejects, replayed)
 
-    # Keep partials in Flink's state, by bucket: a hash assigns each key to one. When the watermark passes the end of a
-    # window, merge its partials and emit one result for each key. Partials that arrive later become corrections.
+    # Gather the partials of all subtasks, and keep them in Flink's state, by bucket: a hash assigns each key to one.
+    # When the watermark passes the end of a window, merge its partials and emit one result for each key. Partials that
+    # arrive later become corrections.
     running = {one.name: one.running for one in settings.aggregate if one.running}
     windows = Windows(spec, settings.watermark_patience, changes, running)
     of_windows = {**bundle["windows"].settings, **bucket_state.SETTINGS}
-    merged = configured(key_by_bucket(accepted), windows, MERGED, of_windows)
-    part.named(merged, "windows").set_max_parallelism(settings.state.max_parallelism)
+    merged = Shuffle.of(settings).process([accepted], windows, MERGED, part.uid("windows"), of_windows)
 
     # Tell the watermarks how far they may jump, so that checkpoints complete while many windows close.
     reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))

@@ -17,11 +17,12 @@ from surecount.config import Pipeline
 from surecount.datastream.parts import Part, bundles
 from surecount.engine.clean_rows import REPLAY
 from surecount.engine.spec import Spec
-from surecount.jobs.connectors import event_times, key_by_bucket
+from surecount.jobs.connectors import event_times
+from surecount.jobs.keyed import Shuffle
 from surecount.private_parts import java_of
 from surecount.udfs import bucket_state
 from surecount.udfs.inline import DecodeById, DecodeReplayedById, DeduplicateAndCombine
-from surecount.udfs.pyflink_patches import bundled, configured
+from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import DECODED
 
 
@@ -59,8 +60,8 @@ def deduplicate(
 
     pathways = {topic: pathway.name for topic, pathway in pipeline.ingested_topics.items()} | {replay: REPLAY}
     function = DeduplicateAndCombine(job.name, spec, pipeline.source.remember, pathways)
-    rows = configured(key_by_bucket(*inputs), function, DECODED, bundle["deduplicate"].settings | bucket_state.SETTINGS)
-    part.named(rows, "deduplicate").set_max_parallelism(pipeline.state.max_parallelism)
+    settings = bundle["deduplicate"].settings | bucket_state.SETTINGS
+    rows = Shuffle.of(pipeline).process(inputs, function, DECODED, part.uid("deduplicate"), settings, of_ids=True)
     routed = java_of(rows).transform("deduplicated", row, java.WatchingProcess(java.Deduplicated()))
     partials = part.chained(rows, DataStream(routed), "deduplicated")
     all_rejects = java_of(DataStream(routed.getSideOutput(java.Outgoing.REJECTS)).union(*rejected))

@@ -101,11 +101,13 @@ class Part:
 def bundles(pipeline: config.Pipeline) -> Mapping[str, Bundle]:
     """Return how much each Python operator gets before the JVM waits for its answers: a number of elements, or ms.
 
-    ``decode`` gets up to 8 batches. For each batch, it returns up to one element for each bucket. ``windows`` gets
-    those of 8 batches at once, and so does ``deduplicate``.
+    ``decode`` gets up to 8 batches. For each batch, it returns up to one element for each bucket. ``windows`` and
+    ``deduplicate`` get up to 8 elements for each bucket.
     """
     performance = pipeline.performance
-    one_batch, of_buckets = Bundle(1, performance.bundle_time), Bundle(8 * pipeline.state.buckets, 20)
+    one_batch = Bundle(1, performance.bundle_time)
+    # Only time ends a bundle with the timers of running totals. Each look at the clock has a cost, also in silence.
+    of_buckets = Bundle(8 * pipeline.state.buckets, 20 if pipeline.has_running else performance.bundle_time)
     sizes = {"decode": Bundle(8, performance.bundle_time), "windows": of_buckets}
     if pipeline.is_inline:
         # The newest ids are written to state at the end of each bundle, and once more when they fill a sheet.

@@ -16,7 +16,7 @@ from surecount.engine import combine, families, window_bounds
 from surecount.engine.aggregate_changes import NO_CHANGES, AggregateChanges, measure_name
 from surecount.engine.combine import Combined
 from surecount.engine.families import Family
-from surecount.engine.page_tree import NEVER, Position, Words
+from surecount.engine.page_tree import NEVER, SMALL_BYTES, Position, Words
 from surecount.engine.result_blocks import Emitted, Marks
 from surecount.engine.set_pages import SetPage
 from surecount.engine.spec import Spec
@@ -31,6 +31,8 @@ _SETS = 8
 """So many bytes of sets are counted in the time in which one of rows is written as results."""
 _FORGETTINGS = 32
 """How often old sets are dropped within a horizon."""
+_JOINED_BYTES = SMALL_BYTES // 2
+"""Smaller pages of several senders become one segment. A larger one is worth its own, and is not decoded."""
 _NOT_TOLD = (-1, NO_WATERMARK)
 """In place of the number of earlier runs, and the newest event time that an aggregate or a measure has missed."""
 
@@ -86,15 +88,19 @@ class BucketWindows:
         until = _closed_through(state, watermark)
         # A restore may have lost the timer. A correction would then count values as new that the result has, too.
         step.emitted += self._results(state, until)
+        small: dict[int, list[Combined]] = {}
         for combined in combine.read(data):
             trees = state.trees_of(self._counting[combined.family], self._store)
             step.newest = max(step.newest, combined.newest)
+            # Late pages stay apart, since a correction needs each key once.
             if combined.first_end <= until:
                 step.emitted.append(self._correct(state, trees, combined, until))
-                continue
-            trees.rows.append(combined.rows, combined.first_end, combined.last_end)
-            for sets, values in zip(trees.sets, combined.values, strict=True):
-                sets.add_encoded(values)
+            elif len(combined.rows) + sum(map(len, combined.values)) < _JOINED_BYTES:
+                small.setdefault(combined.family, []).append(combined)
+            else:
+                _append(trees, [combined])
+        for family, pages in small.items():
+            _append(state.trees_of(self._counting[family], self._store), pages)
         return self._finish(state, step)
 
     def close(self, watermark: int) -> Step:
@@ -248,6 +254,19 @@ class BucketWindows:
                 tuple(one for one in aggregate.measures if start <= missed.get(measure_name(one), _NOT_TOLD)[1]),
             )
         return marks
+
+
+def _append(trees: FamilyTrees, pages: list[Combined]) -> None:
+    """Append pages of open windows, as one segment of each tree."""
+    if len(pages) == 1:
+        trees.rows.append(pages[0].rows, pages[0].first_end, pages[0].last_end)
+        for sets, values in zip(trees.sets, pages[0].values, strict=True):
+            sets.add_encoded(values)
+        return
+    rows = WindowFormat(trees.family)
+    trees.rows.add(rows.joined([rows.decode(page.rows) for page in pages]))
+    for at, sets in enumerate(trees.sets):
+        sets.add(SetPage.joined([SetPage.decode(page.values[at]) for page in pages]))
 
 
 def _closed_through(state: WindowState, watermark: int) -> int:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any
 
 import numpy as np
@@ -266,6 +266,14 @@ class Records:
             read_topics = tuple((pathway, topic) for pathway, topic in orjson.loads(data[at + _FRAME.size : body]))
             yield cls(pa.ipc.read_record_batch(buffer[body : body + length], _SCHEMA), read_topics)
             at = body + length
+
+    @classmethod
+    def joined(cls, parts: Iterable[Records]) -> Iterator[Records]:
+        """Concatenate neighbours that have the same ``read_topics``, as those of several senders mostly do."""
+        for read_topics, group in groupby(parts, lambda part: part.read_topics):
+            batches = [part.batch for part in group]
+            for batch in pa.Table.from_batches(batches).combine_chunks().to_batches() if batches[1:] else batches:
+                yield cls(batch, read_topics)
 
     def ids(self) -> Ids:
         """Return the ids in the form that :mod:`surecount.engine.id_log` uses."""

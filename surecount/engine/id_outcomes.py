@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -15,43 +14,37 @@ from surecount.engine import id_pieces, rejected
 from surecount.engine.clean_rows import HEADERS_TYPE, Records
 from surecount.engine.columns import Columns, Int64s
 from surecount.engine.headers import OMITTED_HEADER, WITHHELD_HEADER
-from surecount.engine.id_log import NO_WATERMARK, Admitted
+from surecount.engine.id_log import Admitted
 from surecount.engine.id_pieces import Frame
 
 KEPT, DUPLICATE, DIFFERING, TOO_OLD = range(4)
 """What becomes of a record. In an entry, the offsets of KEPT are the first one that was read, and the next."""
 ENTRY = struct.Struct("<4i")
 """Length of the topic, partition, outcome, and number of offsets. The topic and the offsets follow."""
-IGNORED = (1 << 63) - 1
-"""In place of the watermark of a subtask that holds no other back."""
 
-
-class IdWatermark:
-    """The lowest watermark of a source's subtasks. Flink's own follows the idle clock, which must not expire ids."""
-
-    def __init__(self) -> None:
-        self.ms = NO_WATERMARK
-        self._of_subtasks: dict[int, int] = {}
-
-    def note(self, subtasks: int, subtask: int, ms: int) -> None:
-        """Note the sender of a piece."""
-        self._of_subtasks[subtask] = ms
-        if len(self._of_subtasks) == subtasks and (lowest := min(self._of_subtasks.values())) != IGNORED:
-            self.ms = max(self.ms, lowest)
+_NONE = np.zeros(0, np.int64)
 
 
 class Outcomes:
-    """Gathers the frames of a batch from all buckets of a subtask, so that the next steps run once for them."""
+    """Collects the frames of a flush from all buckets of a subtask, so that the next steps run once for them."""
 
     def __init__(self) -> None:
         self._frames: list[tuple[Frame, npt.NDArray[np.uint8]]] = []
         self._read: list[tuple[str, int, int, Int64s]] = []
 
-    def add(self, frame: Frame, admitted: Admitted) -> None:
-        """Add a frame with records."""
+    def __bool__(self) -> bool:
+        """Whether it has records."""
+        return bool(self._frames)
+
+    def add(self, frames: Sequence[Frame], admitted: Admitted) -> Iterator[tuple[Frame, Int64s]]:
+        """Add frames whose records were admitted together. Return each that has records too old, with their rows."""
         outcomes = admitted.duplicate.astype(np.uint8)
         outcomes[admitted.duplicate & admitted.differs], outcomes[admitted.too_old] = DIFFERING, TOO_OLD
-        self._frames.append((frame, outcomes))
+        ends = np.cumsum([len(frame.rows) for frame in frames[:-1]], dtype=np.int64)
+        added = [*zip(frames, np.split(outcomes, ends), strict=True)]
+        self._frames += added
+        with_old = added if admitted.too_old.any() else []
+        return ((frame, np.flatnonzero(own == TOO_OLD)) for frame, own in with_old if TOO_OLD in own)
 
     def add_progress(self, frame: Frame) -> None:
         """Add a frame without records."""
@@ -59,24 +52,24 @@ class Outcomes:
 
     def kept(self) -> Iterator[Columns]:
         """Return the events that count."""
-        for frames, outcomes in self._grouped(lambda frame: frame.events.schema):
-            if (is_kept := outcomes == KEPT).any():
+        for _, group in groupby(self._frames, lambda pair: pair[0].schema):
+            frames, outcomes = zip(*group, strict=True)
+            if (is_kept := np.concatenate(outcomes) == KEPT).any():
                 yield id_pieces.columns_of(frames, is_kept)
 
     def entries(self) -> Iterator[tuple[str, int, int, Int64s]]:
         """Return topic, partition, outcome and offsets."""
         yield from self._read
-        for frames, outcomes in self._grouped(lambda frame: frame.places):
-            dropped = np.flatnonzero(outcomes)
-            places, offsets = (np.concatenate([one.rows[name] for one in frames]) for name in ("place", "offset"))
-            codes, offsets = places[dropped] * 4 + outcomes[dropped], offsets[dropped]
-            for code in np.unique(codes).tolist():
-                yield *frames[0].places[code // 4], code % 4, offsets[codes == code]
-
-    def _grouped(self, by: Any) -> Iterator[tuple[list[Frame], npt.NDArray[np.uint8]]]:
-        for _, group in groupby(self._frames, lambda pair: by(pair[0])):
-            frames, outcomes = zip(*group, strict=True)
-            yield [*frames], np.concatenate(outcomes)
+        numbers: dict[tuple[str, int], int] = {}
+        codes, offsets = [_NONE], [_NONE]
+        for frame, outcomes in self._frames:
+            if len(dropped := np.flatnonzero(outcomes)):
+                places = np.array([numbers.setdefault(place, len(numbers)) for place in frame.places])
+                codes.append(places[frame.rows["place"][dropped]] * 4 + outcomes[dropped])
+                offsets.append(frame.rows["offset"][dropped])
+        all_codes, all_offsets, all_places = np.concatenate(codes), np.concatenate(offsets), [*numbers]
+        for code in np.unique(all_codes).tolist():
+            yield *all_places[code // 4], code % 4, all_offsets[all_codes == code]
 
 
 def encode(watermark: int, entries: list[tuple[str, int, int, Int64s]]) -> bytes:

@@ -8,8 +8,9 @@ A piece is any number of frames. Each begins with its number of records, and the
 | spare | a :data:`VALUE_AT` for each record, and what else its reject would need: key, headers and origin |
 | values | those of the values that Python has not got, and that may be too old |
 
-``IdPieces.java`` adds digests and values, and drops the spare part if no record can be too old. It puts
-:data:`SENDER` before the frames. Numbers are little-endian. None of this is in state.
+``IdPieces.java`` adds digests and values, and drops the spare part if no record can be too old. Pieces can be
+concatenated. ``PieceGatherer.java`` puts :data:`WATERMARK` before those of a bucket. Numbers are little-endian.
+None of this is in state.
 """
 
 from __future__ import annotations
@@ -35,8 +36,8 @@ from surecount.engine.ids import buckets_of, of_fields
 from surecount.engine.record_batches import ENTRY, Batch
 from surecount.engine.spec import Spec
 
-SENDER = struct.Struct("<iiq")
-"""The number of subtasks of the source, 0 for replays; the one that sends; and its watermark without the idle clock."""
+WATERMARK = struct.Struct("<q")
+"""The lowest watermark of the source's subtasks, without the idle clock: that must not expire ids."""
 FRAME = struct.Struct("<4i")
 ROW = np.dtype([("id", "<u8", 2), ("time", "<i8"), ("offset", "<i8"), ("place", "<i4"), ("digest", "<u4")])
 """``place`` is an index into the frame's partitions. ``digest`` is the CRC-32 of the value, but at least 1."""
@@ -74,7 +75,8 @@ class Cutter:
         values_at, spare = _spare(arrived, read, chosen, rows)
         events, event_bounds = self._events(columns, order, chosen, bounds)
 
-        events_head, spare_head = _head({"places": read.places}, events), _head(arrived.read_topics, spare)
+        events_head = _head({"places": read.places, "replayed": arrived.replayed}, events)
+        spare_head = _head(arrived.read_topics, spare)
         for number in np.flatnonzero(np.diff(bounds)).tolist():
             own, own_events = slice(*bounds[number : number + 2]), slice(*event_bounds[number : number + 2])
             counted = [rows[own].tobytes(), events_head, events[own_events].serialize()]
@@ -155,6 +157,12 @@ class Frame:
     events: pa.RecordBatch | None
     spare: memoryview
     values: memoryview
+    is_replayed: bool
+
+    @property
+    def schema(self) -> pa.Schema | None:
+        """The schema of the events."""
+        return None if self.events is None else self.events.schema
 
     def spare_parts(self) -> tuple[npt.NDArray[Any], list[list[str]], pa.RecordBatch] | None:
         """Return where the values are, the pathways and topics of origins, and the spare columns, unless dropped."""
@@ -165,15 +173,16 @@ class Frame:
 
 
 def frames(piece: bytes) -> Iterator[Frame]:
-    """Decode a piece that has passed the JVM."""
-    at, view = SENDER.size, memoryview(piece)
+    """Decode pieces that have passed the JVM."""
+    at, view = 0, memoryview(piece)
     while at < len(piece):
         count, counted, spare, values = FRAME.unpack_from(piece, at)
         rows, spare_at = np.frombuffer(piece, ROW, count, at + FRAME.size), at + FRAME.size + counted
         notes, events = _table(view[at + FRAME.size + rows.nbytes : spare_at])
         at = spare_at + spare + values
         places = [(topic, partition) for topic, partition in notes["places"]]
-        yield Frame(rows, places, notes.get("read", []), events, view[spare_at : at - values], view[at - values : at])
+        unused = view[spare_at : at - values], view[at - values : at]
+        yield Frame(rows, places, notes.get("read", []), events, *unused, notes.get("replayed", False))
 
 
 def _table(data: memoryview) -> tuple[Any, Any]:
@@ -188,6 +197,15 @@ def _table(data: memoryview) -> tuple[Any, Any]:
 @lru_cache(16)
 def _schema(data: bytes) -> pa.Schema:
     return pa.ipc.read_schema(pa.py_buffer(data))
+
+
+def rows_of(joined: Sequence[Frame]) -> npt.NDArray[Any]:
+    """Return the :data:`ROW` of each record of some frames."""
+    if len(joined) == 1:
+        return joined[0].rows
+    # As plain bytes. numpy would copy field by field.
+    plain: npt.NDArray[Any] = np.concatenate([frame.rows.view(f"V{ROW.itemsize}") for frame in joined])
+    return plain.view(ROW)
 
 
 def columns_of(joined: Sequence[Frame], is_kept: npt.NDArray[np.bool_]) -> Columns:

@@ -21,7 +21,7 @@ from surecount.engine.arrow_columns import offsets
 from surecount.engine.binary import value_bytes
 from surecount.engine.tokens import KIND_BITS, Tokens
 
-LAYOUT = 6
+LAYOUT = 7
 """Version of the layout of all bytes that Java and Python exchange. Each side refuses any other."""
 
 RECORDS = 251

@@ -35,8 +35,10 @@ _METADATA = "_metadata"
 _SOURCE_STATE = "SourceReaderState"
 _MAX_LONG = (1 << 63) - 1
 _COMMITTER_STATE = "streaming_committer_raw_states"
-_KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit", "listed"})
-"""The third is of Kafka sinks, the others of ``Decoded.java`` and ``WatermarkPace.java``."""
+_KNOWN_STATES = frozenset(
+    {_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit", "listed", "even placement"}
+)
+"""The third is of Kafka sinks. The others are of the operators in ``java/``."""
 
 
 def main() -> None:

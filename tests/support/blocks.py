@@ -29,7 +29,7 @@ def read_copies(block: bytes) -> list[Copy]:
         return values
 
     magic, layout, n, s, m, h = numbers(6, "i")
-    assert (magic, layout) == (0x4F434353, 6)
+    assert (magic, layout) == (0x4F434353, 7)
     shared_lengths, name_lengths = numbers(2 * s, "i"), numbers(m, "i")
     timestamps, *columns = (numbers(n, "q") for _ in range(1 + m))
     key_lengths, value_lengths, header_counts = (numbers(n, "i") for _ in range(3))
@@ -76,7 +76,7 @@ class Reject:
 
 def read_rejects(block: bytes) -> list[Reject]:
     """Decode a block that ``surecount.engine.rejected`` encoded."""
-    assert struct.unpack_from("<4si", block) == (b"SCRJ", 6)
+    assert struct.unpack_from("<4si", block) == (b"SCRJ", 7)
     (number,), at, found = struct.unpack_from("<i", block, 8), 12, []
     for _ in range(number):
         record_batch, start, size, count = struct.unpack_from("<4i", block, at)

@@ -43,7 +43,7 @@ def batch(record_batches: Sequence[Sequence[Sent]], *, number: int = 0, source: 
     columns = [*zip(*rows, strict=True)] if rows else [()] * 7
     bounds = [accumulate(map(len, column), initial=0) for column in columns]
     numbers = [*[source] * len(rows), *[partition] * len(rows), *(bound for column in bounds for bound in column)]
-    head = struct.pack("<4siii", b"SCBA", 6, len(rows), number)
+    head = struct.pack("<4siii", b"SCBA", 7, len(rows), number)
     return b"".join(
         [head, struct.pack(f"<{len(numbers)}i", *numbers), *(data for column in columns for data in column)]
     )

@@ -142,6 +142,8 @@ class Decoded(Operator):
             # Only the clock passes the highest partition.
             highest = max(times.watermark for times in self._partitions.values())
             self._pieces.watermark = max(self._pieces.watermark, min(watermark, highest))
+        for row in self._pieces.tell() if self._pieces else ():
+            self.emit(row)
         if watermark > self._watermark:
             self._watermark = watermark
             self.emit_watermark(watermark)

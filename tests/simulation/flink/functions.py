@@ -67,8 +67,6 @@ class KeyedProcess(Process):
         self._last_timers: list[Timer] = []
         self._is_in_bundle = False
         self._watermark = self._next_watermark = NO_TIME
-        self._of_inputs = dict.fromkeys(self.inputs, NO_TIME)
-        """The watermark of each input that is not idle."""
         super().open(attempt, state)
         self.metrics.gauge("currentInputWatermark", lambda: self._next_watermark)
 
@@ -81,19 +79,11 @@ class KeyedProcess(Process):
     def on_element(self, row: Any) -> None:
         if not self._is_in_bundle:
             self._is_in_bundle, self._last_timers = True, []
-        self.key = row[0]
-        super().on_element(row[1])
+        self.key, value, self._timestamp = row
+        super().on_element(value)
 
-    def on_watermark(self, sender: Operator, ms: int) -> None:
-        self._of_inputs[sender] = ms
-        self._combine_watermarks()
-
-    def on_idle(self, sender: Operator) -> None:
-        if self._of_inputs.pop(sender, None) is not None:
-            self._combine_watermarks()
-
-    def _combine_watermarks(self) -> None:
-        self._next_watermark = max(self._next_watermark, min(self._of_inputs.values(), default=NO_TIME))
+    def on_watermark(self, _sender: Operator, ms: int) -> None:
+        self._next_watermark = ms
         if not self._is_in_bundle or self._next_watermark == END_OF_TIME:
             self._end_bundle()
 
@@ -116,6 +106,9 @@ class KeyedProcess(Process):
             timestamp, self.key = heappop(timers)
             for row in self._function.on_timer(timestamp, self):
                 self.emit(row)
+
+    def timestamp(self) -> int:
+        return self._timestamp
 
     def time_domain(self) -> TimeDomain:
         return self._domain

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib import import_module
 from types import SimpleNamespace
 from typing import Any, Self
@@ -18,11 +18,12 @@ from pyflink.common.typeinfo import PrimitiveArrayTypeInfo, RowTypeInfo
 
 from surecount import datastream
 from surecount.config import Pipeline
-from surecount.jobs import connectors, submission
+from surecount.jobs import connectors, keyed, submission
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink import blocks, inline
 from tests.simulation.flink.decoded import Decoded, Watermarks
 from tests.simulation.flink.functions import KeyedProcess, Process
+from tests.simulation.flink.gathering import PieceGatherer, Placement
 from tests.simulation.flink.operators import MAIN, ClosingReporter, NeverIdle, Operator, SplitBlocks
 from tests.simulation.flink.record_batches import Batcher
 from tests.simulation.flink.sinks import PlainSink, TransactionalSink
@@ -30,6 +31,7 @@ from tests.simulation.flink.sources import RangeSource, TopicSource
 
 _JAVA = SimpleNamespace(
     Batcher=Batcher,
+    BatchSchedule=lambda *_: None,
     ClosingReporter=ClosingReporter,
     Connectors=SimpleNamespace(source=TopicSource, sink=TransactionalSink),
     Copies=lambda: blocks.copies,
@@ -44,8 +46,11 @@ _JAVA = SimpleNamespace(
         DUPLICATES=blocks.DUPLICATES,
         RUNNING=blocks.RUNNING,
     ),
+    PieceGatherer=PieceGatherer,
+    Placement=Placement,
     Recounts=SimpleNamespace(source=RangeSource, sink=PlainSink, NeverIdle=NeverIdle),
     Results=lambda: blocks.results,
+    Shuffles=SimpleNamespace(by=lambda stream, *_: stream, inPlace=lambda stream, *_: replace(stream, is_keyed=True)),
     WatchingProcess=SplitBlocks,
     Watermarks=Watermarks,
 )
@@ -76,7 +81,7 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "argv", [kind, *arguments])
         patch.setattr(os, "environ", dict(variables))
-        _replace_pyflink(patch, [program, connectors, datastream, datastream.inline])
+        _replace_pyflink(patch, [program, connectors, keyed, datastream, datastream.inline])
         parsed = submission._arguments(None)
         pipeline = submission.pipeline_to_run(parsed)
         program.build(environment, pipeline, parsed)
@@ -87,12 +92,12 @@ def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> 
 
 def _replace_pyflink(patch: pytest.MonkeyPatch, modules: Sequence[object]) -> None:
     jvm = SimpleNamespace(surecount=_JAVA)
-    patch.setattr(connectors, "java_class", lambda *_: object)
+    patch.setattr(keyed, "java_class", lambda *_: object)
     patch.setattr(java_gateway, "_gateway", SimpleNamespace(jvm=jvm))
     patch.setattr(WatermarkStrategy, "no_watermarks", lambda: None)
     for kind in (PrimitiveArrayTypeInfo, RowTypeInfo):
         patch.setattr(kind, "get_java_type_info", lambda _: None)
-    twins = {"DataStream": _same, "KeyedStream": _same, "bundled": DataStream.process, "configured": DataStream.process}
+    twins = {"DataStream": _same, "KeyedStream": _same, "bundled": DataStream.process}
     for module in modules:
         for name in twins.keys() & vars(module):
             patch.setattr(module, name, twins[name])
@@ -153,9 +158,6 @@ class DataStream:
 
     def union(self, *others: DataStream) -> DataStream:
         return DataStream(self.environment, [origin for stream in (self, *others) for origin in stream.origins])
-
-    def keyBy(self, *_: object) -> DataStream:
-        return DataStream(self.environment, self.origins, is_keyed=True)
 
     def getSideOutput(self, output: str) -> DataStream:
         return DataStream(self.environment, [(self._operator, output)])

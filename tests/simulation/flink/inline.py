@@ -10,26 +10,32 @@ from collections.abc import Callable, Iterator
 import numpy as np
 
 from surecount.engine import id_outcomes
-from surecount.engine.id_pieces import FRAME, IN_VALUES, ROW, SENDER, VALUE_AT
+from surecount.engine.id_pieces import FRAME, IN_VALUES, ROW, VALUE_AT
 from surecount.udfs import rows
 from tests.simulation.flink import blocks
+from tests.simulation.flink.gathering import SENDER
 from tests.simulation.flink.operators import MAIN, NO_TIME, Attempt, Operator
 
 _NAMES = {1: "duplicates", 2: "differing", 3: "too_old"}
 
 
 class IdPieces:
-    """Its only subtask has no other to tell of its watermark."""
-
-    def __init__(self, _buckets: int, kept_ms: int, are_replayed: bool) -> None:
-        self._kept_ms, self._are_replayed = kept_ms, are_replayed
+    def __init__(self, buckets: int, kept_ms: int, are_replayed: bool) -> None:
+        self._buckets, self._kept_ms, self._are_replayed = buckets, kept_ms, are_replayed
         self.watermark = self.forgotten_ms = NO_TIME
+        self._told: int | None = None
+
+    def tell(self, subtasks: int = 1, subtask: int = 0) -> list[tuple[int, bytes]]:
+        """Return the rows that tell all buckets the watermark, if it is new."""
+        buckets = range(0 if self._are_replayed or self._told == self.watermark else self._buckets)
+        self._told = self.watermark
+        return [(bucket, SENDER.pack(subtasks, subtask, self.watermark)) for bucket in buckets]
 
     def completed(self, piece: bytes, whole_value: Callable[[int, int, int], bytes]) -> bytes:
         if piece and struct.unpack_from("<i", piece)[0] < 0:
             return piece
         safe_from = NO_TIME if self._are_replayed else max(self.forgotten_ms, self.watermark - self._kept_ms)
-        parts, at = [SENDER.pack(not self._are_replayed, 0, self.watermark)], 0
+        parts, at = [], 0
         while at < len(piece):
             count, counted_bytes, spare_bytes, _ = FRAME.unpack_from(piece, at)
             spare_at = at + FRAME.size + counted_bytes

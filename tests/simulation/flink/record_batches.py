@@ -6,7 +6,7 @@ import re
 import struct
 from collections.abc import Mapping, Sequence
 from itertools import accumulate
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from confluent_kafka import Message
 
@@ -80,6 +80,9 @@ class Batcher(Operator):
         super().__init__()
         self._number = 0
         self._record_batches: Sequence[RecordBatch] = ()
+
+    def scheduled(self, _schedule: object) -> Self:
+        return self
 
     def on_element(self, record_batches: Sequence[RecordBatch]) -> None:
         self._record_batches = record_batches

@@ -2,6 +2,7 @@
 
 import json
 import random
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -10,7 +11,7 @@ from surecount.audit import Flow
 from surecount.audit.recount import Recount
 from surecount.engine import id_outcomes, id_pieces
 from surecount.engine.id_log import PagedIdLog
-from surecount.engine.id_outcomes import IdWatermark, Outcomes
+from surecount.engine.id_outcomes import Outcomes
 from surecount.history.cuts.consistent_cut import find_cut
 from surecount.history.cuts.stages import aggregate_stage
 from surecount.history.ledger import history
@@ -125,7 +126,8 @@ def reject_nothing(monkeypatch):
 
 
 def leap(monkeypatch):
-    monkeypatch.setattr(IdWatermark, "note", lambda self, _count, _sender, ms: setattr(self, "ms", ms + 4 * DAY))
+    ahead = SimpleNamespace(pack=lambda ms: id_pieces.WATERMARK.pack(ms + 4 * DAY))
+    monkeypatch.setattr("tests.simulation.flink.gathering.WATERMARK", ahead)
 
 
 COPY = {"id": "e0", "at": "2025-01-01"}

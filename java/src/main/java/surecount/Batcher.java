@@ -27,8 +27,8 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
  * </pre>
  *
  * <p>Values that Python does not get stay in the JVM, in {@link WholeValues}, for {@link Decoded}. A batch ends
- * at a number of records or bytes, after some time, before a checkpoint's barrier, and at the end of the input. So the
- * operator needs no state.
+ * at a number of records or bytes, after some time or by a {@link BatchSchedule}, before a checkpoint's barrier, and at
+ * the end of the input. So the operator needs no state.
  *
  * <p>While more records wait, several batches go to Python before the task waits for its answers. The timestamp of each
  * batch is {@link #MORE}, or {@link #LAST} if the batch is not full or if enough bytes are in flight.
@@ -67,6 +67,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     private final int maxBytes;
     private final long maxMs;
     private boolean forwardsWatermarks;
+    private BatchSchedule schedule;
 
     private transient List<byte[]> recordBatches;
     private transient int records;
@@ -80,10 +81,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     private transient int number;
     private transient WholeValues wholes;
 
-    /** When the first record batch of the batch arrived, in ms. */
-    private transient long since;
-
-    private transient boolean isTimed;
+    private transient Deadline deadline;
+    private transient BatchSchedule.Seen seen;
+    private transient boolean wasFull;
 
     /** The watermark that follows the batch, or null. */
     private transient Watermark held;
@@ -105,9 +105,17 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         return this;
     }
 
+    /** Ends batches by a schedule. {@code maxMs} then holds only after a full batch, as a backlog ends. Returns this. */
+    public Batcher scheduled(BatchSchedule schedule) {
+        this.schedule = schedule;
+        return this;
+    }
+
     @Override
     public void open() throws Exception {
         super.open();
+        deadline = new Deadline(getProcessingTimeService(), () -> flush(false));
+        seen = BatchSchedule.Seen.of(getContainingTask());
         recordBatches = new ArrayList<>();
         wholes = WholeValues.of(getContainingTask());
     }
@@ -123,8 +131,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
             flush(true);
         }
         if (recordBatches.isEmpty()) {
-            since = getProcessingTimeService().getCurrentProcessingTime();
-            flushLater();
+            deadline.set(endMs(getProcessingTimeService().getCurrentProcessingTime(), count));
         }
         recordBatches.add(recordBatch);
         records += count;
@@ -135,24 +142,12 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
         }
     }
 
-    /**
-     * Registers one timer at a time. A timer for each batch would pile up, as most batches are full before it fires.
-     */
-    private void flushLater() {
-        if (!isTimed) {
-            isTimed = true;
-            getProcessingTimeService().registerTimer(since + maxMs, now -> {
-                isTimed = false;
-                if (recordBatches.isEmpty()) {
-                    return;
-                }
-                if (now >= since + maxMs) {
-                    flush(false);
-                } else {
-                    flushLater();
-                }
-            });
+    /** Returns when a batch ends that begins now, with {@code count} records. */
+    private long endMs(long nowMs, int count) {
+        if (number == 0 && count == 0) {
+            return nowMs; // announcements: Python loads the job's code while the first records are fetched
         }
+        return schedule == null || wasFull ? nowMs + maxMs : schedule.endMs(nowMs, seen);
     }
 
     private void flush(boolean isFull) {
@@ -170,6 +165,8 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
             sentBytes = 0;
             sentWholeBytes = 0;
         }
+        deadline.clear();
+        wasFull = isFull;
         recordBatches.clear();
         records = 0;
         bytes = 0;

@@ -57,6 +57,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient WholeValues wholes;
     private transient PartitionWatermarks partitionWatermarks;
     private transient Progress progress;
+    private transient BatchSchedule.Seen seen;
     private transient Peers peers;
     private transient WatermarkPace pace;
     private transient SubtaskWatermark subtaskWatermark;
@@ -142,6 +143,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         watch = ChannelWatch.start(getContainingTask());
         wholes = WholeValues.of(getContainingTask());
         progress = Progress.ofTask();
+        seen = BatchSchedule.Seen.of(getContainingTask());
         if (pace != null) {
             progress.endOnlyIf(pace::isUnlimited);
         }
@@ -270,7 +272,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             return;
         }
         long nowMs = getProcessingTimeService().getCurrentProcessingTime();
-        if (pace != null && pace.decoded(recordBatches)) {
+        if (pace != null && pace.decoded(recordBatches, nowMs)) {
             getProcessingTimeService().registerTimer(nowMs + WatermarkPace.QUIET_MS, now -> sendIfLast(ended));
         }
         for (int i = 0; i < entries; i++) {
@@ -286,7 +288,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             splits.computeIfAbsent(partition, this::split);
         }
         if (ofIds != null) {
-            pieces.advance(ofIds.current());
+            pieces.tell(ofIds.current());
         }
         send();
     }
@@ -294,7 +296,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     /** At the end of a backlog, its results do not wait for the pace. */
     private void sendIfLast(int ended) {
         if (batch == ended + 1 && progress.hasDecodedAll()) {
-            pace.decoded(0);
+            pace.caughtUp();
             send();
         }
     }
@@ -324,6 +326,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         if (watermark > sent) {
             send(new Watermark(watermark));
             sent = watermark;
+            seen.set(watermark, getProcessingTimeService().getCurrentProcessingTime());
         }
         setIdle(!progress.hasPartitions() && partitionWatermarks.isSilent());
     }

@@ -14,8 +14,9 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.types.Row;
 
 /**
- * Completes the pieces for inline deduplication with what only the JVM has: the watermark, the digests of values, and
- * the values of records that may be too old. {@code surecount/engine/id_pieces.py} has the layout.
+ * Completes the pieces for inline deduplication with what only the JVM has: the digests of values, and the values of
+ * records that may be too old. {@code surecount/engine/id_pieces.py} has the layout. It also tells the subtask's
+ * watermark to the {@link IdSenders} of all buckets.
  *
  * <p>Deduplication follows the lowest watermark of all subtasks. So a record can be too old only if it is too old for
  * this subtask's, if the subtask was ignored, or if an earlier run has forgotten its time.
@@ -23,9 +24,6 @@ import org.apache.flink.types.Row;
 public final class IdPieces implements Serializable {
 
     private static final long serialVersionUID = 1L;
-
-    /** In place of the watermark of a subtask that holds no other back. */
-    static final long IGNORED = Long.MAX_VALUE;
 
     static final int HEAD_BYTES = 16;
     static final int ROW_BYTES = 40;
@@ -45,11 +43,8 @@ public final class IdPieces implements Serializable {
     private transient Consumer<Row> output;
     private transient int subtasks;
     private transient int subtask;
-    private transient long watermark;
-    private transient long told;
+    private transient Long told;
     private transient long safeFromMs;
-    private transient boolean isWithinBatch;
-    private transient boolean isQuiet;
 
     /** Ids are kept for {@code keptMs} behind the watermark. Replayed records are never too old. */
     public IdPieces(int buckets, long keptMs, boolean areReplayed) {
@@ -67,40 +62,30 @@ public final class IdPieces implements Serializable {
 
     void start(WholeValues wholes, int subtasks, int subtask, long forgottenMs, Consumer<Row> output) {
         this.wholes = wholes;
-        this.subtasks = areReplayed ? 0 : subtasks;
+        this.subtasks = subtasks;
         this.subtask = subtask;
         this.output = output;
         safeFromMs = areReplayed ? Long.MIN_VALUE : forgottenMs;
-        watermark = PartitionWatermarks.NONE;
-        told = PartitionWatermarks.NONE;
     }
 
-    /** Sets the watermark for the next pieces. */
-    void advance(long next) {
-        watermark = next;
-        if (next != PartitionWatermarks.NONE) {
-            safeFromMs = Math.max(safeFromMs, next - keptMs);
-        }
-    }
-
-    /** Sets the watermark at a tick. If no batch has come since the last one, it is sent in empty pieces. */
-    void tell(long next) {
-        if (isWithinBatch) {
+    /** Tells the watermark for the next pieces, unless it is the same as before. */
+    void tell(long watermark) {
+        if (told != null && told == watermark) {
             return;
         }
-        advance(next);
-        if (isQuiet && told != watermark) {
-            for (int bucket = 0; bucket < buckets; bucket++) {
-                output.accept(Row.of(bucket, begin(0).array()));
-            }
+        told = watermark;
+        if (watermark != PartitionWatermarks.NONE) {
+            safeFromMs = Math.max(safeFromMs, watermark - keptMs);
         }
-        isQuiet = true;
+        byte[] piece = IdSenders.piece(subtasks, subtask, watermark);
+        for (int bucket = 0; bucket < buckets; bucket++) {
+            output.accept(Row.of(bucket, piece));
+        }
     }
 
     /** Tells that this subtask sends no more records. */
     void end() {
-        isQuiet = true;
-        tell(IGNORED);
+        tell(IdSenders.IGNORED);
     }
 
     /** Completes a row of the batch with this number. Pieces with markers begin with a negative number, and pass. */
@@ -110,20 +95,13 @@ public final class IdPieces implements Serializable {
         if (piece.hasRemaining() && piece.getInt(0) < 0) {
             return element;
         }
-        isWithinBatch = bucket < buckets - 1;
-        isQuiet = false;
         List<ByteBuffer> parts = new ArrayList<>();
         while (piece.hasRemaining()) {
             frame(piece, batch, parts);
         }
-        ByteBuffer completed = begin(parts.stream().mapToInt(ByteBuffer::remaining).sum());
+        ByteBuffer completed = RecordBatchLayout.buffer(parts.stream().mapToInt(ByteBuffer::remaining).sum());
         parts.forEach(completed::put);
         return element.copy(Row.of(bucket, completed.array()));
-    }
-
-    private ByteBuffer begin(int bytes) {
-        told = watermark;
-        return RecordBatchLayout.buffer(HEAD_BYTES + bytes).putInt(subtasks).putInt(subtask).putLong(watermark);
     }
 
     /** Completes the next frame in place, and adds its parts. */

@@ -31,9 +31,9 @@ final class IdWatermark implements AutoCloseable {
         watermark.tick();
     }
 
-    /** Returns the watermark, or {@link IdPieces#IGNORED} for a subtask without partitions. */
+    /** Returns the watermark, or {@link IdSenders#IGNORED} for a subtask without partitions. */
     long current() {
-        return !progress.hasPartitions() && partitions.isSilent() ? IdPieces.IGNORED : watermark.current();
+        return !progress.hasPartitions() && partitions.isSilent() ? IdSenders.IGNORED : watermark.current();
     }
 
     @Override

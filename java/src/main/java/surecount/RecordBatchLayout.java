@@ -33,7 +33,7 @@ import java.nio.ByteOrder;
  */
 final class RecordBatchLayout {
 
-    static final int VERSION = 6;
+    static final int VERSION = 7;
 
     /** "SCPK". */
     static final int MAGIC = 0x4B504353;

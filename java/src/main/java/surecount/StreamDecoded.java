@@ -115,7 +115,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
                 advance();
             }
             if (pieces != null) {
-                pieces.tell(isOutputIdle ? IdPieces.IGNORED : times == null ? wanted : times.watermark(STREAM));
+                pieces.tell(isOutputIdle ? IdSenders.IGNORED : times == null ? wanted : times.watermark(STREAM));
             }
             getProcessingTimeService().registerTimer(now() + Decoded.TICK_MS, this::tick);
         }
@@ -143,7 +143,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
             throw new IllegalStateException("got the end of batch " + ended + ", but expected batch " + batch);
         }
         wholes.drop(batch++);
-        pace.decoded(from.getInt(from.limit() - Integer.BYTES));
+        pace.decoded(from.getInt(from.limit() - Integer.BYTES), now());
         if (times != null) {
             for (int entries = from.getInt(); entries > 0; entries--) {
                 from.getLong(); // topic and partition

@@ -28,7 +28,7 @@ class BatcherTest {
         static Read of(byte[] batch) {
             ByteBuffer from = RecordBatchLayout.view(batch);
             assertEquals(Batcher.MAGIC, from.getInt());
-            assertEquals(6, from.getInt());
+            assertEquals(7, from.getInt());
             int count = from.getInt();
             int number = from.getInt();
             int[] topics = new int[count];
@@ -51,7 +51,7 @@ class BatcherTest {
             for (int i = 0; i < count; i++) {
                 int records = (bounds[0][i + 1] - bounds[0][i]) / RecordBatchLayout.ENTRY_BYTES;
                 recordBatches.add(
-                        new ArrayList<>(List.of(RecordBatchLayout.MAGIC, 6, topics[i], partitions[i], records)));
+                        new ArrayList<>(List.of(RecordBatchLayout.MAGIC, 7, topics[i], partitions[i], records)));
                 for (int[] of : bounds) {
                     recordBatches.get(i).add(of[i + 1] - of[i]);
                 }

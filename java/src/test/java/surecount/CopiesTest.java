@@ -26,7 +26,7 @@ class CopiesTest {
         List<Object> parts = new ArrayList<>();
         List<Object> contents = new ArrayList<>();
         int own = records.stream().mapToInt(one -> one.headers.size() / 2).sum();
-        parts.addAll(List.of("SCCO", 6, records.size(), SHARED.size() / 2, COLUMNS.size(), own));
+        parts.addAll(List.of("SCCO", 7, records.size(), SHARED.size() / 2, COLUMNS.size(), own));
         SHARED.forEach(text -> put(parts, contents, utf8(text)));
         COLUMNS.forEach(name -> put(parts, contents, utf8(name)));
         records.forEach(one -> parts.add(one.ms));
@@ -105,10 +105,10 @@ class CopiesTest {
     @Test
     void rejectedRecordsGoToTheirSideOutput() throws Exception {
         Testing.with(new ProcessOperator<>(new Copies()), harness -> {
-            byte[] block = bytes("SCRJ", 6, 1, -1, 0, 0, 2, 1, "k", 1, "v");
+            byte[] block = bytes("SCRJ", 7, 1, -1, 0, 0, 2, 1, "k", 1, "v");
             harness.processElement(Row.of(Copies.REJECTS, block), 0);
             assertEquals(List.of(Arrays.asList(null, "k", "v")), side(harness, Outgoing.REJECTS));
-            byte[] elsewhere = bytes("SCRJ", 6, 1, 0, 0, 0, 2, -1, -1);
+            byte[] elsewhere = bytes("SCRJ", 7, 1, 0, 0, 0, 2, -1, -1);
             assertThrows(
                     IllegalStateException.class, () -> harness.processElement(Row.of(Copies.REJECTS, elsewhere), 0));
         });
@@ -118,7 +118,7 @@ class CopiesTest {
     void invalidBlocksAreRefused() throws Exception {
         Testing.with(new ProcessOperator<>(new Copies()), harness -> {
             for (byte[] block : List.of(
-                    bytes("SCCO", 3, 0, 0, 0, 0), bytes("SCRJ", 6, 0, 0, 0, 0), bytes("SCCO", 6, 0, 0, 0, 0, "x"))) {
+                    bytes("SCCO", 3, 0, 0, 0, 0), bytes("SCRJ", 7, 0, 0, 0, 0), bytes("SCCO", 7, 0, 0, 0, 0, "x"))) {
                 assertThrows(IllegalStateException.class, () -> harness.processElement(Row.of(0, block), 0));
             }
             assertThrows(IllegalStateException.class, () -> harness.processElement(Row.of(3, new byte[0]), 0));

@@ -77,7 +77,7 @@ class DecodedTest {
             end(harness);
             wholes.put(1, new byte[][] {recordBatch});
             harness.processElement(piece, 0);
-            harness.processElement(Row.of(Decoded.REJECTS, bytes("SCRJ", 6, 1, 0, 1, 5, 2, 1, "k", -1)), 0);
+            harness.processElement(Row.of(Decoded.REJECTS, bytes("SCRJ", 7, 1, 0, 1, 5, 2, 1, "k", -1)), 0);
             assertEquals(List.of(piece), sent(harness));
             assertEquals(List.of(Arrays.asList(null, "k", "whole")), side(harness, Outgoing.REJECTS));
             end(harness);

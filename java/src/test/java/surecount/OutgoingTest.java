@@ -30,7 +30,7 @@ class OutgoingTest {
     @Test
     void aBlockOfRejectedRecordsIsSplit() {
         byte[] block = bytes(
-                "SCRJ", 6, 3,
+                "SCRJ", 7, 3,
                 -1, 0, 0, 4, 1, "k", 2, "vv", 1, "h", -1,
                 7, 20, 300, 2, -1, -1,
                 -1, 0, 0, 6, 0, -1, 1, "a", 0, 1, "a", 1, "b");
@@ -40,17 +40,17 @@ class OutgoingTest {
                         Arrays.asList(null, null, "7/20/300"),
                         Arrays.asList(null, "", null, "a", "", "a", "b")),
                 rejects(block));
-        assertEquals(List.of(), rejects(bytes("SCRJ", 6, 0)));
+        assertEquals(List.of(), rejects(bytes("SCRJ", 7, 0)));
     }
 
     @Test
     void invalidBlocksAreRefused() {
-        for (byte[] block : List.of(bytes("SCRJ", 3, 0), bytes("SCCO", 6, 0))) {
+        for (byte[] block : List.of(bytes("SCRJ", 3, 0), bytes("SCCO", 7, 0))) {
             String message = assertThrows(IllegalStateException.class, () -> rejects(block)).getMessage();
             assertTrue(message.contains("use the job and the jar of the same surecount version"), message);
         }
-        assertThrows(IllegalStateException.class, () -> rejects(bytes("SCRJ", 6, 0, "x")));
-        assertThrows(BufferUnderflowException.class, () -> rejects(bytes("SCRJ", 6, 1, -1, 0, 0, 2, 5, "k")));
+        assertThrows(IllegalStateException.class, () -> rejects(bytes("SCRJ", 7, 0, "x")));
+        assertThrows(BufferUnderflowException.class, () -> rejects(bytes("SCRJ", 7, 1, -1, 0, 0, 2, 5, "k")));
     }
 
     @Test

@@ -43,7 +43,7 @@ class RecordBatchSchemaTest {
         assertTrue(refused(new byte[0]).endsWith("0 bytes)"));
         byte[] other = RecordBatchLayout.announcement(0, 0);
         other[4] = 3;
-        assertTrue(refused(other).startsWith("expected record batches of layout 6, but got layout 3"));
+        assertTrue(refused(other).startsWith("expected record batches of layout 7, but got layout 3"));
         assertTrue(out.isEmpty());
     }
 

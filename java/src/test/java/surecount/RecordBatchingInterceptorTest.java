@@ -27,7 +27,7 @@ class RecordBatchingInterceptorTest {
         Map<String, String> configs = new HashMap<>();
         ReadAhead readAhead = ReadAhead.begin("interceptor");
         configs.put(ConsumerConfig.CLIENT_ID_CONFIG, "interceptor");
-        configs.put(RecordBatchingInterceptor.LAYOUT_CONFIG, "6");
+        configs.put(RecordBatchingInterceptor.LAYOUT_CONFIG, "7");
         configs.put(RecordBatchingInterceptor.RECORDS_CONFIG, "20");
         for (int i = 0; i < settings.length; i += 2) {
             configs.put(settings[i], settings[i + 1]);
@@ -238,7 +238,7 @@ class RecordBatchingInterceptorTest {
 
     @Test
     void aJobWithAnotherLayoutIsRefused() {
-        for (String layout : new String[] {"5", "7", null}) {
+        for (String layout : new String[] {"5", "6", null}) {
             String message = assertThrows(
                             ConfigException.class, () -> interceptor(RecordBatchingInterceptor.LAYOUT_CONFIG, layout))
                     .getMessage();

@@ -1,0 +1,209 @@
+package surecount;
+
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import org.apache.flink.runtime.state.StateInitializationContext;
+import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
+import org.apache.flink.streaming.api.operators.BoundedOneInput;
+import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
+import org.apache.flink.streaming.api.watermark.Watermark;
+import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
+import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
+import org.apache.flink.types.Row;
+
+/**
+ * Precedes a keyed Python operator, and gives it the pieces of all senders as one element for each bucket. So its work
+ * does not grow with the number of senders. It gets rows of a bucket and a piece, and sends rows of a key and bytes.
+ *
+ * <ul>
+ *   <li>A <em>flush</em> sends all that is held: after some time, at a size, before a barrier, and at the end of the
+ *       input. So no piece is ever in state.
+ *   <li>The pieces of a bucket are concatenated in their order. A <em>signal</em> stays an element of its own, in its
+ *       place: an event time of 8 bytes, or markers, which begin with a negative int64.
+ *   <li>A watermark follows the pieces that came before it. While none are held, it passes at once.
+ *   <li>The timestamp of an element is {@link Batcher#MORE}. That of the last one of a flush is {@link Batcher#LAST}, or
+ *       {@link #FLUSHED} if the bundle should continue.
+ * </ul>
+ */
+public final class PieceGatherer extends AbstractStreamOperator<Row>
+        implements OneInputStreamOperator<Row, Row>, BoundedOneInput {
+
+    private static final long serialVersionUID = 1L;
+
+    static final long FLUSHED = 2;
+
+    /** The most that is held, unless a single piece is larger. */
+    static final int MAX_BYTES = 12 << 20;
+
+    /** A bundle ends with the flush that brings it to this size. It is in direct memory, and its output on the heap. */
+    static final int MAX_SENT_BYTES = 20 << 20;
+
+    private final Placement placement;
+    private final long maxMs;
+    private boolean isOfIds;
+
+    private transient Map<Integer, List<byte[]>> held;
+    private transient long bytes;
+    private transient long sentBytes;
+    private transient Deadline deadline;
+    private transient Watermark heldWatermark;
+
+    private transient IdSenders idSenders;
+    private transient BitSet touched;
+
+    /** The ids' watermark when the first held piece came. By a later one, that piece could be too old. */
+    private transient long idWatermark;
+
+    /** A piece waits up to {@code maxMs} for those of other senders. */
+    public PieceGatherer(Placement placement, long maxMs) {
+        this.placement = placement;
+        this.maxMs = maxMs;
+    }
+
+    /**
+     * Precedes inline deduplication. The pieces of {@link IdSenders} stay here, and each element begins with the ids'
+     * watermark as an int64. Each bucket gets an element after a start, if only an empty one. Returns this.
+     */
+    public PieceGatherer ofIds() {
+        isOfIds = true;
+        return this;
+    }
+
+    @Override
+    public void initializeState(StateInitializationContext context) throws Exception {
+        super.initializeState(context);
+        placement.keep(context);
+    }
+
+    @Override
+    public void open() throws Exception {
+        super.open();
+        held = new TreeMap<>();
+        deadline = new Deadline(getProcessingTimeService(), () -> flush(false));
+        idSenders = new IdSenders();
+        touched = new BitSet();
+    }
+
+    @Override
+    public void processElement(StreamRecord<Row> element) {
+        int bucket = (Integer) element.getValue().getField(0);
+        byte[] piece = (byte[]) element.getValue().getField(1);
+        if (!isOfIds || piece.length != IdSenders.BYTES) {
+            hold(bucket, piece);
+            return;
+        }
+        idSenders.note(piece);
+        if (!touched.get(bucket)) {
+            touched.set(bucket);
+            hold(bucket, new byte[0]);
+        }
+    }
+
+    private void hold(int bucket, byte[] piece) {
+        if (bytes + piece.length > MAX_BYTES) {
+            flush(true);
+        }
+        if (held.isEmpty()) {
+            idWatermark = idSenders.watermark();
+            deadline.set(getProcessingTimeService().getCurrentProcessingTime() + maxMs);
+        }
+        held.computeIfAbsent(bucket, any -> new ArrayList<>()).add(piece);
+        bytes += piece.length;
+    }
+
+    private void flush(boolean isFull) {
+        if (held.isEmpty()) {
+            return;
+        }
+        List<Row> elements = new ArrayList<>();
+        held.forEach((bucket, pieces) -> {
+            runs(pieces).forEach(run -> elements.add(Row.of(placement.keyOf(bucket), joined(run))));
+            pieces.clear();
+        });
+        sentBytes += bytes;
+        boolean endsBundle = !isFull || sentBytes >= MAX_SENT_BYTES;
+        if (endsBundle) {
+            sentBytes = 0;
+        }
+        held.clear();
+        bytes = 0;
+        deadline.clear();
+        int last = elements.size() - 1;
+        for (int i = 0; i < last; i++) {
+            output.collect(new StreamRecord<>(elements.set(i, null), Batcher.MORE));
+        }
+        output.collect(new StreamRecord<>(elements.get(last), endsBundle ? Batcher.LAST : FLUSHED));
+        sendWatermark();
+    }
+
+    /** Cuts pieces before and after each signal. */
+    private static List<List<byte[]>> runs(List<byte[]> pieces) {
+        List<List<byte[]>> runs = new ArrayList<>();
+        int first = 0;
+        for (int end = 1; end <= pieces.size(); end++) {
+            if (end == pieces.size() || isSignal(pieces.get(end - 1)) || isSignal(pieces.get(end))) {
+                runs.add(pieces.subList(first, end));
+                first = end;
+            }
+        }
+        return runs;
+    }
+
+    private static boolean isSignal(byte[] piece) {
+        return piece.length == Long.BYTES || piece.length > Long.BYTES && RecordBatchLayout.view(piece).getLong() < 0;
+    }
+
+    private byte[] joined(List<byte[]> run) {
+        if (run.size() == 1 && !isOfIds) {
+            return run.get(0);
+        }
+        int size = run.stream().mapToInt(piece -> piece.length).sum();
+        ByteBuffer joined = RecordBatchLayout.buffer(isOfIds ? Long.BYTES + size : size);
+        if (isOfIds) {
+            joined.putLong(idWatermark);
+        }
+        run.forEach(joined::put);
+        return joined.array();
+    }
+
+    private void sendWatermark() {
+        if (heldWatermark != null && held.isEmpty()) {
+            Watermark watermark = heldWatermark;
+            heldWatermark = null;
+            output.emitWatermark(watermark);
+        }
+    }
+
+    @Override
+    public void processWatermark(Watermark watermark) {
+        if (watermark.getTimestamp() == Long.MAX_VALUE) {
+            heldWatermark = null;
+            flush(false);
+        }
+        heldWatermark = watermark;
+        sendWatermark();
+    }
+
+    /** Flink drops the watermarks of an idle output. */
+    @Override
+    public void processWatermarkStatus(WatermarkStatus status) {
+        if (status.isIdle()) {
+            flush(false);
+        }
+        output.emitWatermarkStatus(status);
+    }
+
+    @Override
+    public void prepareSnapshotPreBarrier(long checkpoint) {
+        flush(false);
+    }
+
+    @Override
+    public void endInput() {
+        flush(false);
+    }
+}
