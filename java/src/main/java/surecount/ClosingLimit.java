@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.flink.api.common.functions.AggregateFunction;
 import org.apache.flink.runtime.taskexecutor.GlobalAggregateManager;
 import org.slf4j.Logger;
@@ -23,6 +24,9 @@ final class ClosingLimit implements AutoCloseable {
     static final long UNLIMITED = Long.MAX_VALUE;
     static final long EXCHANGE_MS = 200;
 
+    /** Without {@link #hurry}, one turn in so many asks. So many turns ask after it. */
+    static final int TURNS = 10;
+
     private static final int SUBTASK = 0;
     private static final int PARALLELISM = 1;
     private static final int LIMIT = 2;
@@ -34,6 +38,7 @@ final class ClosingLimit implements AutoCloseable {
     private volatile long[] report;
     private long[] reported;
     private volatile long lowest;
+    private final AtomicInteger turnsInHurry = new AtomicInteger(TURNS);
 
     /** {@code name} is that of the step. {@code lowest} holds until all its subtasks have reported. */
     ClosingLimit(GlobalAggregateManager jobManager, String name, long lowest) {
@@ -62,8 +67,16 @@ final class ClosingLimit implements AutoCloseable {
         report = new long[] {subtask, parallelism, limit};
     }
 
+    /** Asks at each of the next turns. While a job keeps up, the limit changes slowly and is far away. */
+    void hurry() {
+        turnsInHurry.set(TURNS);
+    }
+
     void ask() {
-        call(new long[0]);
+        int turns = turnsInHurry.updateAndGet(left -> left == 1 - TURNS ? 0 : left - 1);
+        if (turns >= 0) {
+            call(new long[0]);
+        }
     }
 
     void tell() {

@@ -17,6 +17,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -56,6 +59,14 @@ public final class Internals {
 
     private static final Set<Part> LISTED = PARTS.values().stream().flatMap(List::stream).collect(Collectors.toSet());
 
+    /** The fields that were read, by name. The watch of channels reads them several times a second. */
+    private static final ClassValue<Map<String, Field>> FIELDS = new ClassValue<>() {
+        @Override
+        protected Map<String, Field> computeValue(Class<?> type) {
+            return new ConcurrentHashMap<>();
+        }
+    };
+
     private Internals() {}
 
     /** Throws IllegalStateException with the names of all parts of a section that a class loader lacks. */
@@ -82,8 +93,10 @@ public final class Internals {
     /** Returns a field of an object. Throws IllegalStateException if it is not listed, or missing. */
     @SuppressWarnings("unchecked")
     public static <T> T get(Object owner, String name) {
+        Field field = FIELDS.get(owner.getClass())
+                .computeIfAbsent(name, any -> listed(owner, name, type -> type.getDeclaredField(name)));
         try {
-            return (T) listed(owner, name, type -> type.getDeclaredField(name)).get(owner);
+            return (T) field.get(owner);
         } catch (IllegalAccessException e) {
             throw new IllegalStateException(e);
         }
@@ -113,11 +126,16 @@ public final class Internals {
         listed(owner, name + "()", type -> type.getDeclaredMethod(name)).invoke(owner);
     }
 
-    /** Returns an object that passes all calls of an interface on, but gives one method a fixed argument. */
-    static <T> T withArgument(Class<T> type, T target, String name, Object argument) {
+    /** Returns an object that passes all calls of an interface on. One method gets another argument, and shows its result. */
+    static <T> T withArgument(Class<T> type, T target, String name, Supplier<?> argument, Consumer<Object> shown) {
         InvocationHandler handler = (proxy, method, arguments) -> {
             try {
-                return method.invoke(target, method.getName().equals(name) ? new Object[] {argument} : arguments);
+                if (!method.getName().equals(name)) {
+                    return method.invoke(target, arguments);
+                }
+                Object result = method.invoke(target, argument.get());
+                shown.accept(result);
+                return result;
             } catch (InvocationTargetException e) {
                 throw e.getCause();
             }

@@ -1,5 +1,6 @@
 package surecount;
 
+import java.util.Map;
 import java.util.Properties;
 import java.util.function.ObjLongConsumer;
 import org.apache.flink.api.connector.source.SourceOutput;
@@ -19,6 +20,8 @@ import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplitState;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetCommitCallback;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.PollLimit;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 
@@ -52,6 +55,7 @@ final class KafkaReaders {
 
         private final KafkaConsumer<?, ?> client;
         private final ObjLongConsumer<TopicPartition> started;
+        private final ShortPolls polls = new ShortPolls();
 
         SplitReader(
                 Properties properties,
@@ -62,7 +66,7 @@ final class KafkaReaders {
             this.started = started;
             client = Internals.get(this, "consumer");
             PollLimit.install(client);
-            ShortPolls.install(client);
+            polls.install(client);
         }
 
         /** A split may start at its group's offset, which only the consumer knows. It has looked it up by now. */
@@ -71,12 +75,19 @@ final class KafkaReaders {
             super.handleSplitsChanges(change);
             for (KafkaPartitionSplit split : change.splits()) {
                 TopicPartition partition = split.getTopicPartition();
+                polls.reached(partition, split.getStartingOffset());
                 if (split.getStartingOffset() >= 0) {
                     started.accept(partition, split.getStartingOffset());
                 } else if (client.assignment().contains(partition)) {
                     started.accept(partition, client.position(partition));
                 }
             }
+        }
+
+        @Override
+        public void notifyCheckpointComplete(Map<TopicPartition, OffsetAndMetadata> offsets, OffsetCommitCallback then) {
+            super.notifyCheckpointComplete(offsets, then);
+            polls.committed(offsets);
         }
     }
 

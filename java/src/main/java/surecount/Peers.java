@@ -3,6 +3,7 @@ package surecount;
 import static surecount.PartitionWatermarks.NONE;
 
 import java.io.IOException;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
@@ -33,6 +34,7 @@ final class Peers implements AutoCloseable {
 
     private ScheduledExecutorService thread;
     private volatile long[] report;
+    private long[] reported;
     private volatile long common = NONE;
 
     /** {@code source} is a name that all subtasks of the source share. */
@@ -61,13 +63,15 @@ final class Peers implements AutoCloseable {
         return isSilent && parallelism > 1 ? common : proposal;
     }
 
-    /** Sends the last report, and takes the answer. */
+    /** Sends the last report, and takes the answer. Only a silent subtask needs one, so another sends only news. */
     void call() {
-        if (report == null) {
+        long[] newest = report;
+        if (newest == null || newest[Common.IS_SILENT] == 0 && Arrays.equals(newest, reported)) {
             return;
         }
         try {
-            common = jobManager.updateGlobalAggregate(source, report, new Common());
+            common = jobManager.updateGlobalAggregate(source, newest, new Common());
+            reported = newest;
         } catch (IOException | RuntimeException e) {
             // The watermark waits. If the JobManager is down, Flink restarts the task.
             LOG.debug("The watermarks of the other subtasks of {} are unknown", source, e);

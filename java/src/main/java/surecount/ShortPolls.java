@@ -1,26 +1,53 @@
 package surecount;
 
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.ConsumerDelegate;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 
 /**
- * Shortens the time for which a consumer's poll waits for records.
+ * Shortens the time for which a consumer's poll waits for records. Only the consumer's thread uses it.
  *
  * <p>Flink's connector commits a group's offsets between polls, and a poll waits up to 10 s. For so long, the offsets
  * would not fit the outputs that the sinks have committed. To wake the consumer is no cure: if the poll has just ended,
  * its next call throws, and the job restarts.
+ *
+ * <p>Each poll has a cost. So they are short only while the group lacks an offset that the consumer has reached.
  */
 final class ShortPolls {
 
     /** The audit takes offsets for settled if they stay the same for twice as long. */
-    private static final Duration WAIT = Duration.ofMillis(50);
+    static final Duration SHORT = Duration.ofMillis(50);
 
-    private ShortPolls() {}
+    static final Duration IN_SILENCE = Duration.ofSeconds(1);
+
+    private final Map<TopicPartition, Long> uncommitted = new HashMap<>();
 
     /** Shortens the polls of a consumer that has not polled yet. */
-    static void install(KafkaConsumer<?, ?> consumer) {
+    void install(KafkaConsumer<?, ?> consumer) {
         ConsumerDelegate<?, ?> delegate = Internals.get(consumer, "delegate");
-        Internals.set(consumer, "delegate", Internals.withArgument(ConsumerDelegate.class, delegate, "poll", WAIT));
+        var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", this::longest, this::polled);
+        Internals.set(consumer, "delegate", timed);
+    }
+
+    Duration longest() {
+        return uncommitted.isEmpty() ? IN_SILENCE : SHORT;
+    }
+
+    void reached(TopicPartition partition, long offset) {
+        uncommitted.put(partition, offset);
+    }
+
+    void committed(Map<TopicPartition, OffsetAndMetadata> offsets) {
+        offsets.forEach((partition, committed) ->
+                uncommitted.computeIfPresent(partition, (any, reached) -> reached > committed.offset() ? reached : null));
+    }
+
+    private void polled(Object records) {
+        ((ConsumerRecords<?, ?>) records).nextOffsets().forEach((partition, next) -> reached(partition, next.offset()));
     }
 }

@@ -31,6 +31,7 @@ final class WatermarkPace implements AutoCloseable {
     private boolean isBusy;
     private long allowed = PartitionWatermarks.NONE;
     private long movedMs = -CATCH_UP_MS;
+    private long decodedMs = -CATCH_UP_MS;
 
     WatermarkPace(ClosingLimit limit, ListState<Long> state) {
         this.limit = limit;
@@ -54,9 +55,18 @@ final class WatermarkPace implements AutoCloseable {
     }
 
     /** Notes the end of a batch, and returns whether it was large. */
-    boolean decoded(int recordBatches) {
+    boolean decoded(int recordBatches, long nowMs) {
+        if (nowMs - decodedMs < CATCH_UP_MS) {
+            limit.hurry();
+        }
+        decodedMs = nowMs;
         isBusy = recordBatches >= LARGE_BATCH;
         return isBusy;
+    }
+
+    /** Notes that no record has followed the last batch. */
+    void caughtUp() {
+        isBusy = false;
     }
 
     /** Returns whether any watermark may be sent, also the last. */
@@ -67,6 +77,9 @@ final class WatermarkPace implements AutoCloseable {
     /** Returns the watermark to send in place of {@code wanted}. It never decreases. */
     long allow(long wanted, long nowMs) {
         long next = Math.min(wanted, limit.lowest());
+        if (next < wanted) {
+            limit.hurry();
+        }
         // A job that keeps up moves by little, and its results do not wait.
         boolean waits = isBusy && nowMs - movedMs < CATCH_UP_MS && next > allowed + 2 * CATCH_UP_MS;
         if (next > allowed && !waits) {

@@ -50,12 +50,27 @@ class WatermarkPaceTest {
     }
 
     @Test
+    void aJobThatKeepsUpAsksSeldomAndOneThatWaitsForTheLimitAsksAtOnce() {
+        ClosingLimit limit = new ClosingLimit(jobManager, "closing", UNLIMITED);
+        WatermarkPace pace = new WatermarkPace(limit, null);
+        long heard = 0;
+        for (int turn = 1; turn <= 11 * ClosingLimit.TURNS; turn++) {
+            tell(0, 1, turn);
+            heard += asked(limit) == turn ? 1 : 0;
+        }
+        assertEquals(2 * ClosingLimit.TURNS, heard);
+        pace.allow(1_000, 0);
+        tell(0, 1, 2_000);
+        assertEquals(2_000, asked(limit));
+    }
+
+    @Test
     void onlyLargeBatchesThatCatchUpMakeTheWatermarkWait() {
         WatermarkPace pace = new WatermarkPace(new ClosingLimit(jobManager, "closing", UNLIMITED), null);
-        pace.decoded(WatermarkPace.LARGE_BATCH);
+        pace.decoded(WatermarkPace.LARGE_BATCH, 0);
         assertEquals(List.of(10L, 110L), List.of(pace.allow(10, 0), pace.allow(110, 100)));
         assertEquals(List.of(110L, 90_000L), List.of(pace.allow(60_000, 200), pace.allow(90_000, 100 + CATCH_UP_MS)));
-        pace.decoded(1);
+        pace.decoded(1, 101 + CATCH_UP_MS);
         assertEquals(180_000L, pace.allow(180_000, 101 + CATCH_UP_MS));
     }
 }
