@@ -18,6 +18,7 @@ from benchmarks import (
     growth,
     ids,
     kills,
+    large_meter,
     latency,
     life,
     monitoring,
@@ -141,6 +142,18 @@ def live_command(
     tables = live.run(context.obj, plan, to, earlier)
     if publish:
         pages.publish("live", tables, compare.machine())
+
+
+@app.command("large-meter")
+def large_meter_command(
+    rate: Rate = 100_000,
+    subtasks: Annotated[
+        list[int] | None, typer.Option(min=1, help="Run this many subtasks. Repeatable. Default: 1, 4, 16.")
+    ] = None,
+    seconds: Annotated[int, typer.Option(min=1, help="Take the events of this many seconds.")] = 30,
+) -> None:
+    """Measure Python's CPU time for an event of the large meter, with all subtasks in one process."""
+    large_meter.run(rate, subtasks or (1, 4, 16), seconds)
 
 
 @app.command("backlog")
