@@ -5,11 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from datetime import UTC, datetime
-from pathlib import Path
-from tempfile import TemporaryDirectory
-from uuid import uuid4
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -17,12 +13,11 @@ from confluent_kafka.admin import AdminClient
 
 from surecount.errors import SurecountError
 from surecount.flink import metrics
-from surecount.flink.code import package_for
-from surecount.flink.launch import launch
 from surecount.flink.transactions import ask, transactions
 from surecount.kafka import clients, consumer_groups, topics
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
+from tests.support.by_hand import flink_run, refusal
 from tests.support.commands import run_for
 from tests.support.pipelines import Running, changed, life_of, read_committed, running_stack, send, take_checkpoint
 from tests.support.transactions import TRANSACTION_RECORDS, write_transaction
@@ -116,24 +111,6 @@ def delete_records(run: Running, topic: str) -> None:
     ends = topics.offsets(run.pipeline.kafka, [topic])
     for deleted in admin.delete_records([TopicPartition(*at, end) for at, (_, end) in ends.items()]).values():
         deleted.result(30)
-
-
-def flink_run(run: Running, snapshot: str | None, variables: dict[str, str], recovery_number: int = 0) -> str:
-    """Submit the job with Flink's command line, without the checks and the knowledge of `surecount start`."""
-    last = life_of(run).ledger(run.job).runs()[-1]
-    unrecorded = replace(last, job_id=uuid4().hex, snapshot=snapshot, recovery_number=recovery_number)
-    with TemporaryDirectory() as folder:
-        package_for(Path(folder, "code"), run.file, run.pipeline)
-        environment = run.stack.flink_env() | variables
-        launch(run.pipeline, run.flink, environment, run.job, unrecorded, Path(folder), moved=False)
-    return unrecorded.job_id
-
-
-def refusal(run: Running, job: str) -> str:
-    """Wait until the job has failed, at its first attempt, and return the cause."""
-    wait_until(lambda: run.flink.state(job) == "FAILED", PATIENCE_S, "the refusal", seen=lambda: run.flink.cause(job))
-    (failure,) = run.flink.failures(job, 10)
-    return failure.cause
 
 
 def wait_for_commits(run: Running, job: str, *, skipped: int, failed: int) -> None:

@@ -262,7 +262,7 @@ def test_restarts_leak_no_class_loader(make: Callable[..., Running], cluster: St
     for role, kept in after.items():
         assert 1 <= kept.loaders <= before[role].loaders, role
         assert kept.metaspace_mb < before[role].metaspace_mb + 10, role
-        assert kept.admin_clients <= 2, role  # those of the source
+        assert kept.admin_clients <= 2, role  # that of the source, and that of the sinks
 
     remove_socket(cluster.pid(TASKMANAGER))
     cluster.kill_taskmanager()

@@ -16,7 +16,7 @@ START_MS = 1_735_689_600_000
 TYPES = 12
 
 
-def pipeline(placement="even"):
+def pipeline(placement="even", **of_aggregates):
     """Each type of event has an aggregate. Odd ones are hourly, even ones monthly with max and distinct."""
     monthly = {"window": "1 month", "max": ["data.tokens"], "distinct": ["data.user"]}
     aggregates = [
@@ -26,6 +26,7 @@ def pipeline(placement="even"):
             "key": ["subject"],
             "sum": ["data.tokens"],
             **({"window": "1 h"} if number % 2 else monthly),
+            **of_aggregates,
         }
         for number in range(TYPES)
     ]

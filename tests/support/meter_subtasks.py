@@ -50,9 +50,10 @@ class Subtasks:
         self.cpu_s, self.elements, self.received = Counter(), Counter(), Counter()
         self.records, self.dropped = [], 0
         self._decode = _opened(Process(DecodeById("job", self._spec, pipeline.source_topics, OfRecords())))
+        running = {aggregate.name: aggregate.running for aggregate in pipeline.aggregate if aggregate.running}
         functions = {
             "deduplicate": lambda: DeduplicateAndCombine("job", self._spec, pipeline.source.remember, {}),
-            "windows": lambda: Windows(self._spec, 60_000),
+            "windows": lambda: Windows(self._spec, 60_000, running=running),
         }
         self._keyed, self._gatherers = {}, {}
         for step, function in functions.items():
@@ -72,7 +73,7 @@ class Subtasks:
         return sum(name == "segments" for operator in self._keyed["windows"] for name, _, _ in operator.entries)
 
     def tick(self, of_senders, watermark):
-        """Take a batch of events from each sender, or None, and then the watermark."""
+        """Take a batch of events from each sender, or None, and then the watermark. No processing-time timer fires."""
         pieces = []
         for sender, events in enumerate(of_senders):
             if events is not None:
@@ -110,7 +111,7 @@ class Subtasks:
                 for element in elements:
                     operator.on_element(element)
                 operator.on_watermark(gatherer, watermark)
-                operator.tick()
+                operator.end_bundle()
             sent += _taken(operator)
         return sent
 

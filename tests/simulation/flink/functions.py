@@ -71,7 +71,7 @@ class KeyedProcess(Process):
         self.metrics.gauge("currentInputWatermark", lambda: self._next_watermark)
 
     def snapshot(self) -> KeyedState:
-        self._end_bundle()
+        self.end_bundle()
         missed = self._last_timers if self._last_timers and self.world.chance.random() < 0.5 else ()
         timers = [timer for timer in self._timers if timer not in missed]
         return KeyedState(dict(self.entries), timers, tuple(t for t in self._processing_timers if t not in missed))
@@ -85,15 +85,15 @@ class KeyedProcess(Process):
     def on_watermark(self, _sender: Operator, ms: int) -> None:
         self._next_watermark = ms
         if not self._is_in_bundle or self._next_watermark == END_OF_TIME:
-            self._end_bundle()
+            self.end_bundle()
 
     def tick(self) -> None:
         if not self._is_in_bundle:
             self._last_timers = []
-        self._end_bundle()
+        self.end_bundle()
         self._fire(self._processing_timers, self.world.now_ms, TimeDomain.PROCESSING_TIME)
 
-    def _end_bundle(self) -> None:
+    def end_bundle(self) -> None:
         self._is_in_bundle = False
         if self._next_watermark > self._watermark:
             self._watermark = self._next_watermark

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 import numpy as np
 import pytest
 
-from tests.simulation.flink.blocks import CORRECTIONS
+from tests.simulation.flink.blocks import CORRECTIONS, RUNNING
 from tests.support.meter_events import START_MS, draw, pipeline
 from tests.support.meter_subtasks import Subtasks
 
@@ -90,3 +90,13 @@ def test_totals_are_exact_with_late_records_copies_from_other_senders_and_a_resc
     assert written_totals(written) == true_totals(events)
     assert sum(job.dropped for job in jobs) == count - len(events["ms"])
     assert any(output == CORRECTIONS for output, _ in written)
+
+
+def test_running_totals_of_a_flush_need_no_timer_so_they_precede_its_barrier():
+    job = Subtasks(pipeline(running="10 s"), 2)
+    events, records = draw(np.random.default_rng(1), 200, 50, START_MS, 1_000)
+
+    job.tick([records, None], START_MS)
+
+    assert {output for output, _ in job.records} == {RUNNING}
+    assert written_totals(job.records) == true_totals(events)

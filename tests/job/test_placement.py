@@ -1,0 +1,20 @@
+"""Flink's own command line cannot restore a savepoint under another placement."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.by_hand import flink_run, refusal
+from tests.support.pipelines import PIPELINE, life_of
+
+
+@pytest.mark.parametrize(("had", "other"), [("even", "hashed"), ("hashed", "even")])
+def test_the_job_fails_once_and_names_the_placement_of_its_savepoint(make, had, other):
+    run = make(f'{PIPELINE}\n[state]\nplacement = "{had}"\n')
+    life = life_of(run)
+    life.start([run.job])
+    savepoint = life.stop([run.job])[run.job]
+
+    cause = refusal(run, flink_run(run, savepoint, {}, placement=other))
+
+    assert f'set state.placement = "{had}"' in cause
