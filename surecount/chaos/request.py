@@ -42,7 +42,7 @@ class Request:
 
     ``rate`` is in events a second on each pathway. ``code`` replaces the code of the jobs; it is an archive of
     :func:`surecount.flink.code.zip_code`. With ``spool``, the events go through a spool. Each source topic has
-    ``partitions``.
+    ``partitions``. The jobs start with ``subtasks``.
     """
 
     seed: int
@@ -56,6 +56,7 @@ class Request:
     secure: bool = False
     spool: bool = False
     partitions: int = 2
+    subtasks: int = 1
 
     @property
     def may_lose(self) -> bool:

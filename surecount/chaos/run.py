@@ -61,7 +61,7 @@ def run(pipeline: Pipeline, file: Path, request: Request, kept: Path, listener: 
     try:
         with ExitStack() as stacks:
             relocated = _start_stacks(stacks, stack, folder, pipeline, request, listener)
-            account = _Run(stack, relocated, file, request, listener).run()
+            account = _Run(stack, relocated, file, request, listener).run(request.subtasks)
         failed = not account.passed
     finally:
         if failed and stack.logs_dir.exists():
@@ -75,8 +75,8 @@ def _start_stacks(
     stacks: ExitStack, stack: Stack, folder: Path, pipeline: Pipeline, request: Request, listener: Listener
 ) -> Pipeline:
     """Start ``stack``, and a second Kafka cluster if there are relays; return the pipeline with their addresses."""
-    # Enough for all jobs on one TaskManager, at the parallelism of 2 that a rescale may set.
-    slots = 2 * len(pipeline.jobs)
+    # Enough for all jobs on one TaskManager, also at the parallelism of 2 that a rescale may set.
+    slots = max(2, request.subtasks) * len(pipeline.jobs)
     settings = {
         **quickly_compiled(),
         "taskmanager.load-balance.mode": "tasks",

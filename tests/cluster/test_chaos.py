@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from itertools import islice
 
 import pytest
 
 from surecount.chaos import run
+from surecount.chaos.request import Request
 from surecount.chaos.schedule import schedule
 from surecount.local.layout import EXAMPLES
 from tests.support.pipelines import KEPT_LOGS
@@ -38,7 +40,8 @@ def inline_and_running(meters: str) -> str:
     return inline.replace("[[aggregate]]\n", '[[aggregate]]\nrunning = "1 s"\n')
 
 
-SOAKED = [pytest.param(inline_and_running, seed, 100, marks=pytest.mark.soak) for seed in (601, 602, 603)]
+SUBTASKS_BY_SEED = {601: 1, 602: 1, 603: 1, 701: 4, 702: 4}
+SOAKED = [pytest.param(inline_and_running, seed, 100, marks=pytest.mark.soak) for seed in SUBTASKS_BY_SEED]
 
 
 @pytest.mark.timeout(1_800)
@@ -48,6 +51,7 @@ def test_each_record_counts_once_through_each_kind_of_kill(tmp_path, monkeypatch
     file.write_text(variant((EXAMPLES / "meters.toml").read_text()))
     # The run ends after one round of faults, so that a slow machine meets them all, too.
     monkeypatch.setattr(run, "schedule", lambda seed, faults: islice(schedule(seed, faults), len(faults)))
+    monkeypatch.setattr("surecount.cli.chaos.Request", partial(Request, subtasks=SUBTASKS_BY_SEED.get(seed, 1)))
     options = ("--minutes", 15, "--rate", rate, "--keys", 20, "--brokers", 1, "--faults", ",".join(FAULTS))
 
     report = json.loads(invoke("chaos", file, "--seed", seed, *options, "--json", "--to", KEPT_LOGS / "chaos"))
