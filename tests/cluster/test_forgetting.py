@@ -74,7 +74,8 @@ def write(run: Running, topic: str, produce: Callable[[], None]) -> None:
 
 def close_window(run: Running, minute: int) -> None:
     """Send the events of the next minute, and wait until this minute's result is in an open transaction."""
-    write(run, run.pipeline.topics.results, lambda: send(run, EVENTS, FIRST_MS + (minute + 1) * 60_000 + 30_000))
+    # The job then expects the next window to close soon, so its batches do not wait for as long as an id lasts.
+    write(run, run.pipeline.topics.results, lambda: send(run, EVENTS, FIRST_MS + (minute + 1) * 60_000 + 59_900))
 
 
 def reject(run: Running) -> None:
