@@ -1,4 +1,4 @@
-"""The cores that a live job takes: a cost for each subtask, and a cost for each event. Pure.
+"""The cores that a live job takes: a cost for the job, one for each subtask, and one for each event. Pure.
 
 The busiest subtask limits a job, since a subtask has about one core. Cores are those of Flink and its Python workers.
 The constants are those of the reference meter; docs/sizing.md says how they were measured.
@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from surecount.config import Job, Pipeline
 from surecount.engine.placement import buckets_by_subtask
 
+JOB_CORES = 0.10
+"""What a job takes at any rate and parallelism, about half of it in the JobManager."""
 SUBTASK_CORES = 0.10
 """What a subtask takes at any rate, also in silence: checkpoints, timers and polls."""
 EVENT_S = 5.1e-6
 """CPU seconds for an event."""
-EVENT_WITH_ID_S = 11.1e-6
+EVENT_WITH_ID_S = 24e-6
 """CPU seconds for an event, with inline deduplication."""
 
 
@@ -30,8 +32,8 @@ class Work:
     event_cores: float
 
     def cores(self, parallelism: int) -> float:
-        """Return the cores of all subtasks together."""
-        return SUBTASK_CORES * parallelism + self.event_cores
+        """Return the cores of the job, with all its subtasks."""
+        return JOB_CORES + SUBTASK_CORES * parallelism + self.event_cores
 
     def busiest_part(self, parallelism: int) -> float:
         """Return the part of all events that the busiest subtask gets, if buckets are of equal size."""

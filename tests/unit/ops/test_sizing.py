@@ -231,11 +231,12 @@ def test_cores_are_a_cost_for_each_subtask_and_one_for_each_event() -> None:
     large = typed_meter(deduplicate="inline")
     event_s = max(cpu_model.EVENT_WITH_ID_S, sizing.seconds_per_record(large, large.aggregate_job, LARGE_LOAD))
     found = estimate(large, LARGE_LOAD)
-    cores = 16 * cpu_model.SUBTASK_CORES + 100_000 * event_s
+    fixed = cpu_model.JOB_CORES + 16 * cpu_model.SUBTASK_CORES
+    cores = fixed + 100_000 * event_s
     assert needs(large, LARGE_LOAD)["cores in use"] == pytest.approx(cores, abs=0.01)
     assert (found.subtasks["aggregate"].usable, found.subtasks["aggregate"].most_buckets) == (16, 1)
     silent = replace(LARGE_LOAD, rate=0.001)
-    assert needs(large, silent)["cores in use"] == pytest.approx(16 * cpu_model.SUBTASK_CORES, abs=0.01)
+    assert needs(large, silent)["cores in use"] == pytest.approx(fixed, abs=0.01)
 
 
 @pytest.mark.parametrize(
@@ -266,6 +267,7 @@ def test_the_docs_plan_the_large_meter_as_the_model_does() -> None:
         f"| TaskManagers of 2 slots | {found['TaskManagers']}, of {found['whole process'] / 1e9:.1f} GB each |",
         f"| state | {found['state, on all TaskManagers'] / 1e12:.0f} TB, nearly all of it remembered ids |",
         f"| read from Kafka | {found['read by the jobs'] / 1e6:.0f} MB/s |",
+        f"| a job, at any rate | {cpu_model.JOB_CORES:.2f} cores |",
         f"| a subtask, at any rate | {cpu_model.SUBTASK_CORES:.2f} cores |",
         f"| an event | {cpu_model.EVENT_S * 1e6:.1f} µs |",
         f"| an event, with inline deduplication | {cpu_model.EVENT_WITH_ID_S * 1e6:.1f} µs |",
