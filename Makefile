@@ -6,22 +6,31 @@ ARGS ?=
 # Tests start hundreds of Python processes, which would compile the same modules each time.
 unexport PYTHONDONTWRITEBYTECODE
 
+# The parts of the set-up. Each command makes only those that it needs, two at a time.
+PACKAGES := $(VENV)/.runtime
+TOOLS := $(VENV)/.installed
+JARS := java/target/.fetched
+ARCHIVES := java/target/archives/.made
+PREPARE := $(MAKE) --silent --no-print-directory --jobs=2 CHECK_MACHINE="$(PYTHON) deploy/wheel/jars.py"
+INSTALL := $(BIN)/python deploy/install.py
+
 .PHONY: help setup docs dist demo bench chaos histories interleavings test test-all test-long test-fast soak lint lock images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
-setup: CHECK_MACHINE = $(PYTHON) deploy/wheel/jars.py
-setup: $(VENV)/.installed java/target/.fetched ## .venv with surecount in it, and the jars
+setup: ## .venv with surecount and the tools for developing, the jars, and class archives for quicker starts
+	@+$(PREPARE) $(TOOLS) $(ARCHIVES)
 
-docs: $(VENV)/.installed $(VENV)-docs/.installed ## the docs site, in build/site, and its pages that follow from the code
+docs: $(TOOLS) $(VENV)-docs/.installed ## the docs site, in build/site, and its pages that follow from the code
 	@$(BIN)/python -m docs.generate
 	@$(VENV)-docs/bin/zensical build --strict
 
-dist: $(VENV)/.installed ## an sdist, and from it a wheel with the jars, in dist/
+dist: $(TOOLS) ## an sdist, and from it a wheel with the jars, in dist/
 	@$(BIN)/pyproject-build --no-isolation --config-setting=quiet=1
 
-demo: setup ## a real cluster, a kill in the middle, books that balance
+demo: ## a real cluster, a kill in the middle, books that balance
+	@+$(PREPARE) $(PACKAGES) $(JARS)
 	@$(BIN)/surecount demo $(ARGS)
 
 bench: setup ## measurements on a separate cluster: make bench ARGS="latency"
@@ -36,7 +45,8 @@ histories: setup ## simulated years with kills, against a plain model: make hist
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)
 
-test: setup ## unit tests, and jobs with a real kill and a restore: about 10 minutes; ARGS="PATH …" goes to pytest
+test: ## unit tests with few examples, and one story on a real stack; ARGS="PATH …" goes to pytest
+	@+$(PREPARE) $(TOOLS) $(JARS)
 ifeq ($(ARGS),)
 	@$(BIN)/python -m tests.suite --quick
 else
@@ -52,10 +62,10 @@ test-long: setup ## of those, only the tests that take minutes each: failover, t
 soak: setup ## hundreds of kills of spools, views and their servers, and network faults; before a release
 	@$(BIN)/python -m pytest tests/cluster tests/job tests/hosts -m soak $(ARGS)
 
-test-fast: $(VENV)/.installed ## what needs no cluster, with fewer examples of each property: about 40 s on 2 cores
+test-fast: $(TOOLS) ## what needs no cluster, with fewer examples of each property: about 40 s on 2 cores
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)
 
-lint: $(VENV)/.installed ## ruff, mypy, and which folder may import which
+lint: $(TOOLS) ## ruff, mypy, and which folder may import which
 	@$(BIN)/ruff format --check .
 	@$(BIN)/ruff check .
 	@$(BIN)/mypy
@@ -67,6 +77,7 @@ LOCK := $(BIN)/pip-compile --quiet --generate-hashes --allow-unsafe --strip-extr
 lock: ## pin what pyproject.toml asks for, with hashes: for production, and with what developing needs
 	@$(LOCK) --output-file requirements.lock pyproject.toml
 	@$(LOCK) --extra dev --constraint requirements.lock --output-file requirements-dev.lock pyproject.toml
+	@$(LOCK) --output-file deploy/installer.lock deploy/installer.in
 
 images: ## pin base images and those of monitoring by digest, in deploy/images.env; asks their registry with docker
 	@sed -n -e 's/^ARG \([A-Z_]*_IMAGE\)=\(.*\)/\1 \2/p' -e 's/^ *image: $${\([A-Z_]*_IMAGE\):-\(.*\)}$$/\1 \2/p' \
@@ -78,31 +89,42 @@ images: ## pin base images and those of monitoring by digest, in deploy/images.e
 clean: ## remove what set-up made
 	rm -rf $(VENV) $(VENV)-docs java/target build dist
 
-$(VENV)/.installed: requirements-dev.lock pyproject.toml
+$(VENV)/pyvenv.cfg:
 	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] < (3, 13))' 2>/dev/null || \
 		{ echo "surecount needs Python 3.11 or 3.12 as $(PYTHON); name another: make PYTHON=python3.11 …" >&2; exit 2; }
 	@$(CHECK_MACHINE)
+	@echo "making $(VENV) …"
+	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 2; }
+
+$(PACKAGES): requirements.lock pyproject.toml | $(VENV)/pyvenv.cfg
 	@# An archive of the source may lack these two links.
 	@for name in jobs udfs; do test -d surecount/$$name || ln -sfn ../$$name surecount/$$name; done
-	@echo "installing the locked packages into $(VENV) …"
-	@$(PYTHON) -m venv $(VENV)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --use-pep517 --require-hashes -r requirements-dev.lock
+	@echo "installing Flink, Beam and the other locked packages into $(VENV) …"
+	@$(INSTALL) --require-hashes -r requirements.lock
 	@# Setuptools warns of every editable install. The jars have their own rule, so `make lint` needs no Java.
-	@PYTHONWARNINGS=ignore $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation \
-		--config-settings jars=skip --editable .
+	@PYTHONWARNINGS=ignore $(INSTALL) --no-deps --no-build-isolation --config-settings jars=skip --editable .
+	@touch $@
+
+$(TOOLS): requirements-dev.lock $(PACKAGES)
+	@echo "installing pytest, the linters and the other tools for developing …"
+	@$(INSTALL) --require-hashes -r requirements-dev.lock
 	@touch $@
 
 $(VENV)-docs/.installed: docs/requirements.lock
 	@echo "installing the locked packages of the docs site into $(VENV)-docs …"
 	@$(PYTHON) -m venv $(VENV)-docs
-	@$(VENV)-docs/bin/pip install --quiet --disable-pip-version-check --require-hashes -r docs/requirements.lock
+	@$(VENV)-docs/bin/python deploy/install.py --require-hashes -r docs/requirements.lock
 	@touch $@
 
-java/target/.fetched: java/pom.xml $(shell find java/src -name '*.java') surecount/private_parts.txt surecount/ops/class_archive.py surecount/local/client/flink $(VENV)/.installed
-	@$(BIN)/python deploy/wheel/jars.py
-	@echo "fetching the jars, and building our own …"
+# The tests are compiled, since the unit tests use their classes. `make test-all ARGS=java` runs them.
+$(JARS): java/pom.xml $(shell find java/src -name '*.java') surecount/private_parts.txt | $(VENV)/pyvenv.cfg
+	@$(PYTHON) deploy/wheel/jars.py
+	@echo "fetching Kafka and the connector with Maven, and building our own jar …"
 	@rm -rf java/target
-	@mvn --batch-mode --quiet --file java/pom.xml package
+	@MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" mvn --batch-mode --quiet --file java/pom.xml -DskipTests package
+	@touch $@
+
+$(ARCHIVES): $(PACKAGES) $(JARS) surecount/ops/class_archive.py surecount/local/client/flink
 	@echo "running a job on a stack, to archive Java classes for quicker starts …"
 	@$(BIN)/python -m surecount.ops.class_archive
 	@touch $@

@@ -189,7 +189,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>${maven.surefire.plugin.version}</version>
         <configuration>
-          <!-- The tests take about 10 s. Without a limit, a test that hangs would block `make setup`. -->
+          <!-- The tests take about 10 s. Without a limit, a test that hangs would block its group. -->
           <forkedProcessTimeoutInSeconds>300</forkedProcessTimeoutInSeconds>
         </configuration>
       </plugin>

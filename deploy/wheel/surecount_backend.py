@@ -62,7 +62,7 @@ def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
 def build_editable(
     wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None
 ) -> str:
-    """Install the checkout itself. `make setup` passes ``jars=skip``, and builds them with their tests."""
+    """Install the checkout itself. `make setup` passes ``jars=skip``, and builds them itself."""
     if (config_settings or {}).get("jars") != "skip":
         jars.build_in_place()
     wheel = build_meta.build_editable(wheel_directory, config_settings, metadata_directory)

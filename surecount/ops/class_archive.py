@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from surecount import clock, config
@@ -48,16 +49,20 @@ def make() -> None:
         try:
             stack.up(kafka_port=0, flink_port=0, record_classes=True)
             _run_a_job(stack, Path(folder) / "archive.toml")
-            for name, pid in stack.processes().items():
-                if jvm.kind_of(name) in KINDS:
-                    try:
-                        jvm.dump(name, pid)
-                    except (OSError, subprocess.SubprocessError) as error:
-                        print(f"{name}: {error}", file=sys.stderr)
+            servers = {name: pid for name, pid in stack.processes().items() if jvm.kind_of(name) in KINDS}
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(_dump, servers, servers.values()))
         finally:
             stack.down()
     if missing := [kind for kind in KINDS if not jvm.archive(kind).exists()]:
         print(f"no class archive for {', '.join(missing)}: these start more slowly", file=sys.stderr)
+
+
+def _dump(name: str, pid: int) -> None:
+    try:
+        jvm.dump(name, pid)
+    except (OSError, subprocess.SubprocessError) as error:
+        print(f"{name}: {error}", file=sys.stderr)
 
 
 def _run_a_job(stack: Stack, file: Path) -> None:
