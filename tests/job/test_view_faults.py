@@ -82,16 +82,24 @@ def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[Wo
     chance.shuffle(names)
     broken.mend()
     with (
-        running_thread(keep_writing, pipeline, results_per_s, seed, readable),
+        running_thread(keep_writing, pipeline, results_per_s, seed, readable) as writer,
         running_thread(keep_asking, pipeline, asked),
     ):
+        # The writer outlasts a dead broker only once it has begun.
+        wait_until(lambda: readable, 300, "the writer's first commit")
+
+        def has_caught_up() -> bool:
+            """The writer commits twice a second, and falls behind while the broker is down."""
+            return len(readable) >= 1.9 * (time.monotonic() - happened[0][0]) - 1
+
         for name in names:
             happened.append((time.monotonic(), name))
             print(f"{happened[-1][0] - happened[0][0]:5.0f} s  {name}", flush=True)
             FAULTS[name](broken)
             broken.mend()
-            # The writer commits twice a second, and falls behind while the broker is down.
-            wait_until(lambda: len(readable) >= 1.9 * (time.monotonic() - happened[0][0]) - 1, 300, "the writer")
+            wait_until(lambda: has_caught_up() or not writer.is_alive(), 300, "the writer")
+            if not writer.is_alive():
+                break  # the end of the block raises its error
             time.sleep(chance.uniform(0, 1))  # faults come at any moment of a commit
     codes = broken.end()
     written = committed(pipeline)
