@@ -21,6 +21,7 @@ import pytest
 
 from surecount.local.layout import PROJECT
 from tests.hosts.network import CLIENT, CONTROL, LOGS
+from tests.support.environment import is_ci
 
 _UNSHARE = ("unshare", "--net", "--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc")
 _FIRST = f'mount -t tmpfs run /run && mkdir -p {LOGS} && mount --bind "$0" {LOGS} && echo ready && read'
@@ -35,11 +36,12 @@ ip netns exec probe nft 'table ip probe { set ports { typeof tcp sport; flags dy
 
 
 def skip_unless_possible() -> None:
+    stop = pytest.fail if is_ci() else pytest.skip
     if missing := [name for name in ("unshare", "nsenter", "ip", "nft", "cc") if not shutil.which(name)]:
-        pytest.skip(f"needs Linux with {', '.join(missing)} (Debian: apt install iproute2 nftables gcc)")
+        stop(f"needs Linux with {', '.join(missing)} (Debian: apt install iproute2 nftables gcc)")
     probe = subprocess.run([*_UNSHARE, "sh", "-ec", _PROBE], capture_output=True, text=True, check=False)
     if probe.returncode:
-        pytest.skip(f"needs the right to make network namespaces with nftables, as root has: {probe.stderr.strip()}")
+        stop(f"needs the right to make network namespaces with nftables, as root has: {probe.stderr.strip()}")
 
 
 @dataclass(frozen=True)

@@ -9,8 +9,9 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 
-from tests.suite.groups import GROUPS, QUICK, REST, files_of, in_order
+from tests.suite.groups import GROUPS, QUICK, REST, TURNS, files_of, in_order, turns
 from tests.suite.runner import FAILED, LEFT_OUT, PASSED, Outcome, run
+from tests.support import seeds
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -18,21 +19,28 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("names", nargs="*", metavar="GROUP", help="run these groups; default: all")
     parser.add_argument("--quick", action="store_true", help="run the groups of `make test`")
     parser.add_argument("--rest", action="store_true", help="run the groups that `make test` leaves out")
-    parser.add_argument("--minutes", type=float, help="leave out the platforms that would end later")
+    parser.add_argument("--minutes", type=float, help="leave out groups that would end later, unless it is their turn")
+    parser.add_argument("--turn", type=int, choices=range(TURNS), help="default: by the number of the commit")
     parser.add_argument("--list", action="store_true", help="list the groups in their order, with their files")
     options = parser.parse_args(arguments)
     if unknown := [name for name in options.names if name not in GROUPS]:
         parser.error(f"there is no group {unknown[0]}; the groups are {', '.join(GROUPS)}")
     chosen = {*map(GROUPS.get, options.names), *(QUICK if options.quick else ()), *(REST if options.rest else ())}
-    groups = [group for group in (*QUICK, *in_order(REST)) if group in chosen or not chosen]
+    turn = seeds.number_of_commit() % TURNS if options.turn is None else options.turn
+    turn_of = turns(REST)
+    optional = [group for group in turn_of if turn_of[group] != turn and options.minutes is not None]
+    groups = [group for group in (*QUICK, *in_order(REST, optional)) if group in chosen or not chosen]
     if options.list:
         for group in groups:
-            files = ["tests/unit/"] if group.name == "unit" else files_of(group)
-            print(f"{group.name:<16} {group.minutes:4.1f} min  {' '.join(group.command or files)}")
+            files = ["tests/unit/"] if group.tests == "unit/*" else files_of(group)
+            when = f"turn {turn_of[group]}" if group in turn_of else "always"
+            print(f"{group.name:<16} {group.minutes:4.1f} min  {when}  {' '.join(group.command or files)}")
         return 0
     began = time.monotonic()
-    outcomes = run(groups, float("inf") if options.minutes is None else options.minutes)
+    outcomes = run(groups, float("inf") if options.minutes is None else options.minutes, optional)
     print(report(outcomes, (time.monotonic() - began) / 60))
+    if optional:
+        print(f"this was turn {turn}; the next {TURNS - 1} commits run each group that it has left out")
     return int(any(outcome.state == FAILED for outcome in outcomes))
 
 

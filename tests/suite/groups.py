@@ -1,20 +1,28 @@
-"""The groups of tests. Each test is in exactly one, except those marked ``soak``, which are in none."""
+"""The groups of tests. Each test belongs to one, except those marked ``soak``, which are in none."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 from dataclasses import dataclass
+from enum import IntEnum
 from fnmatch import fnmatch
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-_LONG = re.compile(r"\bmark\.long\b")
 THIRD, HALF, WHOLE = Fraction(1, 3), Fraction(1, 2), Fraction(1)
-SPARE = Fraction(0)
-"""The share of a group that has no deadlines. It runs beside all others, mostly while they wait."""
+TURNS = 3
+"""A group that does not always run has its turn in one of so many commits."""
+
+
+class Rank(IntEnum):
+    """What gives way when the time is short."""
+
+    ALWAYS = 0
+    PRODUCT = 1
+    PLATFORM = 2
+    """Other brokers, clusters, logins or installations."""
 
 
 @dataclass(frozen=True)
@@ -32,32 +40,54 @@ class Group:
     """Further options of pytest."""
     command: tuple[str, ...] = ()
     """Arguments of Python, to run instead of pytest."""
-    is_platform: bool = False
-    """Whether it tests other brokers, clusters, logins or installations. A slow machine may leave it out."""
+    rank: Rank = Rank.PRODUCT
+    is_sample: bool = False
+    """Whether it runs tests of other groups, with few examples and without servers."""
+    without: str = ""
+    """Patterns of files that ``tests`` should not match."""
 
     def has(self, file: str) -> bool:
-        return any(fnmatch(file, f"tests/{pattern}.py") for pattern in self.tests.split())
+        return _matches(file, self.tests) and not _matches(file, self.without)
 
+
+def _matches(file: str, patterns: str) -> bool:
+    return any(fnmatch(file, f"tests/{pattern}.py") for pattern in patterns.split())
+
+
+_SLOW_UNIT = """
+    unit/simulation/* unit/released/* unit/generator/* unit/deploy/test_backend unit/explain/test_trail
+    unit/audit/adjustments/test_proof unit/audit/follow/test_follow unit/audit/measures/test_both_audits
+    unit/audit/test_recount unit/audit/test_remainders unit/audit/test_remember
+    unit/engine/test_calendar_windows unit/engine/test_checks unit/engine/test_columns_against_reference
+    unit/engine/test_decode unit/engine/test_distinct_sets unit/engine/test_encodings
+    unit/flink/test_code unit/flink/test_own_packages unit/kafka/test_security unit/ops/test_restore_rules
+    unit/udfs/test_recount unit/udfs/test_subtasks
+    unit/view/test_adjustments unit/view/test_amended_histories unit/view/test_statements
+    unit/test_docs unit/test_measure_names unit/test_private_parts unit/test_python_reference unit/test_transform
+"""
+"""Files that take many seconds even with few examples."""
+_ALL_CORES = "-n auto --dist worksteal"
 
 QUICK = (
-    Group("unit", 7, WHOLE, "unit/*", options="-n auto --dist worksteal"),
-    Group("restore", 2.5, HALF, "cluster/test_life job/test_kept_savepoints"),
-    Group("jobs", 2.5, HALF, "job/test_rejects job/test_ingest job/test_sources"),
+    Group("quick", 2, 2 * THIRD, "unit/*", _ALL_CORES, rank=Rank.ALWAYS, is_sample=True, without=_SLOW_UNIT),
+    Group("story", 2, THIRD, "cluster/test_story", rank=Rank.ALWAYS),
 )
-"""The groups of `make test`, which has 10 minutes."""
+"""The groups of `make test`."""
 
-DEFAULT = Group("other", 11.5, THIRD)
-"""The files that no group names, and the tests marked ``long`` in the files of `make test`."""
+DEFAULT = Group("other", 10, THIRD)
+"""The files that no group names."""
 
 # fmt: off
 REST = (
     DEFAULT,
-    Group("histories", 27, SPARE, command=("-m", "tests.simulation.histories", "--processes", "1")),
-    Group("slow-unit", 4, THIRD,
-          "unit/simulation/test_bills unit/simulation/test_dead_ends unit/simulation/test_inline_audit "
-          "unit/simulation/test_inline_tools unit/simulation/test_followed_ingest unit/audit/follow/test_follow "
-          "unit/audit/adjustments/test_proof unit/flink/test_own_packages unit/cli/test_serve"),
+    Group("unit", 8, WHOLE, "unit/*", _ALL_CORES, rank=Rank.ALWAYS),
+    Group("histories", 3.5, WHOLE, command=("-m", "tests.simulation.histories"), rank=Rank.ALWAYS),
+    Group("java", 1, THIRD, "job/test_java", rank=Rank.ALWAYS),
+    Group("security", 13, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", rank=Rank.ALWAYS),
+    Group("hosts", 4.5, 2 * THIRD, "hosts/*", rank=Rank.ALWAYS),
     Group("chaos", 3, 2 * THIRD, "cluster/test_chaos"),
+    Group("jobs", 8, THIRD,
+          "cluster/test_life job/test_kept_savepoints job/test_rejects job/test_ingest job/test_sources"),
     Group("measures", 7.5, THIRD,
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
           "job/test_event_times"),
@@ -88,14 +118,12 @@ REST = (
     Group("released-samples", 8, THIRD, "cluster/test_released_samples cluster/test_view*"),
     Group("released", 11, THIRD, "cluster/test_released*"),
     Group("tutorials", 7, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
-    Group("security", 13, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", is_platform=True),
-    Group("wheel", 6.5, THIRD, "cluster/test_wheel cluster/test_example_project", is_platform=True),
-    Group("any-kafka", 5.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", is_platform=True),
-    Group("oauth", 1, THIRD, "cluster/test_oauth", is_platform=True),
-    Group("company", 8, THIRD, "cluster/test_company", is_platform=True),
-    Group("stock-flink", 8, THIRD, "cluster/test_stock_flink cluster/test_rest", is_platform=True),
-    Group("s3", 7, THIRD, "cluster/test_object_storage cluster/test_s3_folders", is_platform=True),
-    Group("hosts", 4.5, 2 * THIRD, "hosts/*", is_platform=True),
+    Group("wheel", 6.5, THIRD, "cluster/test_wheel cluster/test_example_project", rank=Rank.PLATFORM),
+    Group("any-kafka", 5.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", rank=Rank.PLATFORM),
+    Group("oauth", 1, THIRD, "cluster/test_oauth", rank=Rank.PLATFORM),
+    Group("company", 8, THIRD, "cluster/test_company", rank=Rank.PLATFORM),
+    Group("stock-flink", 8, THIRD, "cluster/test_stock_flink cluster/test_rest", rank=Rank.PLATFORM),
+    Group("s3", 7, THIRD, "cluster/test_object_storage cluster/test_s3_folders", rank=Rank.PLATFORM),
 )
 """The groups that `make test-all` adds."""
 # fmt: on
@@ -103,29 +131,31 @@ REST = (
 GROUPS = {group.name: group for group in (*QUICK, *REST)}
 
 
-def in_order(groups: Collection[Group]) -> list[Group]:
-    """Spare groups come first, and platforms last. Small groups follow large ones, to fill the machine to the end."""
-    return sorted(groups, key=lambda group: (group.is_platform, group.share != SPARE, -group.share, -group.minutes))
+def turns(groups: Collection[Group]) -> dict[Group, int]:
+    """The turn of each group that does not always run. All turns take about the same time, also their platforms."""
+    turn_of, minutes = {}, [0.0] * TURNS
+    for group in sorted(groups, key=lambda group: (-group.rank, -group.share * group.minutes, group.name)):
+        if group.rank != Rank.ALWAYS:
+            turn_of[group] = minutes.index(min(minutes))
+            minutes[turn_of[group]] += group.share * group.minutes
+    return turn_of
 
 
-def group_of(file: str, markers: Collection[str] = ()) -> Group | None:
-    """The group of a test, by the path of its file in the repository and the names of its markers."""
-    if "soak" in markers:
-        return None
-    group = next((group for group in (*REST, *QUICK) if group.has(file)), DEFAULT)
-    return DEFAULT if "long" in markers and group in QUICK else group
+def in_order(groups: Collection[Group], optional: Collection[Group] = ()) -> list[Group]:
+    """Optional groups come last, by their rank. Small groups follow large ones, to fill the machine to the end."""
+    return sorted(groups, key=lambda group: (group.rank if group in optional else -1, -group.share, -group.minutes))
+
+
+def group_of(file: str) -> Group:
+    """The group of a file, by its path in the repository."""
+    return next((group for group in (*REST, *QUICK) if group.has(file) and not group.is_sample), DEFAULT)
 
 
 def files_of(group: Group, root: Path = ROOT) -> list[str]:
     """The files that have tests of a group."""
-    return [file for file, groups in _groups_of_files(root).items() if group in groups]
+    return [file for file in _files(root) if (group.has(file) if group.is_sample else group_of(file) == group)]
 
 
 @cache
-def _groups_of_files(root: Path) -> dict[str, set[Group | None]]:
-    groups = {}
-    for path in sorted((root / "tests").rglob("test_*.py")):
-        file = path.relative_to(root).as_posix()
-        markers = ["long"] if _LONG.search(path.read_text(encoding="utf-8")) else []
-        groups[file] = {group_of(file), group_of(file, markers)}
-    return groups
+def _files(root: Path) -> list[str]:
+    return [path.relative_to(root).as_posix() for path in sorted((root / "tests").rglob("test_*.py"))]

@@ -2,38 +2,36 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.suite.groups import GROUPS, group_of
+from tests.suite.groups import GROUPS
 
 _CAUSE_CHARACTERS = 600
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--group", choices=GROUPS, help="run only the tests of this group")
+    parser.addoption("--group", choices=GROUPS, help="the group whose files are given; leaves out the soak")
     parser.addoption("--failures-to", type=Path, help="append the id of each test to this file as soon as it fails")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if file := config.getoption("--failures-to"):
+    # With xdist, the controller hears of all tests.
+    if (file := config.getoption("--failures-to")) and not hasattr(config, "workerinput"):
         config.pluginmanager.register(_Failures(file))
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if name := config.getoption("--group"):
-        items[:] = [
-            item
-            for item in items
-            if group_of(item.nodeid.partition("::")[0], {mark.name for mark in item.iter_markers()}) == GROUPS[name]
-        ]
+    if config.getoption("--group"):
+        items[:] = [item for item in items if not item.get_closest_marker("soak")]
 
 
 @dataclass(frozen=True)
 class _Failures:
-    """Keeps failures where they outlive a pytest that is stopped at the time limit."""
+    """Keeps failures where they outlive a pytest that is stopped at the time limit. Counts the other tests."""
 
     file: Path
 
@@ -45,3 +43,7 @@ class _Failures:
             # Logs of CI are cut in the middle, and the stack trace with them.
             with self.file.with_suffix(".causes").open("a", encoding="utf-8") as causes:
                 print(f"{report.nodeid}\n    {str(crash or report.longrepr)[:_CAUSE_CHARACTERS]}", file=causes)
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        counts = {outcome: len(terminalreporter.stats.get(outcome, ())) for outcome in ("passed", "skipped")}
+        self.file.with_suffix(".counts").write_text(json.dumps(counts), encoding="utf-8")

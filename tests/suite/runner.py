@@ -2,30 +2,31 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from fractions import Fraction
 from pathlib import Path
 
-from tests.suite.groups import HALF, ROOT, SPARE, Group, files_of
+from tests.suite.groups import HALF, ROOT, Group, files_of
+from tests.support.environment import FEW_EXAMPLES, is_ci
 
 PASSED, FAILED, LEFT_OUT = "passed", "FAILED", "left out"
 HANGS_AFTER_MINUTES = 15.0
-"""Even the group of a platform fails if the time limit stops it after this time, and after three times its estimate."""
+"""Even an optional group fails if the time limit stops it after this time, and after three times its estimate."""
 
 OVERTIME_MINUTES = 12.0
 """A group that may not be left out fails so long after the time limit."""
 
 _POLL_S = 0.05
 _CLEAN_UP_S = 60.0
-_SPARE_NICENESS = 8
-"""A sixth of the usual weight, so that the group still ends before the others."""
 
 
 @dataclass(frozen=True)
@@ -43,8 +44,8 @@ class Outcome:
 class _Process:
     """The process of a group. Its output is printed at its end, or at once if it has most of the machine."""
 
-    def __init__(self, group: Group, folder: Path) -> None:
-        self.group = group
+    def __init__(self, group: Group, folder: Path, *, is_optional: bool) -> None:
+        self.group, self._is_optional = group, is_optional
         self._began = time.monotonic()
         self._failures, self._log = folder / f"{group.name}.failures", folder / f"{group.name}.log"
         arguments = group.command or (
@@ -58,18 +59,26 @@ class _Process:
             self._popen = subprocess.Popen(
                 [sys.executable, *arguments], cwd=ROOT, start_new_session=True, stdin=subprocess.DEVNULL,
                 stdout=None if group.share > HALF else log, stderr=subprocess.STDOUT,
+                env=os.environ | {FEW_EXAMPLES: "1" if group.is_sample else ""},
             )  # fmt: skip
-        if group.share == SPARE:
-            _lower_priority(self._popen.pid)
 
     def outcome(self) -> Outcome | None:
         """None while it runs."""
         if (code := self._popen.poll()) is None:
             return None
         if code == 0:
-            return Outcome(self.group, PASSED, self._minutes())
+            return self._outcome_without_failures()
         why = self._failed_tests() or f"exit code {code}"
         return Outcome(self.group, FAILED, self._minutes(), why, self._causes())
+
+    def _outcome_without_failures(self) -> Outcome:
+        file = self._failures.with_suffix(".counts")
+        counts = json.loads(file.read_text(encoding="utf-8")) if file.exists() else {}
+        if not counts.get("skipped"):
+            return Outcome(self.group, PASSED, self._minutes())
+        if counts["passed"]:
+            return Outcome(self.group, PASSED, self._minutes(), f"{counts['skipped']} skipped")
+        return Outcome(self.group, FAILED if is_ci() else LEFT_OUT, self._minutes(), "all its tests were skipped")
 
     def stop(self, pace: float) -> Outcome:
         """Ask it to end. Tests that have failed so far count; those that the signal breaks do not."""
@@ -81,7 +90,8 @@ class _Process:
             return Outcome(self.group, FAILED, minutes, f"{failed}; then stopped", self._causes())
         if minutes > max(HANGS_AFTER_MINUTES, 3 * pace * self.group.minutes):
             return Outcome(self.group, FAILED, minutes, "stopped after three times its estimate: it may hang")
-        return _out_of_time(self.group, minutes, "the time was up; no test had failed until then")
+        state = LEFT_OUT if self._is_optional else FAILED
+        return Outcome(self.group, state, minutes, "the time was up; no test had failed until then")
 
     def close(self, deadline: float) -> None:
         """Let it clean up until ``deadline``, then kill it. Print its output."""
@@ -106,23 +116,16 @@ class _Process:
         return ", ".join(dict.fromkeys(tests))
 
 
-def _lower_priority(pid: int) -> None:
-    """Linux may share the cores among sessions first, and then needs the niceness of the process's own session."""
-    with suppress(OSError):
-        os.setpriority(os.PRIO_PGRP, pid, _SPARE_NICENESS)
-        Path(f"/proc/{pid}/autogroup").write_text(str(_SPARE_NICENESS))
-
-
-def run(groups: Sequence[Group], minutes: float = float("inf")) -> list[Outcome]:
+def run(groups: Sequence[Group], minutes: float = float("inf"), optional: Collection[Group] = ()) -> list[Outcome]:
     """Start the groups in their order, and return an outcome for each. A failure does not stop other groups.
 
-    The group of a platform starts only if it is expected to end within ``minutes`` from now, and is stopped then.
+    An ``optional`` group starts only if it is expected to end within ``minutes`` from now, and is stopped then.
     Others have :data:`OVERTIME_MINUTES` more.
     """
     began = time.monotonic()
 
     def minutes_left(group: Group) -> float:
-        return minutes + (0 if group.is_platform else OVERTIME_MINUTES) - (time.monotonic() - began) / 60
+        return minutes + (0 if group in optional else OVERTIME_MINUTES) - (time.monotonic() - began) / 60
 
     waiting, running, outcomes = list(groups), list[_Process](), list[Outcome]()
     with ExitStack() as stack:
@@ -132,25 +135,29 @@ def run(groups: Sequence[Group], minutes: float = float("inf")) -> list[Outcome]
             ending = [process for process in running if process.outcome() or minutes_left(process.group) <= 0]
             running[:] = [process for process in running if process not in ending]
             _end(ending, outcomes)
-            if not waiting or waiting[0].share + sum(process.group.share for process in running) > 1:
+            free = 1 - sum(process.group.share for process in running)
+            if (group := _next_group(waiting, free, optional)) is None:
                 time.sleep(_POLL_S)  # until a group ends, or the time is up
                 continue
-            group = waiting.pop(0)
+            waiting.remove(group)
             needed, left = group.minutes * pace_of(outcomes), max(0, minutes_left(group))
-            if left <= (needed if group.is_platform else 0):
-                outcomes.append(_out_of_time(group, 0.0, f"needs about {needed:.1f} min, and {left:.1f} were left"))
+            if left <= (needed if group in optional else 0):
+                why = f"needs about {needed:.1f} min, and {left:.1f} were left"
+                outcomes.append(Outcome(group, LEFT_OUT if group in optional else FAILED, 0.0, why))
             else:
-                running.append(_Process(group, folder))
+                running.append(_Process(group, folder, is_optional=group in optional))
     return sorted(outcomes, key=lambda outcome: groups.index(outcome.group))
 
 
-def _out_of_time(group: Group, minutes: float, why: str) -> Outcome:
-    return Outcome(group, LEFT_OUT if group.is_platform else FAILED, minutes, why)
+def _next_group(waiting: Sequence[Group], free: Fraction, optional: Collection[Group]) -> Group | None:
+    """The first group that fits the ``free`` share of the machine. No optional group overtakes another kind."""
+    candidates = [group for group in waiting if group not in optional] or waiting
+    return next((group for group in candidates if group.share <= free), None)
 
 
 def pace_of(outcomes: Sequence[Outcome]) -> float:
     """How long the groups that passed took, as a multiple of their estimates; at least a half."""
-    passed = [outcome for outcome in outcomes if outcome.state == PASSED and outcome.group.share != SPARE]
+    passed = [outcome for outcome in outcomes if outcome.state == PASSED]
     estimated = sum(outcome.group.minutes for outcome in passed)
     return max(0.5, sum(outcome.minutes for outcome in passed) / estimated) if estimated else 1.0
 

@@ -29,10 +29,18 @@ LESS_CPU = {
     "OPENBLAS_NUM_THREADS": "1",
 }
 
+FEW_EXAMPLES = "SURECOUNT_FAST_TESTS"
+"""The variable that shortens the unit tests."""
+
 QUIET_FLINK = {"heartbeat.interval": "2 s"}
 
 QUIET_BROKER = {"metadata.max.idle.interval.ms": "0", "num.io.threads": "2", "num.network.threads": "1"}
 """Settings with which an idle broker writes nothing to its metadata log, and has fewer threads that wake."""
+
+
+def is_ci() -> bool:
+    """In CI, a test fails where it would skip for a missing server."""
+    return os.environ.get("CI") == "true"
 
 
 def switch_threads_less() -> None:

@@ -15,12 +15,13 @@ import pytest
 
 from surecount.local.ports import pick
 from surecount.waiting import wait_until
+from tests.support.environment import is_ci
 from tests.support.postgres import PASSWORD, Postgres
 
 PROGRAM = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
 
 needs_pgbouncer = pytest.mark.skipif(
-    os.environ.get("CI") != "true" and PROGRAM is None, reason="needs PgBouncer (Debian: apt install pgbouncer)"
+    not is_ci() and PROGRAM is None, reason="needs PgBouncer (Debian: apt install pgbouncer)"
 )
 """Skips a test if PgBouncer is missing. In CI the test runs, and fails."""
 

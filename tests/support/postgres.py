@@ -17,9 +17,9 @@ import pytest
 
 from surecount.local.ports import HOST, pick
 from surecount.waiting import wait_until
+from tests.support.environment import is_ci
 from tests.support.examples import IS_FAST
 
-_IN_CI = os.environ.get("CI") == "true"
 _FOLDERS = [
     *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True),
     Path(shutil.which("postgres") or "").parent,
@@ -27,9 +27,10 @@ _FOLDERS = [
 BIN = next((folder for folder in _FOLDERS if (folder / "initdb").exists()), None)
 
 needs_postgres = pytest.mark.skipif(
-    IS_FAST or (not _IN_CI and BIN is None), reason="needs `make test` and PostgreSQL (Debian: apt install postgresql)"
+    IS_FAST or (not is_ci() and BIN is None),
+    reason="needs `make test-all` and PostgreSQL (Debian: apt install postgresql)",
 )
-"""Skips a test in `make test-fast`, and if PostgreSQL is missing. In CI, the test fails then."""
+"""Skips a test in `make test`, and if PostgreSQL is missing. In CI, the test fails then."""
 
 PASSWORD = "s3cret-of-the-view"
 

@@ -20,6 +20,7 @@ from pyarrow import fs
 
 from surecount.local.ports import HOST, answers, pick
 from surecount.waiting import wait_until
+from tests.support.environment import is_ci
 from tests.support.examples import IS_FAST
 
 _CHECKOUT = Path(__file__).parents[2]
@@ -27,10 +28,10 @@ _CACHE = _CHECKOUT / ".cache"
 WEED = shutil.which("weed") or shutil.which("weed", path=_CACHE / "seaweedfs" / "bin")
 
 needs_s3 = pytest.mark.skipif(
-    IS_FAST or (os.environ.get("CI") != "true" and WEED is None),
+    IS_FAST or (not is_ci() and WEED is None),
     reason="needs `make test-all` and SeaweedFS (micromamba create -p .cache/seaweedfs -c conda-forge seaweedfs)",
 )
-"""Skips a test in `make test-fast`, and if SeaweedFS is missing. In CI, the test fails then."""
+"""Skips a test in `make test`, and if SeaweedFS is missing. In CI, the test fails then."""
 
 BUCKET = "company-state"
 REGION = "us-east-1"

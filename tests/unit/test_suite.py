@@ -1,4 +1,4 @@
-"""Every test is in a group, and the time limit leaves out only platforms, and hides no failure."""
+"""Every test is in a group, and the time limit leaves out no group in its turn, and hides no failure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,21 @@ import pytest
 
 from tests.suite import __main__ as command
 from tests.suite import runner
-from tests.suite.groups import DEFAULT, GROUPS, HALF, REST, ROOT, SPARE, WHOLE, Group, files_of, group_of, in_order
+from tests.suite.groups import (
+    DEFAULT,
+    GROUPS,
+    HALF,
+    REST,
+    ROOT,
+    THIRD,
+    TURNS,
+    WHOLE,
+    Group,
+    Rank,
+    files_of,
+    in_order,
+    turns,
+)
 from tests.suite.runner import FAILED, LEFT_OUT, PASSED, Outcome, pace_of, run
 from tests.support.examples import full_suite_only
 
@@ -19,42 +33,51 @@ FILES = [path.relative_to(ROOT).as_posix() for path in (ROOT / "tests").rglob("t
 
 
 def test_each_file_is_run_by_one_group() -> None:
-    named = Counter(file for group in GROUPS.values() if group != DEFAULT for file in files_of(group))
-    assert set(named.values()) == {1}
-    assert {*named, *files_of(DEFAULT)} == set(FILES)
+    named = Counter(file for group in GROUPS.values() if not group.is_sample for file in files_of(group))
+    assert named == dict.fromkeys(FILES, 1)
+    assert {*files_of(GROUPS["quick"])} < {*files_of(GROUPS["unit"])}
 
 
 @pytest.mark.parametrize("group", GROUPS.values(), ids=GROUPS)
 def test_the_paths_of_a_group_exist(group: Group) -> None:
-    for pattern in group.tests.split():
+    for pattern in f"{group.tests} {group.without}".split():
         assert any(fnmatch(file, f"tests/{pattern}.py") for file in FILES), pattern
 
 
-def test_new_files_and_long_tests_fall_into_the_default_group(tmp_path: Path) -> None:
+def test_new_files_fall_into_the_default_group(tmp_path: Path) -> None:
     (tmp_path / "tests/job").mkdir(parents=True)
-    for name, text in {"new": "", "ingest": "@pytest.mark." + "long", "sources": "", "spool": ""}.items():
-        (tmp_path / f"tests/job/test_{name}.py").write_text(text)
-    assert files_of(DEFAULT, tmp_path) == ["tests/job/test_ingest.py", "tests/job/test_new.py"]
-    assert files_of(GROUPS["jobs"], tmp_path) == ["tests/job/test_ingest.py", "tests/job/test_sources.py"]
-    assert group_of("tests/job/test_ingest.py", ["long"]) == DEFAULT
-    assert group_of("tests/job/test_spool.py", ["long"]) == GROUPS["send"]
-    assert group_of("tests/job/test_spool.py", ["soak"]) is None
+    for name in ("new", "ingest", "spool"):
+        (tmp_path / f"tests/job/test_{name}.py").touch()
+    assert files_of(DEFAULT, tmp_path) == ["tests/job/test_new.py"]
+    assert files_of(GROUPS["jobs"], tmp_path) == ["tests/job/test_ingest.py"]
 
 
-def test_platforms_come_last() -> None:
-    kinds = [group.is_platform for group in in_order(REST)]
-    assert kinds == sorted(kinds) and any(kinds)
+def test_each_group_runs_always_or_in_its_turn_and_the_turns_are_equally_long() -> None:
+    turn_of = turns(REST)
+    assert {group.name for group in REST if group not in turn_of} == {"unit", "histories", "java", "security", "hosts"}
+    minutes = Counter()
+    for group, turn in turn_of.items():
+        minutes[turn] += group.share * group.minutes
+    assert sorted(minutes) == [*range(TURNS)]
+    assert max(minutes.values()) < 1.1 * min(minutes.values())
+
+
+def test_optional_groups_come_last_and_of_those_the_platforms() -> None:
+    optional = [group for group, turn in turns(REST).items() if turn]
+    ranks = [group.rank if group in optional else Rank.ALWAYS for group in in_order(REST, optional)]
+    assert ranks == sorted(ranks)
+    assert {*ranks} == {*Rank}
 
 
 def program(name: str, code: str, minutes: float = SECOND, share=HALF) -> Group:
-    return Group(name, minutes, share, command=("-c", code), is_platform=name in ("wheel", "security"))
+    return Group(name, minutes, share, command=("-c", code))
 
 
 def test_a_failure_stops_no_other_group_and_sets_the_exit_code(monkeypatch, capfd) -> None:
-    groups = [program("bad", "print('the cause'); exit(3)"), program("wheel", "", 600), program("good", "", 600)]
-    monkeypatch.setattr(command, "QUICK", groups)
-    monkeypatch.setattr(command, "REST", ())
-    assert command.main(["--minutes", "5"]) == 1
+    groups = [program("good", "", 601), program("wheel", "", 600), program("bad", "print('the cause'); exit(3)")]
+    monkeypatch.setattr(command, "QUICK", groups[2:])
+    monkeypatch.setattr(command, "REST", groups[:2])
+    assert command.main(["--minutes", "5", "--turn", "0"]) == 1
     output = " ".join(capfd.readouterr().out.split())
     for part in ("the cause", "bad FAILED", "exit code 3", "wheel left out", "needs about", 'ARGS="bad wheel"'):
         assert part in output
@@ -74,18 +97,20 @@ def test_groups_run_together_only_if_their_shares_fit(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "hangs_after", "state"), [("wheel", 15, LEFT_OUT), ("wheel", 0, FAILED), ("void", 15, FAILED)]
+    ("is_optional", "hangs_after", "state"), [(True, 15, LEFT_OUT), (True, 0, FAILED), (False, 15, FAILED)]
 )
-def test_at_the_time_limit_only_a_platform_is_left_out(name: str, hangs_after: float, state: str, monkeypatch) -> None:
+def test_at_the_time_limit_only_an_optional_group_is_left_out(is_optional, hangs_after, state, monkeypatch) -> None:
     monkeypatch.setattr(runner, "HANGS_AFTER_MINUTES", hangs_after)
     monkeypatch.setattr(runner, "OVERTIME_MINUTES", 0)
-    endless = program(name, "import signal; signal.pause()", SECOND / 100, WHOLE)
-    outcomes = run([endless, program("late", ""), program("security", "")], SECOND / 2)
-    assert [outcome.state for outcome in outcomes] == [state, FAILED, LEFT_OUT]
+    endless = program("endless", "import signal; signal.pause()", SECOND / 100, WHOLE)
+    late = program("late", "")
+    outcomes = run([endless, late], SECOND / 2, [endless, late] if is_optional else [])
+    assert [outcome.state for outcome in outcomes] == [state, LEFT_OUT if is_optional else FAILED]
 
 
-def test_only_other_groups_than_platforms_have_overtime() -> None:
-    assert [outcome.state for outcome in run([program("void", ""), program("wheel", "")], 0)] == [PASSED, LEFT_OUT]
+def test_optional_groups_have_no_overtime() -> None:
+    groups = [program("void", ""), program("wheel", "")]
+    assert [outcome.state for outcome in run(groups, 0, groups[1:])] == [PASSED, LEFT_OUT]
 
 
 @full_suite_only
@@ -111,9 +136,22 @@ def test_estimates_follow_the_pace_of_the_groups_that_passed() -> None:
     assert pace_of([Outcome(group, PASSED, 6), Outcome(group, PASSED, 10), Outcome(group, FAILED, 0.1)]) == 2
 
 
-def test_a_spare_group_runs_beside_a_whole_one_with_less_priority_and_sets_no_pace(tmp_path: Path) -> None:
-    waits = f"import os, time\nwhile not os.path.exists(r'{tmp_path}/began'): time.sleep(0.01)\nassert os.nice(0) > 0"
-    spare = program("spare", waits, share=SPARE)
-    whole = program("whole", f"open(r'{tmp_path}/began', 'w')", share=WHOLE)
-    assert [outcome.state for outcome in run(in_order([whole, spare]), 1)] == [PASSED] * 2
-    assert pace_of([Outcome(spare, PASSED, 30)]) == 1
+def test_a_small_group_overtakes_one_that_does_not_fit(tmp_path: Path) -> None:
+    waits = f"import os, time\nwhile not os.path.exists(r'{tmp_path}/began'): time.sleep(0.01)"
+    small = program("small", f"open(r'{tmp_path}/began', 'w')", share=THIRD)
+    groups = [program("first", waits, share=2 * THIRD), program("second", "", share=2 * THIRD), small]
+    assert [outcome.state for outcome in run(groups, 1)] == [PASSED] * 3
+
+
+@full_suite_only
+@pytest.mark.parametrize(
+    ("ci", "other_test", "state"), [("true", "", FAILED), ("", "", LEFT_OUT), ("true", "def test_runs(): pass", PASSED)]
+)
+def test_a_group_without_a_test_that_ran_does_not_pass(ci, other_test, state, tmp_path, monkeypatch) -> None:
+    file = tmp_path / "test_skipped.py"
+    file.write_text(f"import pytest\ndef test_skips(): pytest.skip('no server')\n{other_test}\n")
+    monkeypatch.setenv("CI", ci)
+    monkeypatch.setattr(runner, "files_of", lambda _: [str(file)])
+    (outcome,) = run([Group(DEFAULT.name, 1, DEFAULT.share)])
+    assert outcome.state == state
+    assert "skipped" in outcome.why
