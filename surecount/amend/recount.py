@@ -288,7 +288,7 @@ class _Attempt:
         cell = min(comparison.lowered.values(), key=lambda one: one.start, default=None)
         if doubt and cell and cell.start <= doubt.until and not self._options.trust_timestamps:
             raise SurecountError(
-                f"the recount would take records out of {cell}, and its input may be incomplete: {doubt.why}",
+                f"the recount would lower a number of {cell}, and its input may be incomplete: {doubt.why}",
                 "the first records that remain are older than this window, but they may be of a backfill; if no "
                 "deleted record was newer than they are, add --trust-timestamps",
                 exit_code=1,

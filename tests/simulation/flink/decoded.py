@@ -1,4 +1,4 @@
-"""``Decoded.java``, ``PartitionWatermarks.java`` and ``SubtaskWatermark.java``: what follows decoding.
+"""``Decoded.java``, ``PartitionWatermarks.java``, ``SubtaskWatermark.java`` and ``Peers.java``: what follows decoding.
 
 Kafka always answers here. So silence is measured by the clock, and a check of silent partitions takes no time.
 """
@@ -62,6 +62,9 @@ class Decoded(Operator):
     def limitedBy(self, _name: str) -> Self:
         return self
 
+    def share_of(self, states: Sequence[int], attempt: Attempt) -> int:
+        return max(states[attempt.subtask :: attempt.parallelism], default=NO_TIME)
+
     def open(self, attempt: Attempt, state: int | None) -> None:
         super().open(attempt, state)
         self._source, self._batcher = self.upstream(Source), self.upstream(Batcher)
@@ -119,13 +122,26 @@ class Decoded(Operator):
         if self._settings is None:
             self.emit_idle()
             return
+        if not self._source.splits:
+            self._advance(NO_TIME)
+            self.emit_idle()
         silent = [partition for partition, times in self._partitions.items() if self._is_silent(times)]
         if silent and all(map(self._source.has_reached_end, silent)):
-            active = [times.watermark for partition, times in self._partitions.items() if partition not in silent]
-            self._advance(min(active) if active else self._while_all_are_silent())
+            self._advance(min(self._active_watermarks() or [self._of_peers()]))
+
+    def _active_watermarks(self) -> list[int]:
+        return [times.watermark for times in self._partitions.values() if not self._is_silent(times)]
+
+    def _highest(self) -> int:
+        return max((times.watermark for times in self._partitions.values()), default=NO_TIME)
+
+    def _of_peers(self) -> int:
+        """The watermark of a subtask whose partitions are all silent."""
+        active = [watermark for peer in self.subtasks for watermark in peer._active_watermarks()]
+        return min(active) if active else max(peer._while_all_are_silent() for peer in self.subtasks)
 
     def _while_all_are_silent(self) -> int:
-        highest = max(times.watermark for times in self._partitions.values())
+        highest = self._highest()
         now_ms, settings = self.world.now_ms, self._settings
         silence_ms = now_ms - self._silent_since_ms
         if self._newest_ms == NO_TIME or not 0 < settings.clock_after_ms <= silence_ms:
@@ -140,9 +156,10 @@ class Decoded(Operator):
     def _advance(self, watermark: int) -> None:
         if self._pieces and self._partitions and watermark < END_OF_TIME:
             # Only the clock passes the highest partition.
-            highest = max(times.watermark for times in self._partitions.values())
+            highest = max(peer._highest() for peer in self.subtasks)
             self._pieces.watermark = max(self._pieces.watermark, min(watermark, highest))
-        for row in self._pieces.tell() if self._pieces else ():
+        is_ignored = watermark == END_OF_TIME or not self._source.splits
+        for row in self._pieces.tell(self.attempt, is_ignored=is_ignored) if self._pieces else ():
             self.emit(row)
         if watermark > self._watermark:
             self._watermark = watermark

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from heapq import heappop, heappush
 from typing import Any, NamedTuple, Self
 
@@ -39,7 +40,7 @@ class Process(Operator):
         return default
 
     def get_index_of_this_subtask(self) -> int:
-        return 0
+        return self.attempt.subtask
 
     def get_attempt_number(self) -> int:
         return 0
@@ -58,6 +59,16 @@ class KeyedProcess(Process):
 
     As in PyFlink, a watermark waits for the end of the bundle, and a checkpoint may lack the last bundle's timers.
     """
+
+    def share_of(self, states: Sequence[KeyedState], attempt: Attempt) -> KeyedState:
+        def is_own(key: int) -> bool:
+            return attempt.subtask_of(key) == attempt.subtask
+
+        return KeyedState(
+            {at: value for state in states for at, value in state.entries.items() if is_own(at[1])},
+            [timer for state in states for timer in state.timers if is_own(timer[1])],
+            tuple(timer for state in states for timer in state.processing_timers if is_own(timer[1])),
+        )
 
     def open(self, attempt: Attempt, state: KeyedState | None) -> None:
         self.entries = dict(state.entries) if state else {}

@@ -34,6 +34,8 @@ class IdSenders:
 class PieceGatherer(Operator):
     """Holds pieces until the end of a step, or a snapshot. As the first operator of a task, it combines watermarks."""
 
+    follows_shuffle = True
+
     def __init__(self, placement: Placement, _most_ms: int) -> None:
         super().__init__()
         self._placement, self._is_of_ids = placement, False
@@ -51,6 +53,9 @@ class PieceGatherer(Operator):
             raise JobFailureError("SuppressRestartsException: the snapshot has another placement")
         self._of_inputs = dict.fromkeys(self.inputs, NO_TIME)
         """The watermark of each input that is not idle."""
+
+    def subtask_for(self, row: tuple[int, bytes]) -> int:
+        return self.attempt.subtask_of(self._placement.keys[row[0]])
 
     def snapshot(self) -> bool:
         self.tick()

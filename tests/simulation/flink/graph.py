@@ -28,6 +28,7 @@ from tests.simulation.flink.operators import MAIN, ClosingReporter, NeverIdle, O
 from tests.simulation.flink.record_batches import Batcher
 from tests.simulation.flink.sinks import PlainSink, TransactionalSink
 from tests.simulation.flink.sources import RangeSource, TopicSource
+from tests.simulation.flink.subtasks import joined
 
 _JAVA = SimpleNamespace(
     Batcher=Batcher,
@@ -70,7 +71,7 @@ class Graph:
 
     def operators(self) -> list[Operator]:
         """New operators, each after its inputs. As in Flink, the functions have been pickled."""
-        return cloudpickle.loads(self._pickled)
+        return joined([cloudpickle.loads(self._pickled) for _ in range(self.parallelism)])
 
 
 def build(kind: str, arguments: Sequence[str], variables: Mapping[str, str]) -> Graph:

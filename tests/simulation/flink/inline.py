@@ -14,7 +14,7 @@ from surecount.engine.id_pieces import FRAME, IN_VALUES, ROW, VALUE_AT
 from surecount.udfs import rows
 from tests.simulation.flink import blocks
 from tests.simulation.flink.gathering import SENDER
-from tests.simulation.flink.operators import MAIN, NO_TIME, Attempt, Operator
+from tests.simulation.flink.operators import END_OF_TIME, MAIN, NO_TIME, Attempt, Operator
 
 _NAMES = {1: "duplicates", 2: "differing", 3: "too_old"}
 
@@ -25,11 +25,14 @@ class IdPieces:
         self.watermark = self.forgotten_ms = NO_TIME
         self._told: int | None = None
 
-    def tell(self, subtasks: int = 1, subtask: int = 0) -> list[tuple[int, bytes]]:
+    def tell(self, attempt: Attempt, *, is_ignored: bool) -> list[tuple[int, bytes]]:
         """Return the rows that tell all buckets the watermark, if it is new."""
-        buckets = range(0 if self._are_replayed or self._told == self.watermark else self._buckets)
-        self._told = self.watermark
-        return [(bucket, SENDER.pack(subtasks, subtask, self.watermark)) for bucket in buckets]
+        watermark = END_OF_TIME if is_ignored else self.watermark
+        if is_ignored:
+            self.forgotten_ms = END_OF_TIME
+        buckets = range(0 if self._are_replayed or self._told == watermark else self._buckets)
+        self._told = watermark
+        return [(bucket, SENDER.pack(attempt.parallelism, attempt.subtask, watermark)) for bucket in buckets]
 
     def completed(self, piece: bytes, whole_value: Callable[[int, int, int], bytes]) -> bytes:
         if piece and struct.unpack_from("<i", piece)[0] < 0:
@@ -63,11 +66,16 @@ class Deduplicated:
 
 
 class DroppedList(Operator):
-    """Writes one record for a checkpoint."""
+    """Writes one record for a checkpoint. Its first subtask gets all entries."""
+
+    follows_shuffle = True
 
     def __init__(self, run: str) -> None:
         super().__init__()
         self._run = run
+
+    def subtask_for(self, _entries: bytes) -> int:
+        return 0
 
     def open(self, attempt: Attempt, state: tuple[str, int, dict] | None) -> None:
         super().open(attempt, state)

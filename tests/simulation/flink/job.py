@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from itertools import cycle
 from typing import TYPE_CHECKING, NamedTuple
 
 from surecount.flink.rest import RUNNING_STATES
@@ -63,12 +64,13 @@ class Job:
         """Those that are retained, the oldest first."""
         self.completed = self.restored = self.restarts = 0
         self.requests: list[SavepointRequest] = []
-        self.attempt = Attempt(world)
+        self.attempts: list[Attempt] = []
+        """One for each subtask."""
         self.phases: list[Phase] = []
         self._operators: list[Operator] = []
         self._sources: list[Source] = []
         self._sinks: list[TransactionalSink] = []
-        self._committed: dict[str, Splits] = {}
+        self._committed: dict[Source, Splits] = {}
         self._last_id, self._is_ending = 0, False
         self._enter("CREATED")
         self._due_ms = world.now_ms + world.chance.randint(*_START_MS)
@@ -88,7 +90,7 @@ class Job:
         """Whether it has ended, or has read and committed all that there is."""
         if self.state != "RUNNING" or self.graph.is_bounded:
             return self.has_ended
-        has_read = all(not one.unread() and one.splits == self._committed.get(one.uid) for one in self._sources)
+        has_read = all(not one.unread() and one.splits == self._committed.get(one) for one in self._sources)
         return has_read and not self._is_ending and not any(sink.has_uncommitted for sink in self._sinks)
 
     def step(self) -> None:
@@ -141,10 +143,13 @@ class Job:
         snapshot = self.checkpoints[-1] if self.checkpoints else self._origin and self._store.load(self._origin)
         if snapshot:
             self.restored, self._last_id = self.restored + 1, max(self._last_id, snapshot.id)
-        self.attempt, self._committed = Attempt(self._world), {}
+        parallelism, key_groups = self.graph.parallelism, self.graph.pipeline.state.max_parallelism
+        self.attempts = [Attempt(self._world, subtask, parallelism, key_groups) for subtask in range(parallelism)]
+        self._committed = {}
         operators = self.graph.operators()
-        for operator in operators:
-            operator.open(self.attempt, snapshot.state.get(operator.uid) if snapshot else None)
+        for operator, attempt in zip(operators, cycle(self.attempts)):
+            states = snapshot.state.get(operator.uid) if snapshot else None
+            operator.open(attempt, operator.share_of(states, attempt) if states else None)
         self._operators = operators
         self._sources = [operator for operator in operators if isinstance(operator, Source)]
         self._sinks = [operator for operator in operators if isinstance(operator, TransactionalSink)]
@@ -179,8 +184,9 @@ class Job:
             self._take_snapshot(triggered_ms, None)
 
     def _take_snapshot(self, triggered_ms: int, request: SavepointRequest | None) -> None:
-        state = {operator.uid: operator.snapshot() for operator in self._operators}
-        splits = [item for source in self._sources for item in state[source.uid].items()]
+        taken = {operator: operator.snapshot() for operator in self._operators}
+        state = {operator.uid: [taken[subtask] for subtask in operator.subtasks] for operator in self._operators}
+        splits = [item for source in self._sources for item in taken[source].items()]
         self._last_id += 1
         snapshot = Snapshot(
             id=self._last_id,
@@ -188,7 +194,7 @@ class Job:
             triggered_ms=triggered_ms,
             state=state,
             offsets=[(*partition, split.offset) for partition, split in splits if not split.is_finished],
-            committables=[(name, PRODUCER_ID, epoch) for sink in self._sinks for name, epoch in state[sink.uid]],
+            committables=[(name, PRODUCER_ID, epoch) for sink in self._sinks for name, epoch in taken[sink]],
             max_parallelism=self.graph.pipeline.state.max_parallelism,
             completed_ms=triggered_ms + self._world.chance.randint(*_COMPLETION_MS),
         )
@@ -217,20 +223,21 @@ class Job:
             self.phases.append(Phase(due_ms, name, partial(run, *arguments)))
 
         for sink in self._sinks:
-            if committables := snapshot.state[sink.uid]:
+            if committables := snapshot.state[sink.uid][sink.attempt.subtask]:
                 plan(_COMMIT_MS, f"commit of {sink.name}", sink.commit, committables)
             else:
                 sink.commit(())
         for source in self._sources:
             if not (self._is_ending and self._world.chance.random() < self._lost_last_offsets):
-                plan(_GROUP_MS, f"offsets of {source.name}", self._commit_offsets, source, snapshot.state[source.uid])
+                splits = snapshot.state[source.uid][source.attempt.subtask]
+                plan(_GROUP_MS, f"offsets of {source.name}", self._commit_offsets, source, splits)
         if self._is_ending:
             plan((_GROUP_MS[1] + 1, 2 * _GROUP_MS[1]), "end", self._finish)
         self.phases.sort(key=lambda phase: phase.due_ms)
 
     def _commit_offsets(self, source: TopicSource, splits: Splits) -> None:
         source.commit_offsets(splits)
-        self._committed[source.uid] = splits
+        self._committed[source] = splits
 
     def _finish(self) -> None:
         while self.checkpoints:

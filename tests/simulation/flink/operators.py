@@ -1,11 +1,13 @@
-"""What all operators of a job have in common, and the simplest ones. Each has a single subtask."""
+"""What all operators of a job have in common, and the simplest ones. Each object is one subtask."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from surecount.engine import placement
 from surecount.udfs.rows import LIMIT
 from tests.simulation.flink.metrics import MetricGroup
 
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
 MAIN = "main"
 """The output that is no side output."""
 NO_TIME, END_OF_TIME = -(1 << 63), (1 << 63) - 1
+_subtask_of = cache(placement.subtask_of)
 
 
 class JobFailureError(Exception):
@@ -23,16 +26,27 @@ class JobFailureError(Exception):
 
 @dataclass
 class Attempt:
-    """What the operators share from a start of their job until its next failure."""
+    """What the operators of a subtask share from a start of their job until its next failure."""
 
     world: World
+    subtask: int = 0
+    parallelism: int = 1
+    key_groups: int = 1
     metrics: dict[str, Callable[[], float]] = field(default_factory=dict)
+
+    def subtask_of(self, key: int) -> int:
+        """The subtask that has the state of a Flink key, which may be negative."""
+        return _subtask_of(key % (1 << 32), self.parallelism, self.key_groups)
 
 
 class Operator:
     """Passes on all that it gets. An element goes through all operators within one call."""
 
     name = uid = ""
+    follows_shuffle = False
+    """If it does, ``subtask_for`` returns the subtask that gets an element."""
+    subtasks: Sequence[Any] = ()
+    """This operator in all subtasks."""
 
     def __init__(self) -> None:
         self.inputs: list[Operator] = []
@@ -42,9 +56,17 @@ class Operator:
         self._outputs.setdefault(output, []).append(receiver)
         receiver.inputs.append(self)
 
+    def redirect(self, receiver: Operator, to: Any) -> None:
+        for receivers in self._outputs.values():
+            receivers[:] = [to if other is receiver else other for other in receivers]
+
+    def share_of(self, states: Sequence[Any], _attempt: Attempt) -> Any:
+        """This subtask's part of what :meth:`snapshot` has returned in all subtasks, at any parallelism."""
+        return states[0]
+
     def open(self, attempt: Attempt, _state: Any) -> None:
-        """Begin with what :meth:`snapshot` has returned for this uid, or with None."""
-        self.world = attempt.world
+        """Begin with a part of a snapshot, or with None."""
+        self.attempt, self.world = attempt, attempt.world
         self.metrics = MetricGroup(attempt.metrics, self.name)
 
     def snapshot(self) -> Any:

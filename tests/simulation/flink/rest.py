@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from statistics import fmean
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 _TASKMANAGER, _VERTEX = "taskmanager-1", "0" * 32
 _FETCH_INTERVAL_MS = 10_000
+_AGGREGATES = {"min": min, "max": max, "sum": sum, "avg": fmean}
 _VERTEX_STATES = {"RESTARTING": "CANCELED"}
 
 
@@ -30,7 +32,7 @@ class Rest:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster, self._world = cluster, cluster.world
-        self._fetched: dict[str, dict[str, float]] = {}
+        self._fetched: dict[str, dict[str, list[float]]] = {}
         self._fetched_ms = 0
 
     def request(self, method: str, url: str, path: str, _tls: object, _body: object = None, **_: object) -> Any:
@@ -113,17 +115,16 @@ class Rest:
             case ["savepoints", number]:
                 return _savepoint(job.requests[int(number)])
             case ["metrics"]:
-                value = self._metrics(job).get(query["get"])
-                return [] if value is None else [{"id": query["get"], "value": str(value)}]
+                return [{"id": query["get"], "value": str(value)} for value in self._metrics(job).get(query["get"], ())]
             case ["vertices", _, "subtasks", "metrics"]:
                 values = self._metrics(job)
                 if "get" not in query:
                     return [{"id": name} for name in values if "." in name]
                 names = [name for name in query["get"].split(",") if name in values]
-                return [{"id": name, **dict.fromkeys(query["agg"].split(","), float(values[name]))} for name in names]
+                return [{"id": name, **_aggregated(values[name], query["agg"])} for name in names]
         raise Unsupported(f"GET /jobs/ID/{'/'.join(parts)}")
 
-    def _metrics(self, job: Job) -> Mapping[str, float]:
+    def _metrics(self, job: Job) -> Mapping[str, list[float]]:
         values = self._fetched.get(job.id, {})
         self._fetch_if_due()
         return values
@@ -136,9 +137,19 @@ class Rest:
             self._fetched = {job.id: _fetch(job, now_ms) for job in jobs}
 
 
-def _fetch(job: Job, now_ms: int) -> dict[str, float]:
-    uptime = {"uptime": now_ms - job.timestamps["RUNNING"]} if job.state == "RUNNING" else {}
-    return {name: read() for name, read in job.attempt.metrics.items()} | uptime | {"numRestarts": job.restarts}
+def _fetch(job: Job, now_ms: int) -> dict[str, list[float]]:
+    """The values of each metric, in the subtasks that have it."""
+    values: dict[str, list[float]] = {"numRestarts": [job.restarts]}
+    if job.state == "RUNNING":
+        values["uptime"] = [now_ms - job.timestamps["RUNNING"]]
+    for attempt in job.attempts:
+        for name, read in attempt.metrics.items():
+            values.setdefault(name, []).append(read())
+    return values
+
+
+def _aggregated(values: list[float], kinds: str) -> dict[str, float]:
+    return {kind: float(_AGGREGATES[kind](values)) for kind in kinds.split(",")}
 
 
 def _overview(job: Job) -> dict[str, object]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import NamedTuple
 
@@ -64,6 +64,11 @@ def _check(error: KafkaError | None, message: Message) -> None:
         raise JobFailureError(f"KafkaException: {message.topic()}: {error.str()}")
 
 
+def _is_own(transactional_id: str, attempt: Attempt) -> bool:
+    """After a rescale, a subtask also ends the transactions of subtasks that are gone."""
+    return int(transactional_id.split("-")[-2]) % attempt.parallelism == attempt.subtask
+
+
 class TransactionalSink(PlainSink):
     """``Connectors.sink``. Its state is the transactions that were still to be committed.
 
@@ -77,6 +82,9 @@ class TransactionalSink(PlainSink):
         self._prepared: Committables = ()
         self._of_checkpoint: Committables = ()
 
+    def share_of(self, states: Sequence[Committables], attempt: Attempt) -> Committables:
+        return tuple(committable for state in states for committable in state if _is_own(committable.id, attempt))
+
     def open(self, attempt: Attempt, state: Committables | None) -> None:
         super().open(attempt, state)
         self._failed_commits = 0
@@ -84,7 +92,8 @@ class TransactionalSink(PlainSink):
         self.commit(state or ())
         transactions = self.world.kafka.transactions
         for lingering in transactions.open(self._prefix):
-            transactions.abort(lingering.id)
+            if _is_own(lingering.id, attempt):
+                transactions.abort(lingering.id)
 
     @property
     def has_uncommitted(self) -> bool:
@@ -92,7 +101,8 @@ class TransactionalSink(PlainSink):
 
     def _new_producer(self) -> SimulatedProducer:
         taken = {committable.id for committable in (*self._prepared, *self._of_checkpoint)}
-        name = next(name for number in count() if (name := f"{self._prefix}-0-{number}") not in taken)
+        names = (f"{self._prefix}-{self.attempt.subtask}-{number}" for number in count())
+        name = next(name for name in names if name not in taken)
         producer = SimulatedProducer(self.world.kafka, self._config | {"transactional.id": name})
         producer.init_transactions()
         producer.begin_transaction()

@@ -18,12 +18,12 @@ _METADATA = "_metadata"
 
 @dataclass
 class Snapshot:
-    """``state`` is by uid. ``path`` and ``number`` are set when the snapshot is complete."""
+    """``state`` is by uid, then by subtask. ``path`` and ``number`` are set when the snapshot is complete."""
 
     id: int
     is_savepoint: bool
     triggered_ms: int
-    state: dict[str, Any]
+    state: dict[str, list[Any]]
     offsets: list[tuple[str, int, int]]
     committables: list[tuple[str, int, int]]
     max_parallelism: int

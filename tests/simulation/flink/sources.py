@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -40,6 +41,10 @@ class Source(Operator):
         self._logs: dict[Partition, PartitionLog] = {}
         self._announcements: list[RecordBatch] = []
 
+    def share_of(self, states: Sequence[Splits], _attempt: Attempt) -> Splits:
+        """All splits. A subtask takes only its own."""
+        return {partition: split for splits in states for partition, split in splits.items()}
+
     def open(self, attempt: Attempt, state: Splits | None) -> None:
         super().open(attempt, state)
         self._encoder = Encoder(self._properties, self._topics)
@@ -56,6 +61,9 @@ class Source(Operator):
         return {partition: replace(split) for partition, split in state.items()}
 
     def _assign(self, partition: Partition, split: Split) -> None:
+        topic, number = partition
+        if (zlib.crc32(topic.encode()) + number) % self.attempt.parallelism != self.attempt.subtask:
+            return
         if (log := self.world.kafka.log(*partition)) is None:
             raise JobFailureError(f"UnknownTopicOrPartitionException: {partition[0]}-{partition[1]}")
         self.splits[partition], self._logs[partition] = split, log

@@ -11,12 +11,12 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 
 from tests.simulation.histories import planted
+from tests.simulation.histories.finders import FINDERS
 from tests.support.environment import LESS_CPU
 from tests.support.seeds import of_commit
 
-FIXED = (*range(1, 49), 482848363, 482848386)
-"""Only the last two find the planted faults ``close_ignores_old_rejects`` and ``ingest_ignores_recounts``."""
-NEW = 50
+FIXED = range(1, 25)
+NEW = 40
 _SHORTENED = 2
 
 
@@ -30,6 +30,10 @@ def _seeds(text: str) -> range:
     return range(int(first), int(last or first) + 1)
 
 
+def _cut(text: str) -> str:
+    return text if len(text) < 1_500 else f"{text[:700]} … {text[-700:]}"
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog='make histories ARGS="…"', description=__doc__)
     parser.add_argument(
@@ -39,7 +43,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--tell", action="store_true", help="print the steps and commands of each history")
     parser.add_argument("--whole", action="store_true", help="do not shorten failing histories")
     parser.add_argument(
-        "--plant", choices=planted.FAULTS, help="plant a fault, and end at the first seed that finds it"
+        "--plant",
+        choices=planted.FAULTS,
+        help="plant a fault, and end at the first seed that finds it; default: its finder",
     )
     options = parser.parse_args(arguments)
     os.environ.update(LESS_CPU)
@@ -47,10 +53,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
         planted.plant(options.plant)
     from tests.simulation.histories import plan, running  # after planting
 
-    seeds = [seed for some in options.seeds for seed in some] or seeds_of_ci()
+    if options.seeds:
+        plans = [plan.plan_of(seed) for some in options.seeds for seed in some]
+    elif options.plant:
+        plans = [FINDERS[options.plant]]
+    else:  # a finder proves nothing unless it passes without its fault
+        plans = [*map(plan.plan_of, seeds_of_ci()), *FINDERS.values()]
     counts, first_seeds, failed = Counter[str](), dict[str, int](), []
-    with ProcessPoolExecutor(min(options.processes, len(seeds)), get_context("fork")) as pool:
-        outcomes = pool.map(running.simulate, map(plan.plan_of, seeds))
+    with ProcessPoolExecutor(min(options.processes, len(plans)), get_context("fork")) as pool:
+        outcomes = pool.map(running.simulate, plans)
         for number, outcome in enumerate(outcomes, 1):
             counts += outcome.counts
             first_seeds = dict.fromkeys(outcome.counts, outcome.plan.seed) | first_seeds
@@ -58,17 +69,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 print(*outcome.story, f"digest of all that Kafka has: {outcome.digest}", sep="\n")
             if outcome.fault:
                 failed.append(outcome)
-                print(f"seed {outcome.plan.seed}, {outcome.plan.steps[-1:]}: {outcome.detail[-1500:]}", flush=True)
+                print(f"seed {outcome.plan.seed}, {outcome.plan.steps[-1:]}: {_cut(outcome.detail)}", flush=True)
                 if options.plant:
                     pool.shutdown(cancel_futures=True)
                     return 1
             elif number % 20 == 0:
-                print(f"{number} of {len(seeds)} histories", flush=True)
+                print(f"{number} of {len(plans)} histories", flush=True)
     for what, number in sorted(counts.items()):
         print(f"{number:>8,}  {what}, first in seed {first_seeds[what]}")
     for outcome in [] if options.whole else [*{one.fault: one for one in failed}.values()][:_SHORTENED]:
         print(f"\nseed {outcome.plan.seed}, shortened:\n{running.shortened(outcome)}", flush=True)
-    print(f"{len(seeds):,} histories; these failed: {' '.join(str(one.plan.seed) for one in failed) or 'none'}")
+    print(f"{len(plans):,} histories; these failed: {' '.join(str(one.plan.seed) for one in failed) or 'none'}")
     return int(bool(failed))
 
 

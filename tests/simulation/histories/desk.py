@@ -8,13 +8,12 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
+from tests.simulation.histories.deletions import LONG_AGO, OUTPUTS, REJECTS, Deletions
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.model import Model
 from tests.simulation.histories.plan import Plan
-from tests.simulation.histories.rules import DAY, HOUR, Rules
+from tests.simulation.histories.rules import DAY, HOUR, Rules, kept_ms
 from tests.simulation.histories.stage import Done, Stage, Trouble
-
-LONG_AGO = -1
 
 
 class Desk:
@@ -29,12 +28,11 @@ class Desk:
         self.answers: list[Any] = []
         """The rows of all queries."""
         self.has_replayed = False
-        self.deleted: set[str] = set()
-        """The topics that have lost records."""
-        self.outputs_gone_ms = LONG_AGO
-        """Windows that began up to this time may have lost outputs."""
-        self.view_lacks_ms = LONG_AGO
-        """The same, when the view's database was made."""
+        self.days_ms: list[int] = []
+        """The times at which events have come."""
+        self.deletions = Deletions(stage)
+        self.is_view_new = False
+        """Whether the view's database was made after Kafka had deleted outputs."""
 
     @property
     def database(self) -> Path:
@@ -50,6 +48,12 @@ class Desk:
 
     def closed_until(self, aggregate: str) -> int:
         return self.model.rules.window(aggregate, self.stage.now_ms)[0]
+
+    def read_by(self, ms: int) -> int:
+        """A time by which results prove that the jobs had read the records until ``ms``. Time leaps between steps."""
+        if ms == LONG_AGO:
+            return ms
+        return min((day for day in self.days_ms if day > ms + DAY), default=self.stage.now_ms) + DAY
 
     def run(self, command: str, *arguments: str, trouble: Trouble | None = None) -> Done:
         done = self.stage.run(command, arguments, trouble)
@@ -79,11 +83,11 @@ class Desk:
             self.must("start")
             self.must(command, *arguments)
 
-    def excuse_refusal(self, command: str, done: Done) -> None:
+    def excuse_refusal(self, command: str, done: Done, *, has_cause: bool) -> None:
         """Raise unless the model shows a cause. Otherwise, a product that refuses everything would pass."""
-        is_for_age = "Kafka" in done.err or "the view" in done.err or (self.model.warned and command == "close")
-        if done.code != (2 if command == "view" else 1) or not (self.deleted and is_for_age):
-            raise Fault(f"{command} is refused without a cause", done)
+        is_false_alarm = "finds a difference" in done.err and not self.model.warned
+        if done.code != (2 if command == "view" else 1) or is_false_alarm or not has_cause:
+            raise Fault(f"{command} is refused without a cause", f"{done}\n{self.stage.trimmed()}")
 
     def fill_view(self) -> None:
         self.stage.settle()
@@ -92,16 +96,14 @@ class Desk:
     def lose_view(self) -> None:
         for file in self.stage.folder.glob(f"{self.database.name}*"):
             file.unlink()
-        self.view_lacks_ms = self.outputs_gone_ms
+        self.is_view_new = self.deletions.has_lost(OUTPUTS)
 
     def apply_retention(self) -> None:
-        if self.plan.output_days is not None:
+        days = self.model.rules.retention_days
+        if self.plan.output_days is not None or days is not None:
             self.fill_view()
-        self.deleted = self.stage.apply_retention()
-        if self.deleted and self.model.rules.has_retention:
-            raise Fault("Kafka deletes records within topics.retention", self.deleted)
-        if self.plan.output_days is not None:
-            before_ms = self.stage.now_ms - self.plan.output_days * DAY - 12 * HOUR
-            self.model.forget_rejects(before_ms)
-            if self.deleted & {f"{self.stage.name}.results", f"{self.stage.name}.corrections"}:
-                self.outputs_gone_ms = before_ms
+        self.stage.apply_retention()
+        kept_topics = self.stage.trimmed().keys() - {"recounts"}
+        if days is not None and self.deletions.has_lost(kept_topics, self.stage.now_ms - kept_ms(days) + HOUR):
+            raise Fault("Kafka deletes records within topics.retention", self.stage.trimmed())
+        self.model.forget_rejects(self.deletions.lost_until(REJECTS) + 1)

@@ -47,6 +47,8 @@ class Model:
     too_old: list[tuple[int, str]] = field(default_factory=list)
     """The rejects that a replay would send: when each came, and its event."""
     records: int = 0
+    sent_ms: dict[str, int] = field(default_factory=dict)
+    """When the first record of each event was sent."""
 
     # Where an answer may have a mark. Elsewhere a mark would hide a fault.
     amended: set[Window] = field(default_factory=set)
@@ -57,6 +59,8 @@ class Model:
     """When an upgrade added an aggregate, or measures to it. Windows that had begun may be partial."""
     recounted: set[Window] = field(default_factory=set)
     """The windows that were recounted since their aggregate was last added to."""
+    left_open: set[Window] = field(default_factory=set)
+    """Those that a recount has left out, as they were open."""
 
     upgraded_ms: int = -1
     """When an upgrade last changed the rules."""
@@ -69,6 +73,7 @@ class Model:
     def send(self, event: Event, now_ms: int) -> None:
         """The event is either far within the horizon, or far beyond it."""
         self.events.setdefault(name := event["id"], event)
+        self.sent_ms.setdefault(name, now_ms)
         self.records += 1
         if name in self.void or not self.rules.passes(event):
             return
@@ -111,6 +116,19 @@ class Model:
         """Whether an event counts nowhere, and is not void. A replay may send no other."""
         return name not in self.void and not any(name in names for names in self.counted.values())
 
+    def would_lower(self, begin: int) -> bool:
+        """Whether a recount from ``begin`` on would take an event out, or add one with a negative number."""
+        for name, event in self.events.items():
+            is_negative = min(event["amount"], event["seconds"]) < 0
+            for aggregate in self.rules.aggregates if event["ts"] >= begin else ():
+                counts, is_due = name in self.counted[aggregate], self.is_due(aggregate, name)
+                if counts != is_due and (counts or is_negative):
+                    return True
+        return False
+
+    def counts_everywhere(self, name: str) -> bool:
+        return all(name in self.counted[aggregate] for aggregate in self.rules.aggregates)
+
     def warn_of(self, names: Iterable[str]) -> None:
         self.warned |= {self.window(one, self.events[name]) for name in names for one in self.rules.aggregates}
 
@@ -137,6 +155,8 @@ class Model:
     def recount(self, begin: int, end: int, now_ms: int, names: Collection[str] = ()) -> None:
         """The closed windows that overlap the range get the events that the present rules count."""
         for aggregate in names or self.rules.aggregates:
+            if (open_start := self.rules.window(aggregate, now_ms)[0]) < end:
+                self.left_open.add((aggregate, open_start))
             for name, event in self.events.items():
                 start, until = self.rules.window(aggregate, event["ts"])
                 if start < end and begin < until <= now_ms:

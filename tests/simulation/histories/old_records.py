@@ -14,7 +14,7 @@ from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.plan import Step
 from tests.support.pipelines import read_committed
 
-_RESTORING = ("kill", "pause")
+_RESTORING = ("kill", "pause", "rescale")
 _NOT_WAITING = ("late", "copies", "old", "junk", "new_view")
 """The other steps that may leave records uncommitted. They do not ask the model what counts."""
 

@@ -11,17 +11,20 @@ from random import Random
 from surecount import config
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
+from tests.simulation.histories.deletions import EVIDENCE, INPUT, OUTPUTS
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.old_records import OldRecords
-from tests.simulation.histories.plan import Step
+from tests.simulation.histories.plan import PARALLELISMS, Step
 from tests.simulation.histories.producer import PARTITIONS, Producer
 from tests.simulation.histories.questions import Questions
-from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso, ms_of
+from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso, kept_ms, ms_of
 from tests.simulation.histories.stage import Done, Trouble
 
 _OLD = 10 * DAY
 """Far beyond the horizon."""
+_RESTORING = ("kill", "pause", "rescale", "upgrade")
+_CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open")
 
 
 class Owner:
@@ -33,6 +36,7 @@ class Owner:
         self._step, self._random = Step("start"), Random(0)
         self._may_lack_watermark, self._part = False, 0
         self._old_records = OldRecords(desk)
+        self._deletions = desk.deletions
 
     def take(self, step: Step) -> None:
         self._old_records.before(step)
@@ -40,7 +44,7 @@ class Owner:
         self._stage.begin(step.seed)
         self._desk.steps += 1
         self._desk.said = ""
-        self._may_lack_watermark |= step.kind in ("kill", "pause", "upgrade") or step.trouble == "jobs_killed"
+        self._may_lack_watermark |= step.kind in _RESTORING or step.trouble == "jobs_killed"
         self._desk.tell(f"{iso(self._stage.now_ms)} {step}")
         if hasattr(self._questions, step.kind):
             getattr(self._questions, step.kind)(self._random)
@@ -52,14 +56,14 @@ class Owner:
         admin = Admin(pipeline.kafka)
 
         def keep(days: int | None, *names: str) -> None:
-            for name in () if plan.rules.has_retention else names:
-                admin.alter(name, "retention.ms", str(-1 if days is None else days * DAY + 12 * HOUR))
+            for name in () if plan.rules.retention_days else names:
+                admin.alter(name, "retention.ms", str(-1 if days is None else kept_ms(days)))
 
         topics.ensure_source(pipeline, PARTITIONS)
         keep(plan.input_days, *pipeline.source.topics)
         topics.ensure_outputs(pipeline)
         keep(plan.output_days, pipeline.topics.results, pipeline.topics.corrections, pipeline.topics.rejects)
-        self._desk.must("submit")
+        self._desk.must("submit", f"--parallelism={plan.parallelism}")
         self._live(0)
 
     # What producers do
@@ -78,6 +82,7 @@ class Owner:
             self._stage.settle()
         self._stage.advance_to((self._stage.now_ms // DAY + days) * DAY + 9 * HOUR)
         now = self._stage.now_ms
+        self._desk.days_ms.append(now)
         events = self._new(self._random.randint(2, 9), now - min(days * DAY, 30 * HOUR) - MINUTE, now)
         self._send_with_ticks(events)
 
@@ -142,10 +147,11 @@ class Owner:
         trouble = Trouble(step.at, meanwhile, step.trouble == "lost_answers") if step.trouble else None
         return [self._desk.run(command, *arguments, trouble=trouble), *ends]
 
-    def _amend(self, command: str, *arguments: str, is_advised: bool = False) -> bool:
+    def _amend(self, command: str, *arguments: str, may_refuse: bool, is_advised: bool = False) -> bool:
         """Run a command that writes an entry of the journal, and return whether it has taken effect.
 
-        It may be refused for what Kafka has deleted. After a trouble, the journal tells what has become of it.
+        ``may_refuse`` says whether the model has a cause for a refusal. After a trouble, the journal tells what
+        has become of the command.
         """
         self._stage.settle()
         ends = self._troubled(command, *arguments)
@@ -162,7 +168,7 @@ class Owner:
         if done.code != 0 and is_advised:
             raise Fault("a hint names a command that refuses", done)
         if done.code != 0:
-            self._desk.excuse_refusal(command, done)
+            self._desk.excuse_refusal(command, done, has_cause=may_refuse)
         return done.code == 0
 
     @property
@@ -192,16 +198,28 @@ class Owner:
         arguments = [f"--id={name}" if by_id else f"--origin={self._producer.origins[name]}" for name in names]
         if by_id and self._random.random() < 0.5:
             arguments += ["--from", iso(min(event["ts"] for event in chosen)), "--to", iso(self._stage.now_ms + DAY)]
-        arguments += ["--accept=records_gone"] * bool(self._desk.deleted)
-        if self._amend("void", *arguments, "--reason", self._reason, "--yes"):
+        gone = {name for name in names if self._deletions.has_lost(INPUT, self._model.sent_ms[name])}
+        arguments += ["--accept=records_gone"] * bool(gone)
+        if self._amend("void", *arguments, "--reason", self._reason, "--yes", may_refuse=bool(gone)):
+            # Of an event that an aggregate lacks, the command cannot tell whether a deleted copy has counted.
+            lacking = {name for name in names if not self._model.counts_everywhere(name)}
+            unsure = gone | lacking if self._deletions.has_lost(INPUT) else set()
             self._model.make_void(names)
             for listed in re.findall(r"if (.*) was counted by one of these, it stays", self._desk.said):
+                if not unsure.issuperset(listed.split(", ")):
+                    raise Fault("a void warns without a cause", self._desk.said)
                 self._model.warn_of(listed.split(", "))
             if self._model.rules.has_ids:
                 self._send([*chosen, {**chosen[0], "ts": self._stage.now_ms}])
 
     def settle(self) -> None:
-        self._amend("void", "--settle", "--yes")
+        self._amend("void", "--settle", "--yes", may_refuse=self._may_stay_unsettled())
+
+    def _may_stay_unsettled(self, begin: int = 0) -> bool:
+        """Whether a void from ``begin`` on is in a window that no recount can take."""
+        voided = (self._model.events[name]["ts"] for name in self._model.void)
+        starts = (self._model.rules.window("monthly", ms)[0] for ms in voided)
+        return any(begin <= start and self._deletions.is_doubted(EVIDENCE, start) for start in starts)
 
     def recount(self) -> None:
         if closed := self._sent(lambda age: age > 34 * HOUR):
@@ -214,7 +232,12 @@ class Owner:
         chosen = [f"--aggregate={name}" for name in names]
         arguments = ("--from", iso(begin), "--to", iso(end), *chosen, "--reason", self._reason, "--yes")
         known = {*self._model.events}
-        if is_done := self._amend("recount", *arguments, *["--trust-timestamps"] * bool(names), is_advised=bool(names)):
+        first = min(self._model.rules.window(name, begin)[0] for name in names or self._model.rules.aggregates)
+        # After a deletion, a recount lowers no number unless it is told that the timestamps are in order.
+        lowers = self._deletions.has_lost(INPUT) and self._model.would_lower(first)
+        trust = ["--trust-timestamps"] * bool(names or lowers)
+        may_refuse = self._deletions.is_doubted(EVIDENCE, first)
+        if is_done := self._amend("recount", *arguments, *trust, may_refuse=may_refuse, is_advised=bool(names)):
             self._model.recount(begin, end, self._stage.now_ms, names)
             self._model.may_follow_recount(self._model.events.keys() - known)
         return is_done
@@ -233,12 +256,15 @@ class Owner:
             begin, end = self._model.rules.window("monthly", event["ts"])
             follow = ["--audit", "follow"] * (self._stage.folder / "follow").exists()
             arguments = ["--from", iso(begin), "--to", iso(end), *follow]
-            accepted = [f"--accept={code}" for code in self._advised(arguments, begin)]
+            if needs_view := self._deletions.is_doubted(OUTPUTS, begin):
+                self._desk.fill_view()
+            accepted = [f"--accept={code}" for code in self._advised(arguments, begin, end)]
             self._part += 1
-            if self._amend("close", *arguments, "--name", self._reason, *accepted):
+            may_refuse = needs_view or any(begin <= start < end for _, start in self._model.warned)
+            if self._amend("close", *arguments, "--name", self._reason, *accepted, may_refuse=may_refuse):
                 self._questions.note_period(self._reason, begin, end)
 
-    def _advised(self, arguments: list[str], begin: int) -> list[str]:
+    def _advised(self, arguments: list[str], begin: int, end: int) -> list[str]:
         """The codes that a period needs, at times after the recount that a refusal names. Each needs a cause."""
         self._stage.settle()
         refusal = self._desk.run("close", *arguments, "--name", "trial", "--dry-run").err
@@ -247,8 +273,12 @@ class Owner:
             "beyond_horizon": any(begin <= model.events[name]["ts"] for name in model.were_too_old),
             "partial": max(model.added_ms.values(), default=-1) >= begin - 2 * HOUR,
             "mixed_rules": model.upgraded_ms >= begin - 2 * HOUR,
+            "left_open": any(begin <= start < end for _, start in model.left_open),
+            "unsettled": any(begin <= start < end for _, start in model.amended),
+            "other_windows": any(not begin <= start < end for _, start in model.warned),
+            "view_gaps": self._desk.is_view_new and self._deletions.is_doubted(OUTPUTS, begin),
         }
-        if needless := [code for code in codes if not causes.get(code, True)]:
+        if needless := [code for code in codes if not causes[code]]:
             raise Fault("close is refused without a cause", f"{needless}: {refusal}")
         hints = re.findall(
             r"`surecount recount PIPELINE --from (\S+) --to (\S+) (.*?) --reason", " ".join(refusal.split())
@@ -258,9 +288,12 @@ class Owner:
             for since, until, names in hints:
                 self._part += 1
                 is_done &= self._recount(ms_of(since), ms_of(until), names.split()[1::2])
-            codes = [code for code in codes if not is_done or code not in (*causes, "left_open")]
-        # A dry run does not settle. A view that lacks outputs must not give a bill.
-        return [*{*codes, "unsettled", "other_windows"} - {"view_gaps"}]
+            codes = [code for code in codes if not is_done or code not in _CURED_BY_RECOUNTS]
+        # A dry run does not settle, and ends before the audit if it has a doubt. So the model chooses these two.
+        needed = {"unsettled": self._may_stay_unsettled(begin), "other_windows": causes["other_windows"]}
+        codes = [code for code in codes if code not in needed] + [code for code in needed if needed[code]]
+        # A view that lacks outputs must not give a bill.
+        return sorted({*codes} - {"view_gaps"})
 
     def replay(self) -> None:
         self._stage.settle()
@@ -298,6 +331,12 @@ class Owner:
         self.copies()
         self._desk.bring_up("start")
 
+    def rescale(self) -> None:
+        self.copies()
+        parallelism = f"--parallelism={self._random.choice(PARALLELISMS)}"
+        if self._troubled("rescale", parallelism)[0].code != 0:
+            self._desk.bring_up("rescale", parallelism)
+
     def new_view(self) -> None:
         if self._random.random() < 0.5:
             self._desk.lose_view()
@@ -306,11 +345,12 @@ class Owner:
             self._stage.settle()
             done = self._troubled("view", "--rebuild", "--once")[0]
             if done.code not in (0, None) and not self._step.trouble:
-                self._desk.excuse_refusal("view", done)
+                self._desk.excuse_refusal("view", done, has_cause=self._deletions.has_lost(OUTPUTS))
 
     def recount_all(self) -> None:
-        """While Kafka has everything, a recount of the past gives the right bill, without a mark."""
-        if not self._desk.deleted:
-            first = min(event["ts"] for event in self._model.events.values())
-            self._recount(self._model.rules.window("monthly", first)[0], self._desk.closed_until("daily"))
-            self._questions.expect_no_marks()
+        """A recount of all months that Kafka has gives the right bill, without a mark."""
+        starts = {self._model.rules.window("monthly", event["ts"])[0] for event in self._model.events.values()}
+        until = self._desk.closed_until("daily")
+        if whole := [start for start in starts if start < until and not self._deletions.is_doubted(EVIDENCE, start)]:
+            self._recount(min(whole), until)
+            self._questions.expect_no_marks(min(whole))

@@ -8,6 +8,8 @@ from random import Random
 from tests.simulation.histories.rules import Rules
 
 YEAR_DAYS = 365
+PARALLELISMS = (1, 2, 3)
+"""With 3, a subtask has no partition, and one has no bucket."""
 
 _KINDS = {
     "late": 3, "copies": 2, "old": 3, "junk": 1, "kill": 2, "pause": 1, "upgrade": 3, "replay": 2, "void": 5,
@@ -15,7 +17,7 @@ _KINDS = {
     "follow": 1, "backfill": 2, "dispute": 2,
 }  # fmt: skip
 """How often each kind of step is taken, beside ``days``."""
-_WRITING = ("pause", "upgrade", "replay", "void", "settle", "recount", "close", "new_view", "query")
+_WRITING = ("pause", "rescale", "upgrade", "replay", "void", "settle", "recount", "close", "new_view", "query")
 _TROUBLES = ("", "", "killed", "killed", "killed", "jobs_killed", "twice", "late", "lost_answers")
 _RETENTIONS = ((None, None),) * 4 + ((400, 7), (40, 40), (40, 40), (7, 7), (7, 7), (40, 400))
 
@@ -46,6 +48,8 @@ class Plan:
     output_days: int | None = None
     is_followed: bool = False
     """Whether the continuous audit reads everything before Kafka deletes it."""
+    parallelism: int = 1
+    """That of the first run."""
 
 
 def plan_of(seed: int) -> Plan:
@@ -58,14 +62,24 @@ def plan_of(seed: int) -> Plan:
         stretch = min(YEAR_DAYS + 1 - days, random.choice([1, 2, 9, 20, 33, 60, 120, 240]))
         steps.append(Step("days", random.randrange(1000), days=stretch))
         days += stretch
-        for kind in random.choices([*_KINDS], [*_KINDS.values()], k=random.randint(1, 3)):
-            trouble = random.choice(_TROUBLES) if kind in _WRITING else ""
-            at = random.randint(1, random.choice([4, 10, 30])) if trouble else 0
-            steps.append(Step(kind, random.randrange(1000), 0, trouble, at))
+        chosen = random.choices([*_KINDS], [*_KINDS.values()], k=random.randint(1, 3))
+        steps += [_step(random, kind) for kind in chosen]
     kinds = ("query", "periods", *["recount_all"] * (random.random() < 0.4), "audit", "tamper")
     ending = (Step(kind, random.randrange(1000)) for kind in kinds)
     input_days, output_days = random.choice(_RETENTIONS)
-    rules = replace(rules, has_retention=input_days is None and random.random() < 0.7)
+    has_setting = input_days is None and random.random() < 0.7
     is_followed = bool(input_days) and random.random() < 0.2
     rules = replace(rules, is_inline=has_ids and random.random() < 0.5, has_running=random.random() < 0.2)
-    return Plan(seed, rules, (*steps, *ending), input_days, output_days, is_followed)
+    if has_setting:
+        rules = replace(rules, retention_days=random.choice([400, 400, 70]))
+        is_followed = random.random() < 0.6
+    parallelism = random.choice([1, 1, *PARALLELISMS])
+    if parallelism > 1:
+        steps.insert(random.randint(1, len(steps)), _step(random, "rescale"))
+    return Plan(seed, rules, (*steps, *ending), input_days, output_days, is_followed, parallelism)
+
+
+def _step(random: Random, kind: str) -> Step:
+    trouble = random.choice(_TROUBLES) if kind in _WRITING else ""
+    at = random.randint(1, random.choice([4, 10, 30])) if trouble else 0
+    return Step(kind, random.randrange(1000), 0, trouble, at)

@@ -50,6 +50,12 @@ FAULTS = {
     "view_skips_a_record": Planted(
         "surecount.view.fill", "offset_of(message) >= position.next_offset", "offset_of(message) > position.next_offset"
     ),
+    "audit_passes_changed_rows": Planted("surecount.audit.view.merged_rows", "if here != there:", "if False:"),
+    "audit_excuses_all_after_a_deletion": Planted(
+        "surecount.audit.follow.residual_table", "starts <= reach.input", "np.full(len(starts), reach.input > NEVER)"
+    ),
+    "followed_windows_stay_unproven": Planted("surecount.audit.follow.proven", "if has_lost or not", "if True or not"),
+    "digests_lack_outputs": Planted("surecount.audit.follow.proven", "add_output(digests, message.value())", "pass"),
 }
 
 

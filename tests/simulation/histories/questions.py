@@ -12,6 +12,7 @@ from typing import Any
 
 from surecount import config
 from surecount.kafka import clients
+from tests.simulation.histories.deletions import CORRECTIONS, EVIDENCE, INPUT, OUTPUTS, REJECTS
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.model import FIGURES
@@ -26,7 +27,7 @@ _ACCOUNTS = ("results", "corrections", "filtered", "voided", "rejected", "duplic
 
 class Questions:
     def __init__(self, desk: Desk) -> None:
-        self._desk, self._model = desk, desk.model
+        self._desk, self._model, self._deletions = desk, desk.model, desk.deletions
         self._periods: dict[tuple[str, str], tuple[int, int, Any]] = {}
         """By name and aggregate: the bounds, and the first answer."""
 
@@ -46,7 +47,8 @@ class Questions:
         self._desk.answers.append(answer["rows"])
         rows = [row for row in answer["rows"] if not (has_running and row.get("open"))]
         before = ms_of(answer["incomplete_before"]) if "incomplete_before" in answer else 0
-        if (before and self._desk.view_lacks_ms < 0) or any(
+        last_marked = self._model.rules.window(aggregate, before - 1)[0]
+        if (before and not (self._desk.is_view_new and self._deletions.is_doubted(OUTPUTS, last_marked))) or any(
             (ms_of(row["start"]) < before) != ("incomplete" in row) for row in answer["rows"]
         ):
             raise Fault("a wrong mark of a new view", answer)
@@ -76,10 +78,10 @@ class Questions:
             if found != expected:
                 raise Fault("wrong total", f"{found} for {expected}")
 
-    def expect_no_marks(self) -> None:
+    def expect_no_marks(self, begin: int) -> None:
         self._desk.fill_view()
         for aggregate in self._model.rules.aggregates:
-            if marked := [*filter(has_marks, self._rows(aggregate)[0])]:
+            if marked := [row for row in self._rows(aggregate)[0] if has_marks(row) and ms_of(row["start"]) >= begin]:
                 raise Fault("a recount leaves a mark", marked[0])
 
     def note_period(self, name: str, begin: int, end: int) -> None:
@@ -88,8 +90,12 @@ class Questions:
         says_so = {*summary["accepted"]} - {"unsettled"} or any(
             "rejects" in line for line in summary["audit"]["unproven"]
         )
-        if summary["audit"]["unproven"] and not self._desk.deleted and "unsettled" not in summary["accepted"]:
-            raise Fault("a bill is unproven without a cause", summary)
+        for line in summary["audit"]["unproven"]:
+            if not self._has_cause(line, begin, summary["accepted"]):
+                raise Fault("a bill is unproven without a cause", f"{line}: {summary}")
+            self._desk.counts["a bill with an unproven line"] += 1
+        if self._desk.plan.is_followed and self._deletions.has_lost(EVIDENCE, begin):
+            self._desk.counts["a followed bill whose records are deleted"] += 1
         for aggregate in self._model.rules.aggregates:
             answer = self._desk.ask("query", aggregate, "--period", name, "--all")
             self._periods[name, aggregate] = begin, end, answer
@@ -101,6 +107,18 @@ class Questions:
                 self._judge(
                     "incomplete bill", [(self._excused(aggregate, begin, end), f"{aggregate} of {summary}")], aggregate
                 )
+
+    def _has_cause(self, unproven: str, begin: int, accepted: list[str]) -> bool:
+        """Whether a line of a statement may say that something is unproven."""
+        if "rejects" in unproven:
+            return self._deletions.is_doubted(REJECTS, begin)
+        if "the rows are from the" in unproven:
+            return self._deletions.is_doubted(OUTPUTS, begin)
+        if "Kafka has deleted input" in unproven:
+            return self._deletions.has_lost(INPUT, begin) and not self._desk.plan.is_followed
+        if "Kafka may have deleted outputs" in unproven:
+            return self._deletions.has_lost(OUTPUTS, begin) and not self._desk.plan.is_followed
+        return "unsettled" in accepted or self._deletions.is_doubted(EVIDENCE, begin)  # an entry of the journal
 
     def periods(self, random: Random) -> None:
         """A statement never changes, and with what came later it adds up to the present numbers."""
@@ -118,7 +136,9 @@ class Questions:
             )
             if later["complete"] and waits:
                 raise Fault("adjustments are complete although events are rejected", later)
-            if not (later["complete"] or self._desk.deleted or self._model.were_too_old):
+            lacks_offsets = self._desk.is_view_new and self._deletions.has_lost(CORRECTIONS, end)
+            has_old = any(begin <= self._model.events[one]["ts"] < end for one in self._model.were_too_old)
+            if not (later["complete"] or lacks_offsets or has_old or self._deletions.is_doubted(REJECTS, begin)):
                 raise Fault("adjustments are incomplete without a cause", later)
             if later["totals"]["now"] is not None:
                 self._compare("wrong adjustments", aggregate, begin, end, later["totals"]["now"])
@@ -149,7 +169,7 @@ class Questions:
         end = min(until, self._model.rules.window("monthly", begin)[1])
         between = ("--from", iso(begin), "--to", iso(end))
         answer = self._desk.ask("explain", aggregate, "--key", f"who={who}", *between, codes=(0, 1))
-        if answer["verdict"] == "deleted" and self._desk.deleted:
+        if answer["verdict"] == "deleted" and self._deletions.is_doubted(EVIDENCE, begin):
             return
         unsure = {start for of, start in self._model.warned if of == aggregate}
         if any(begin <= start < end for start in unsure):
@@ -170,9 +190,10 @@ class Questions:
         if random.random() < 0.4:
             self._audit_a_range(random)
         report = self._desk.ask("audit", "--view", codes=(0, 1))
+        self._expect_deleted(report)
         if not report["balanced"]:
             self._expect_warned("the audit reports a difference", report["differences"] or report["books"])
-        elif not self._desk.deleted:
+        elif not self._deletions.has_lost((*EVIDENCE, *REJECTS)):
             for books in report["books"]:
                 counted = len(self._model.counted[books["aggregate"]])
                 read = report["ingest"]["raw_in"] if report["ingest"] else books["records_in"]
@@ -183,6 +204,16 @@ class Questions:
                     or (is_whole and read != self._model.records)
                 ):
                     raise Fault("wrong books", f"{books}, for {self._model.records} records, of which {counted} count")
+
+    def _expect_deleted(self, report: Any) -> None:
+        """A window is unproven only if it has lost a record."""
+        for books in report["books"]:
+            for account, topics in (("before_cut_windows", INPUT), ("outputs_deleted_windows", OUTPUTS)):
+                start = ms_of(books[account]["latest"]) if books[account] else None
+                if start is None or (books["aggregate"], start) in self._model.warned:
+                    continue
+                if not self._deletions.has_lost(topics, start):
+                    raise Fault("a window is unproven without a cause", f"{books}, {self._desk.stage.trimmed()}")
 
     def _expect_warned(self, kind: str, differences: list[Any]) -> None:
         for one in differences:
@@ -196,7 +227,8 @@ class Questions:
         self._expect_warned("the audit of a range reports a difference", report["differences"])
         if not (report["balanced"] or report["differences"]):
             raise Fault("the books of a range do not balance", report)
-        for books in () if self._desk.deleted else report["books"]:
+        self._expect_deleted(report)
+        for books in () if self._deletions.has_lost(EVIDENCE, begin) else report["books"]:
             counted = sum(map(len, self._model.cells(books["aggregate"], begin, end).values()))
             if books["results"] + books["corrections"] + books["open"] != counted:
                 raise Fault("wrong books of a range", f"{books}, of which {counted} count")
@@ -217,7 +249,7 @@ class Questions:
             return
         if random.random() < 0.5:
             self._change_a_row()
-        elif not self._desk.deleted:
+        else:
             self._repeat_an_output(random)
 
     def _change_a_row(self) -> None:
@@ -230,7 +262,7 @@ class Questions:
     def _repeat_an_output(self, random: Random) -> None:
         pipeline = config.load(self._desk.write_file(self._model.rules))
         outputs = read_committed(pipeline, random.choice([pipeline.topics.results, pipeline.topics.corrections]))
-        outputs = [message for message in outputs if json.loads(message.value())["count"]]
+        outputs = [message for message in outputs if self._is_compared(json.loads(message.value()))]
         if outputs:
             message = random.choice(outputs)
             producer = clients.producer(clients.properties(pipeline.kafka))
@@ -238,3 +270,8 @@ class Questions:
             assert producer.flush(120) == 0
             if self._desk.ask("audit", codes=(0, 1))["balanced"]:
                 raise Fault("the audit passes an output that was written twice", message.value())
+
+    def _is_compared(self, output: Row) -> bool:
+        """Whether the audit has to notice a copy. Where input is deleted, outputs may have more than it."""
+        unproven_until = self._desk.read_by(self._deletions.doubted_until(INPUT))
+        return bool(output["count"]) and ms_of(output["start"]) > unproven_until

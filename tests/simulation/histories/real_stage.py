@@ -17,7 +17,7 @@ from surecount.history.cuts.aligned_cut import take_cut
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.simulation.histories.rules import HOUR
-from tests.simulation.histories.stage import Done, Trouble
+from tests.simulation.histories.stage import Done, Trimmed, Trouble
 from tests.support.commands import COMMAND
 
 _PATIENCE_S = 300
@@ -93,5 +93,8 @@ class RealStage:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
 
-    def apply_retention(self) -> set[str]:
-        return set()
+    def apply_retention(self) -> None:
+        pass
+
+    def trimmed(self) -> dict[str, Trimmed]:
+        return {}

@@ -67,7 +67,7 @@ zone = "{zone}"
 sum = ["amount"]
 distinct = ["user"]
 """
-_RETENTION = '\n[topics]\nretention = "400 d"\n'
+_RETENTION = '\n[topics]\nretention = "{hours} h"\n'
 
 ADDED = ("min.amount", "avg_of.seconds")
 """The figures of ``daily`` that an upgrade adds."""
@@ -83,7 +83,8 @@ class Rules:
     envs: tuple[str, ...] = ENVS[:2]
     has_added_measures: bool = False
     has_added_aggregate: bool = False
-    has_retention: bool = False
+    retention_days: int | None = None
+    """Of the setting topics.retention."""
     is_inline: bool = False
     has_running: bool = False
 
@@ -93,7 +94,9 @@ class Rules:
         envs = str([*self.envs]).replace("'", '"')
         text = _FILE.format(name=name, servers=servers, envs=envs, ids=ids, zone=self.zone)
         added = _ADDED_AGGREGATE.format(large=LARGE, zone=self.zone) * self.has_added_aggregate
-        text += _ADDED_MEASURES * self.has_added_measures + added + _RETENTION * self.has_retention
+        text += _ADDED_MEASURES * self.has_added_measures + added
+        if self.retention_days is not None:
+            text += _RETENTION.format(hours=kept_ms(self.retention_days) // HOUR)
         return text.replace("\nwindow = ", '\nrunning = "1 s"\nwindow = ') if self.has_running else text
 
     @property
@@ -119,6 +122,11 @@ class Rules:
 
     def window(self, aggregate: str, ms: int) -> tuple[int, int]:
         return _window(self.zone, aggregate == "monthly", ms)
+
+
+def kept_ms(days: int) -> int:
+    """A retention that ends far from the hour at which events come."""
+    return days * DAY + 12 * HOUR
 
 
 @lru_cache(maxsize=1 << 14)

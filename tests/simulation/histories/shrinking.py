@@ -29,6 +29,8 @@ def shortest(plan: Plan, fails: Callable[[Plan], bool], tries: int = 80) -> Plan
 def _simpler(plan: Plan) -> Iterator[Plan]:
     if plan.input_days or plan.output_days:
         yield replace(plan, input_days=None, output_days=None)
+    if plan.parallelism > 1:
+        yield replace(plan, parallelism=1)
     for number, step in enumerate(plan.steps):
         before, after = plan.steps[:number], plan.steps[number + 1 :]
         if step.trouble:

@@ -8,7 +8,8 @@ from tests.simulation import commands
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.rules import HOUR
-from tests.simulation.histories.stage import Done, Trouble
+from tests.simulation.histories.stage import Done, Trimmed, Trouble
+from tests.simulation.kafka.log import PartitionLog
 from tests.simulation.world import Process, World
 
 _IDLE_MS = 8_000
@@ -25,7 +26,6 @@ class SimulatedStage:
         self._world, self._cluster = world, cluster
         self.servers, self.folder = cluster.bootstrap_servers, world.folder
         self._has_failed = False
-        self._deleted: set[str] = set()
         world.kafka.late_markers = 0.2
 
     @property
@@ -82,9 +82,17 @@ class SimulatedStage:
         name = self._world.random.choice(["", "", ".ingest", ".aggregate"])
         self._cluster.kill(name if len(self._cluster.running) > 1 else "")
 
-    def apply_retention(self) -> set[str]:
-        topics = self._world.kafka.topics
-        starts = {log: log.start for topic in topics.values() for log in topic.logs}
+    def apply_retention(self) -> None:
         self._world.kafka.apply_retention()
-        self._deleted |= {name for name, topic in topics.items() for log in topic.logs if log.start > starts[log]}
-        return self._deleted - {f"{self.name}.recounts"}
+
+    def trimmed(self) -> dict[str, Trimmed]:
+        trimmed = {}
+        for name, topic in self._world.kafka.topics.items():
+            if logs := [log for log in topic.logs if log.start > 0]:
+                last_gone_ms = max(log.last_gone_ms for log in logs)
+                trimmed[name.removeprefix(f"{self.name}.")] = Trimmed(last_gone_ms, max(map(self._first_ms, logs)))
+        return trimmed
+
+    def _first_ms(self, log: PartitionLog) -> int:
+        first, _ = log.read(log.start, 1, committed=True)
+        return first[0].timestamp()[1] if first else self._world.now_ms

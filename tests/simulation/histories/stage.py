@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 
 @dataclass(frozen=True)
@@ -27,6 +27,16 @@ class Trouble:
     at: int
     meanwhile: Callable[[], object] | None = None
     loses_answers: bool = False
+
+
+class Trimmed(NamedTuple):
+    """Kafka timestamps of a topic that has lost records: the latest of its partitions.
+
+    An emptied partition has the present time for ``first_kept_ms``.
+    """
+
+    last_gone_ms: int
+    first_kept_ms: int
 
 
 class Stage(Protocol):
@@ -60,5 +70,8 @@ class Stage(Protocol):
     def kill_jobs(self) -> None:
         """Flink restores them."""
 
-    def apply_retention(self) -> set[str]:
-        """Return the topics that have ever lost a record to it."""
+    def apply_retention(self) -> None:
+        """Let Kafka delete all that it may."""
+
+    def trimmed(self) -> dict[str, Trimmed]:
+        """The topics that have lost records, by the ends of their names."""

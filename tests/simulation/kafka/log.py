@@ -34,6 +34,8 @@ class PartitionLog:
         self.topic, self.number = topic, number
         self.entries: list[LogEntry] = []
         self.start = self.end = 0
+        self.last_gone_ms = -1
+        """The newest timestamp of a deleted entry."""
         self._first_offsets: dict[Transaction, int] = {}
 
     @property
@@ -80,7 +82,9 @@ class PartitionLog:
 
     def delete_before(self, offset: int) -> None:
         self.start = max(self.start, offset)
-        del self.entries[: bisect_left(self.entries, offset, key=_OFFSET)]
+        gone = bisect_left(self.entries, offset, key=_OFFSET)
+        self.last_gone_ms = max([self.last_gone_ms, *(entry.timestamp_ms for entry in self.entries[:gone])])
+        del self.entries[:gone]
 
     def compact(self, before_ms: int, tombstones_before_ms: int) -> None:
         """Of the stable records up to a time, keep the last committed one of each key. Old tombstones go, too."""

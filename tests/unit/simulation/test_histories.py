@@ -1,4 +1,4 @@
-"""A few histories, and what their runner promises. The group ``histories`` has a hundred more."""
+"""A few histories, and what their runner promises. The group ``histories`` has many more."""
 
 from __future__ import annotations
 
@@ -37,8 +37,10 @@ def test_histories_pass_and_a_seed_repeats_whatever_ran_before_it():
 
 
 @full_suite_only
-def test_a_planted_fault_is_found():
-    done = histories("--plant", "view_skips_a_record")
+@pytest.mark.parametrize("name", planted.FAULTS)
+def test_a_planted_fault_is_found_by_its_known_history(name):
+    """The group ``histories`` shows that the history passes without the fault."""
+    done = histories("--plant", name)
     assert done.returncode == 1
     assert re.match(r"seed \d+, ", done.stdout), done.stdout + done.stderr
 
