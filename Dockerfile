@@ -12,7 +12,9 @@ FROM ${MAVEN_IMAGE} AS jars
 WORKDIR /opt/surecount
 COPY java java
 COPY surecount/private_parts.txt surecount/
-RUN mvn --batch-mode --quiet --file java/pom.xml package
+# `make test-all` runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
+RUN mvn --batch-mode --quiet --file java/pom.xml -Dmaven.test.skip=true package \
+    && jlink --add-modules jdk.jcmd --output /opt/jcmd
 
 # The whole Python image, for its compiler: one of the locked packages comes as source.
 FROM ${PYTHON_BUILD_IMAGE} AS packages
@@ -22,7 +24,7 @@ COPY requirements.lock ./
 RUN python -m venv .venv \
     && .venv/bin/pip install --no-cache-dir --disable-pip-version-check --require-hashes -r requirements.lock
 
-FROM ${PYTHON_IMAGE}
+FROM ${PYTHON_IMAGE} AS runtime
 # A number, so that Kubernetes can tell that it is not root. The folders are made here for their owner: a volume that
 # is mounted there for the first time takes it on.
 RUN groupadd --gid 9999 surecount \
@@ -42,6 +44,15 @@ COPY deploy/entrypoint.sh deploy/
 RUN .venv/bin/python -m compileall -q surecount udfs jobs
 ENV JAVA_HOME=/opt/java/openjdk \
     SURECOUNT_ROLE_DIR=/var/lib/surecount
+
+# Run a job on a stack, and archive the classes of its JVMs. Without the archives, the image only starts more slowly.
+FROM runtime AS archives
+COPY --from=jars /opt/jcmd/ /opt/jcmd/
+RUN PATH=$PATH:/opt/jcmd/bin .venv/bin/python -m surecount.ops.class_archive || echo "no class archives were made"
+RUN mkdir -p /made && (cp -a java/target/archives java/target/lib /made || true) && chmod -R a+rX /made
+
+FROM runtime
+COPY --from=archives /made java/target
 USER 9999:9999
 WORKDIR /pipelines
 ENTRYPOINT ["/opt/surecount/deploy/entrypoint.sh"]

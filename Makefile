@@ -14,7 +14,7 @@ ARCHIVES := java/target/archives/.made
 PREPARE := $(MAKE) --silent --no-print-directory --jobs=2 CHECK_MACHINE="$(PYTHON) deploy/wheel/jars.py"
 INSTALL := $(BIN)/python deploy/install.py
 
-.PHONY: help setup docs dist demo bench chaos histories interleavings test test-all test-long test-fast soak lint lock images clean
+.PHONY: help setup docs dist demo bench chaos histories interleavings test test-all test-long test-fast test-containers soak lint lock images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -60,9 +60,12 @@ test-long: setup ## of those, only the tests that take minutes each: failover, t
 	@$(BIN)/python -m pytest tests/cluster tests/job -m long -n 2 --dist loadfile --no-loadscope-reorder --durations 25 $(ARGS)
 
 soak: setup ## hundreds of kills of spools, views and their servers, and network faults; before a release
-	@$(BIN)/python -m pytest tests/cluster tests/job tests/hosts -m soak $(ARGS)
+	@$(BIN)/python -m pytest tests/cluster tests/job tests/hosts tests/containers -m soak $(ARGS)
 
-test-fast: $(TOOLS) ## what needs no cluster, with fewer examples of each property: about 40 s on 2 cores
+test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak
+	@$(BIN)/python -m pytest tests/containers -m soak -v -x --durations 0 $(ARGS)
+
+test-fast: $(TOOLS) ## all unit tests that start no server, with few examples
 	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit -q -n auto --dist worksteal -r fE $(ARGS)
 
 lint: $(TOOLS) ## ruff, mypy, and which folder may import which

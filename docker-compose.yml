@@ -54,14 +54,26 @@ x-flink: &flink
     high-availability.storageDir: file:///state/high-availability
     taskmanager.numberOfTaskSlots: 2
 
+# So no command needs --flink. Both JobManagers serve the REST API: the standby asks the leader.
+x-client: &client
+  <<: *flink
+  SURECOUNT_FLINK: http://jobmanager-1:8081,http://jobmanager-2:8081
+
 x-beside-the-jobs: &beside-the-jobs
   entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
-  environment: *flink
-  volumes:
-    - state:/state # the run ledger, the audit's state and the token
-    - /var/lib/surecount
-    - ${PIPELINES:-./examples}:/pipelines:ro
+  environment: *client
   working_dir: /pipelines
+
+x-volumes:
+  - &state state:/state # snapshots, the run ledger, the audit's state and the token
+  - &pipelines ${PIPELINES:-./examples}:/pipelines:ro
+
+# `down` stops these last, so that Flink can commit a checkpoint that has just completed.
+x-below-flink: &below-flink
+  zookeeper: { condition: service_healthy }
+  kafka-1: { condition: service_started }
+  kafka-2: { condition: service_started }
+  kafka-3: { condition: service_started }
 
 services:
   kafka-1:
@@ -115,16 +127,14 @@ services:
       <<: *check
       test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, zookeeper, "zookeeper:2181"]
 
-  # Both serve the REST API: the standby asks the leader.
   jobmanager-1:
     <<: [*server, *jobmanager-limits]
     hostname: jobmanager-1
     command: [jobmanager, jobmanager-1]
     environment: *flink
-    volumes: ["state:/state", /var/lib/surecount]
+    volumes: [*state, "jobmanager-1:/var/lib/surecount"]
     ports: ["127.0.0.1:8081:8081"]
-    depends_on: &after-zookeeper
-      zookeeper: { condition: service_healthy }
+    depends_on: *below-flink
     healthcheck:
       <<: *check
       test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, jobmanager, "http://jobmanager-1:8081"]
@@ -134,9 +144,9 @@ services:
     hostname: jobmanager-2
     command: [jobmanager, jobmanager-2]
     environment: *flink
-    volumes: ["state:/state", /var/lib/surecount]
+    volumes: [*state, "jobmanager-2:/var/lib/surecount"]
     ports: ["127.0.0.1:8082:8081"]
-    depends_on: *after-zookeeper
+    depends_on: *below-flink
     healthcheck:
       <<: *check
       test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, jobmanager, "http://jobmanager-2:8081"]
@@ -146,8 +156,8 @@ services:
     hostname: taskmanager-1
     command: [taskmanager, taskmanager-1]
     environment: *flink
-    volumes: ["state:/state", /var/lib/surecount]
-    depends_on: *after-zookeeper
+    volumes: [*state, "taskmanager-1:/var/lib/surecount"]
+    depends_on: *below-flink
     healthcheck:
       <<: *check
       test:
@@ -164,8 +174,8 @@ services:
     hostname: taskmanager-2
     command: [taskmanager, taskmanager-2]
     environment: *flink
-    volumes: ["state:/state", /var/lib/surecount]
-    depends_on: *after-zookeeper
+    volumes: [*state, "taskmanager-2:/var/lib/surecount"]
+    depends_on: *below-flink
     healthcheck:
       <<: *check
       test:
@@ -177,8 +187,7 @@ services:
         - http://jobmanager-1:8081
         - http://jobmanager-2:8081
 
-  # Not started by `up`. Run it with: docker compose run --rm surecount submit shop-compose.toml --flink
-  # http://jobmanager-1:8081
+  # Not started by `up`. Run it with: docker compose run --rm surecount submit shop-compose.toml
   surecount:
     <<: *server
     restart: "no"
@@ -188,12 +197,10 @@ services:
     entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
     command: [--help]
     environment:
-      <<: *flink
+      <<: *client
       SURECOUNT_DIR: /state # so that `close` finds what the audit of `serve` has proven
-    volumes:
-      - state:/state # the run ledger is kept beside the savepoints
-      - /var/lib/surecount
-      - ${PIPELINES:-./examples}:/pipelines:ro
+    # Each command has a volume of its own, which --rm removes.
+    volumes: [*state, /var/lib/surecount, *pipelines]
     working_dir: /pipelines
     depends_on:
       kafka-1: { condition: service_healthy }
@@ -215,18 +222,14 @@ services:
       - --listen=serve:8080
       - --metrics=serve:9464
       - --state=/state/audit
-      - --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
+    volumes: [*state, "serve:/var/lib/surecount", *pipelines]
     ports: ["127.0.0.1:8080:8080"]
     depends_on: &after-postgres
       kafka-1: { condition: service_healthy }
       postgres: { condition: service_healthy }
     healthcheck:
       <<: *check
-      test:
-        - CMD
-        - /opt/surecount/.venv/bin/python
-        - -c
-        - from urllib.request import urlopen; urlopen("http://serve:9464/healthz"); urlopen("http://serve:8080")
+      test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, http, "http://serve:9464/healthz", "http://serve:8080"]
 
   # With `docker compose --profile view up`: only the view, without its page.
   view:
@@ -234,6 +237,7 @@ services:
     hostname: view
     profiles: [view]
     command: [view, shop-compose.toml]
+    volumes: [*state, "view:/var/lib/surecount", *pipelines]
     depends_on: *after-postgres
 
   # From this machine: psql postgresql://surecount@localhost/surecount
@@ -246,7 +250,7 @@ services:
       POSTGRES_USER: surecount
       # As everywhere in this file, there is no login. Only containers and this machine reach the port.
       POSTGRES_HOST_AUTH_METHOD: trust
-    volumes: ["postgres:/var/lib/postgresql/data", /var/run/postgresql]
+    volumes: ["postgres:/var/lib/postgresql/data", "postgres-run:/run/postgresql"]
     ports: ["127.0.0.1:5432:5432"]
     healthcheck:
       <<: *check
@@ -258,16 +262,11 @@ services:
     <<: [*server, *monitoring-limits, *beside-the-jobs]
     hostname: monitor
     profiles: [monitoring]
-    command: >-
-      monitor shop-compose.toml --listen=monitor:9464 --flink=http://jobmanager-1:8081,http://jobmanager-2:8081
-      ${AUDIT:+--audit=/state/audit}
+    command: monitor shop-compose.toml --listen=monitor:9464 ${AUDIT:+--audit=/state/audit}
+    volumes: [*state, "monitor:/var/lib/surecount", *pipelines]
     healthcheck:
       <<: *check
-      test:
-        - CMD
-        - /opt/surecount/.venv/bin/python
-        - -c
-        - from urllib.request import urlopen; urlopen("http://monitor:9464/healthz")
+      test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, http, "http://monitor:9464/healthz"]
 
   # Writes the pipeline's alert rules and dashboards for Prometheus and Grafana, and ends.
   rules:
@@ -276,10 +275,7 @@ services:
     profiles: [monitoring]
     entrypoint: [/opt/surecount/deploy/entrypoint.sh, surecount]
     command: [monitor, shop-compose.toml, --write=/generated]
-    volumes:
-      - generated:/generated
-      - /var/lib/surecount
-      - ${PIPELINES:-./examples}:/pipelines:ro
+    volumes: ["generated:/generated", "rules:/var/lib/surecount", *pipelines]
     working_dir: /pipelines
 
   # The images' tags may move. `make images` pins them in deploy/images.env, too.
@@ -343,8 +339,17 @@ volumes:
   kafka-2:
   kafka-3:
   zookeeper:
+  jobmanager-1:
+  jobmanager-2:
+  taskmanager-1:
+  taskmanager-2:
   state:
+  serve:
+  view:
   postgres:
+  postgres-run:
+  monitor:
+  rules:
   generated:
   prometheus:
   alertmanager:

@@ -7,6 +7,8 @@ import socket
 import sys
 from collections.abc import Sequence
 
+import requests
+
 from surecount.local import kafka
 from surecount.local.flink import registered_taskmanagers
 
@@ -39,6 +41,16 @@ def taskmanager(name: str, urls: Sequence[str]) -> bool:
     return any(name in (registered_taskmanagers(url, TIMEOUT_S) or ()) for url in urls)
 
 
+def http(urls: Sequence[str]) -> bool:
+    """Whether all addresses answer without an error."""
+    with requests.Session() as session:
+        session.trust_env = False  # no proxy for the container's own address
+        try:
+            return all(session.get(url, timeout=TIMEOUT_S).ok for url in urls)
+        except requests.RequestException:
+            return False
+
+
 def _parts(address: str) -> tuple[str, int]:
     host, _, port = address.rpartition(":")
     return host, int(port)
@@ -62,6 +74,9 @@ def parser() -> argparse.ArgumentParser:
     role.add_argument("name")
     role.add_argument("urls", metavar="URL", nargs="+")
     role.set_defaults(check=lambda a: taskmanager(a.name, a.urls))
+    role = roles.add_parser("http")
+    role.add_argument("urls", metavar="URL", nargs="+")
+    role.set_defaults(check=lambda a: http(a.urls))
     return parser
 
 

@@ -177,7 +177,7 @@ def _server_environment(layout: Layout, environ: Mapping[str, str], role: str) -
         **client,
         "FLINK_BIN_DIR": _bin(""),  # where Flink's scripts look for one another
         "PATH": os.pathsep.join([_bin(""), client["PATH"]]),
-        "JVM_ARGS": shlex.join([*jvm.QUIET, f"-Djava.io.tmpdir={scratch}"]),
+        "JVM_ARGS": shlex.join([*jvm.QUIET, *jvm.archive_options(role), f"-Djava.io.tmpdir={scratch}"]),
         "TMPDIR": str(scratch),
         "FLINK_PID_DIR": str(scratch),
     }

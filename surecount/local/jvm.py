@@ -59,6 +59,7 @@ def dump(name: str, pid: int) -> None:
     Raises OSError or subprocess.SubprocessError if ``jcmd`` is missing, fails or takes over 60 s. An archive written at
     exit could be incomplete, since Flink kills a TaskManager 5 s after SIGTERM.
     """
-    jcmd = find_java().resolve().parent / "jcmd"
+    beside_java = find_java().resolve().parent / "jcmd"
+    jcmd = beside_java if beside_java.exists() else Path("jcmd")  # for a JRE, that of any JDK in PATH
     file = archive(kind_of(name))
     subprocess.run([jcmd, str(pid), "VM.cds", "dynamic_dump", file], stdout=subprocess.DEVNULL, timeout=60, check=True)

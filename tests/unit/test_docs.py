@@ -75,3 +75,9 @@ def test_the_site_has_every_page() -> None:
 
 def test_readme_is_short() -> None:
     assert len((PROJECT / "README.md").read_text(encoding="utf-8").split()) <= 900
+
+
+def test_the_index_lists_all_pages_of_the_site():
+    navigation = (PROJECT / "zensical.toml").read_text(encoding="utf-8")
+    index = (PROJECT / "docs" / "index.md").read_text(encoding="utf-8")
+    assert {*re.findall(r'"([\w/-]+\.md)"', navigation)} - {"index.md"} == {*re.findall(r"\]\((\S+\.md)\)", index)}

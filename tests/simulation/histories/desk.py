@@ -22,7 +22,7 @@ class Desk:
         self.story: list[str] = []
         self.steps = 0
         self.said = ""
-        """What the commands of this step have printed beside their answers."""
+        """What the commands since the last void began have printed beside their answers."""
         self.counts: Counter[str] = Counter()
         """How often each command ended in each way."""
         self.answers: list[Any] = []

@@ -43,7 +43,6 @@ class Owner:
         self._step, self._random, self._part = step, Random(step.seed), 0
         self._stage.begin(step.seed)
         self._desk.steps += 1
-        self._desk.said = ""
         self._may_lack_watermark |= step.kind in _RESTORING or step.trouble == "jobs_killed"
         self._desk.tell(f"{iso(self._stage.now_ms)} {step}")
         if hasattr(self._questions, step.kind):
@@ -194,6 +193,7 @@ class Owner:
 
     def _void(self, chosen: list[Event]) -> None:
         names = sorted({event["id"] for event in chosen})
+        self._desk.said = ""
         by_id = self._model.rules.has_ids and self._random.random() < 0.7
         arguments = [f"--id={name}" if by_id else f"--origin={self._producer.origins[name]}" for name in names]
         if by_id and self._random.random() < 0.5:
@@ -259,10 +259,18 @@ class Owner:
             if needs_view := self._deletions.is_doubted(OUTPUTS, begin):
                 self._desk.fill_view()
             accepted = [f"--accept={code}" for code in self._advised(arguments, begin, end)]
+            if self._desk.plan.is_followed and self._deletions.has_lost(EVIDENCE, begin):
+                self._catch_up()
             self._part += 1
             may_refuse = needs_view or any(begin <= start < end for _, start in self._model.warned)
             if self._amend("close", *arguments, "--name", self._reason, *accepted, may_refuse=may_refuse):
                 self._questions.note_period(self._reason, begin, end)
+
+    def _catch_up(self) -> None:
+        """The continuous audit does not run beside commands here. So it reads beforehand all that `close` needs."""
+        self._desk.run("void", "--settle", "--yes")
+        self._questions.follow(self._random)
+        self._desk.fill_view()
 
     def _advised(self, arguments: list[str], begin: int, end: int) -> list[str]:
         """The codes that a period needs, at times after the recount that a refusal names. Each needs a cause."""

@@ -23,6 +23,23 @@ def test_one_service_builds_the_image_and_none_pulls_it() -> None:
     assert {SERVICES[name]["pull_policy"] for name in OURS} == {"never"}
 
 
+def test_no_command_needs_the_address_of_flink() -> None:
+    for name in ("surecount", "serve", "view", "monitor"):
+        assert SERVICES[name]["environment"]["SURECOUNT_FLINK"] == "http://jobmanager-1:8081,http://jobmanager-2:8081"
+
+
+def test_only_commands_have_a_volume_without_a_name() -> None:
+    """`down` would leave it behind."""
+    unnamed = [name for name, service in SERVICES.items() if any(":" not in volume for volume in service["volumes"])]
+    assert unnamed == ["surecount"]
+
+
+def test_no_argument_of_a_health_check_has_a_blank() -> None:
+    """Podman would split it."""
+    checks = [service["healthcheck"]["test"] for service in SERVICES.values() if "healthcheck" in service]
+    assert [word for check in checks for word in check if " " in word] == []
+
+
 def test_the_images_user_owns_every_folder_for_a_volume() -> None:
     """Docker gives a new volume the owner of the image's folder, or else root."""
     made, owned = (

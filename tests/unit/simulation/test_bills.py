@@ -196,3 +196,19 @@ def test_what_is_not_in_the_numbers_is_told_with_its_causes(simulate):
 
 def test_a_wrong_timeout_is_a_usage_error(simulate):
     assert "--timeout: 'soon'" in Meter(simulate).command("close", *JANUARY, "--name=jan", "--timeout=soon", expect=2)
+
+
+def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_number(simulate):
+    meter = Meter(simulate, '[topics]\nretention = "70 d"\n')
+    meter.send(1)
+    meter.run.world.advance(100 * 86_400_000)
+    meter.send(100, at="2025-04-11")
+    meter.run.world.kafka.apply_retention()
+    meter.live_until("2025-04-14")
+    meter.send(100)
+    meter.live_until("2025-04-20")
+    meter.send(-5, at="2025-04-14")
+
+    recount = ("recount", "--from", "2025-04-14", "--to", "2025-04-15", "--aggregate=daily", "--reason=credit", "--yes")
+    assert "would lower a number" in meter.refusal(*recount)
+    assert "amount -5" in meter.command(*recount, "--trust-timestamps")

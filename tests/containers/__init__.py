@@ -1,0 +1,1 @@
+"""Build the image, and run ``docker-compose.yml``: `make test-containers`."""
