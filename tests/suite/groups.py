@@ -80,7 +80,7 @@ DEFAULT = Group("other", 10, THIRD)
 # fmt: off
 REST = (
     DEFAULT,
-    Group("unit", 8, WHOLE, "unit/*", _ALL_CORES, rank=Rank.ALWAYS),
+    Group("unit", 11, WHOLE, "unit/*", _ALL_CORES, rank=Rank.ALWAYS),
     Group("histories", 3.5, WHOLE, command=("-m", "tests.simulation.histories"), rank=Rank.ALWAYS),
     Group("java", 1, THIRD, "job/test_java", rank=Rank.ALWAYS),
     Group("security", 13, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", rank=Rank.ALWAYS),

@@ -128,8 +128,9 @@ def test_the_image_has_the_python_and_java_versions_of_the_project() -> None:
 
 def test_every_base_image_can_be_pinned_by_digest() -> None:
     images = dict(re.findall(r"^ARG (\w+)=(.+)$", DOCKERFILE, re.MULTILINE))
-    assert set(re.findall(r"^FROM (\S+)", DOCKERFILE, re.MULTILINE)) == {f"${{{name}}}" for name in images}
-    assert set(re.findall(r"--from=(\S+)", DOCKERFILE)) <= set(re.findall(r" AS (\w+)$", DOCKERFILE, re.MULTILINE))
+    stages = set(re.findall(r" AS (\w+)$", DOCKERFILE, re.MULTILINE))
+    assert set(re.findall(r"^FROM (\S+)", DOCKERFILE, re.MULTILINE)) - stages == {f"${{{name}}}" for name in images}
+    assert set(re.findall(r"--from=(\S+)", DOCKERFILE)) <= stages
     assert set(SERVICES["kafka-1"]["build"]["args"]) == set(images)
     for service in SERVICES.values():
         if pinnable := re.fullmatch(r"\$\{(\w+_IMAGE):-(.+)\}", service["image"]):

@@ -101,4 +101,4 @@ def test_a_failing_plan_is_shortened_to_what_it_needs():
         return void in plan.steps and any((step.kind, step.seed) == ("close", 2) for step in plan.steps)
 
     short = shortest(long, fails)
-    assert short == replace(long, steps=(void, Step("close", 2)), input_days=None, output_days=None)
+    assert short == replace(long, steps=(void, Step("close", 2)), input_days=None, output_days=None, parallelism=1)
