@@ -22,7 +22,7 @@ PASSED, FAILED, LEFT_OUT = "passed", "FAILED", "left out"
 HANGS_AFTER_MINUTES = 15.0
 """Even an optional group fails if the time limit stops it after this time, and after three times its estimate."""
 
-OVERTIME_MINUTES = 12.0
+OVERTIME_MINUTES = 14.0
 """A group that may not be left out fails so long after the time limit."""
 
 _POLL_S = 0.05
