@@ -18,6 +18,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import _released
 from surecount.config import Job, Pipeline
+from surecount.config.retired import retired
 from surecount.engine import record_batches, tokens
 from surecount.engine.event_times import OfRecords
 from surecount.jobs import schedule
@@ -107,6 +108,8 @@ def record_batch_properties(
         properties["surecount.run"] = uuid4().hex
     elif foreign := [topic for topic in topics if topic not in (*pipeline.copies, pipeline.topics.replay)]:
         properties["surecount.record.batch.foreign"] = ";".join(foreign)
+    if names := retired(getattr(arguments, "earlier", ()), pipeline):
+        properties["surecount.retired"] = ";".join(names)
     if pipeline.source.decode is None:
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
         properties |= tokens.scanner_properties(spec, sends_values=not projected)

@@ -24,7 +24,7 @@ from surecount.jobs.connectors import decode_batches, read_batches, split_blocks
 from surecount.jobs.connectors import event_times as event_times  # a released name
 from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
-from surecount.jobs.submission import Bundle, run
+from surecount.jobs.submission import Bundle, known_void_ids, run
 from surecount.private_parts import java_of
 from surecount.udfs.bucket_state import SETTINGS
 from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed
@@ -60,14 +60,15 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     batches = read_batches(
         environment, pipeline, job, replay_topics, arguments, uid=_REPLAY_SOURCE, batch_time_ms=batch_time_ms
     )
-    replayed = decode_batches(batches, DecodeReplayed(job.name, spec, topics.replay), replay_topics, "decode_replayed")
+    decode_replayed = DecodeReplayed(job.name, spec, topics.replay, pipeline.generation)
+    replayed = decode_batches(batches, decode_replayed, replay_topics, "decode_replayed")
 
     deduplicate = Deduplicate(
         job.name,
         pipeline.source.horizon,
         list_duplicates=topics.duplicates is not None,
         remember_ms=pipeline.source.remember,
-    )
+    ).knowing(known_void_ids(arguments), pipeline.state.buckets)
     accepted = [decoded.accepted, replayed.accepted]
     admitted = Shuffle.of(pipeline).process(accepted, deduplicate, ADMITTED, "deduplicate", {})
     clean = split_blocks(admitted, java.Copies(), "copies")

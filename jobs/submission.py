@@ -72,6 +72,13 @@ def pipeline_to_run(arguments: argparse.Namespace) -> Pipeline:
     return pipeline.model_copy(update={"state": state})
 
 
+def known_void_ids(arguments: argparse.Namespace) -> list[list[str]]:
+    """Return the ids that were void when ``surecount rebuild`` began this generation."""
+    file = getattr(arguments, "void_ids", None)  # a user's own job has other arguments
+    void_ids: list[list[str]] = json.loads(Path(file).read_bytes()) if file else []
+    return void_ids
+
+
 def default_name(pipeline: Pipeline, kind: JobKind, pathway: str | None) -> str:
     """Return the name by which surecount's commands find the job. Raises SurecountError if there is no such job."""
     return pipeline.job(f"{kind}.{pathway}" if pathway else kind).name
@@ -234,4 +241,5 @@ def _arguments(description: str | None) -> argparse.Namespace:
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")
     # No flag: whoever submits the job by hand sets state.placement in the file.
     parser.set_defaults(placement=os.environ.get("SURECOUNT_PLACEMENT"))
+    parser.set_defaults(void_ids=os.environ.get("SURECOUNT_VOID_IDS"))
     return parser.parse_args()

@@ -155,12 +155,13 @@ class DecodeAndIdentify(Decode):
 class ReadsReplays(Decode):
     """Decodes the replay topic, whose records do not advance the watermark. Markers are no records."""
 
-    def __init__(self, job: str, spec: Spec, topic: str) -> None:
+    def __init__(self, job: str, spec: Spec, topic: str, generation: int = 1) -> None:
         super().__init__(job, spec, (), event_times.no_times)
         self._topic = topic
+        self._generation = generation
 
     def _process(self, batch: Batch) -> Iterator[Row]:
-        records, ids, times = void_markers.take_timed(batch)
+        records, ids, times = void_markers.take_timed(batch, self._generation)
         for bucket, piece in void_markers.timed_pieces(ids, times, self._spec.buckets):
             yield Row(bucket, piece)
         if records is None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, Self
 
 import numpy as np
 from pyflink.common import Row
@@ -25,6 +25,12 @@ class IdState(BucketState):
     def __init__(self, job: str, horizon_ms: int, remember_ms: int | None) -> None:
         self._job = job
         self._horizon_ms, self._remember_ms = horizon_ms, remember_ms
+        self._known_voids = void_markers.KnownVoids()
+
+    def knowing(self, void_ids: Sequence[Sequence[str]], buckets: int) -> Self:
+        """Drop these ids from the first record on. Their markers would come at any time, or are deleted."""
+        self._known_voids = void_markers.KnownVoids.of(void_ids, buckets)
+        return self
 
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
@@ -38,6 +44,8 @@ class IdState(BucketState):
         self.enter(bucket)
         if bucket not in self._logs:
             self._logs[bucket] = PagedIdLog(self, self._horizon_ms, self._remember_ms)
+            if (void := self._known_voids.of_key(bucket)) is not None:
+                self._logs[bucket].void(void)
         return self._logs[bucket]
 
     def _takes_markers(self, bucket: int, piece: bytes, watermark: int) -> bool:

@@ -27,6 +27,7 @@ class Job:
     - ``sinks``: the kinds of its sinks. Each kind has its own transactional ids.
     - ``pathway``: what a relay copies; None for other jobs.
     - ``pattern``: ``source.topic_pattern``, if the job reads its topics. :mod:`surecount.kafka.patterns` finds them.
+    - ``retired``: those of ``inputs`` that it no longer reads, for tools that read the past.
     """
 
     kind: JobKind
@@ -39,6 +40,7 @@ class Job:
     sinks: list[str]
     pathway: Pathway | None = None
     pattern: str | None = None
+    retired: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return self.short_name

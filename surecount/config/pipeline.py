@@ -11,6 +11,7 @@ from pydantic import Field, PrivateAttr, ValidationInfo, model_validator
 from surecount.config.aggregate import Aggregate
 from surecount.config.base import Model, is_stored
 from surecount.config.field_conflicts import check_format, check_names, check_nesting, check_types
+from surecount.config.generations import default_topic, in_generation
 from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
 from surecount.config.running import Checkpoint, Performance, State
@@ -80,8 +81,13 @@ class Topics(Model):
 class Pipeline(Model):
     """A pipeline: its name and its tables."""
 
+    dumped_if_set = ("generation",)
+
     name: PipelineName
     """Name of the pipeline. Its jobs, consumer groups, transactional ids and output topics begin with it."""
+    generation: int = Field(1, ge=1, le=9_999)
+    """Which state, outputs and view the file describes. Raise it, and run `surecount rebuild`, to count everything
+    again from the raw topics. From 2 on, jobs and output topics begin with `NAME.g2`, and so on."""
     kafka: Kafka = Field(default_factory=lambda: Kafka())
     """The cluster of the output topics, and of source topics unless a pathway names another."""
     source: Source
@@ -106,6 +112,7 @@ class Pipeline(Model):
 
     # Not a setting: it changes while a job runs, and is in no dump.
     _found: tuple[str, ...] = PrivateAttr(())
+    _retired: tuple[str, ...] = PrivateAttr(())
 
     @model_validator(mode="before")
     @classmethod
@@ -115,7 +122,7 @@ class Pipeline(Model):
             aggregates = data["aggregate"] if isinstance(data.get("aggregate"), list) else []
             kinds += ["running"] if any(_given(one, "running") is not None for one in aggregates) else []
             kinds += ["dropped"] if _given(data.get("source"), "deduplicate") == "inline" else []
-            defaults = {kind: f"{data['name']}.{kind}" for kind in kinds}
+            defaults = {kind: default_topic(data["name"], data.get("generation", 1), kind) for kind in kinds}
             given = data.get("topics", {})
             if isinstance(given, dict):
                 data = {**data, "topics": {**defaults, **given}}
@@ -230,12 +237,12 @@ class Pipeline(Model):
     @property
     def dropped_topic(self) -> str:
         """The list of dropped records. It exists only if :attr:`is_inline`."""
-        return self.topics.dropped or f"{self.name}.dropped"
+        return self.topics.dropped or self._default_topic("dropped")
 
     @property
     def running_topic(self) -> str:
         """The topic of running totals. It exists only if :attr:`has_running`."""
-        return self.topics.running or f"{self.name}.running"
+        return self.topics.running or self._default_topic("running")
 
     @property
     def reading_job(self) -> Job:
@@ -280,7 +287,7 @@ class Pipeline(Model):
 
     def relay_topic(self, pathway: Pathway) -> str:
         """The topic that a pathway's relay writes."""
-        return f"{self.name}.pathway.{pathway.name}"
+        return self._default_topic(f"pathway.{pathway.name}")
 
     def kafka_of(self, pathway: Pathway) -> Kafka:
         """The cluster that a pathway's topics are on."""
@@ -337,7 +344,16 @@ class Pipeline(Model):
         outputs = [topics.clean, topics.rejects, *([topics.duplicates] if topics.duplicates else [])]
         sinks = ["rejects", "clean", *(["duplicate"] if topics.duplicates else [])]
         pattern = self.source.topic_pattern
-        return Job("ingest", *self._job_names("ingest"), self.kafka, inputs, outputs, sinks, pattern=pattern)
+        return Job(
+            "ingest",
+            *self._job_names("ingest"),
+            self.kafka,
+            inputs,
+            outputs,
+            sinks,
+            pattern=pattern,
+            retired=self._retired,
+        )
 
     @property
     def aggregate_job(self) -> Job:
@@ -350,11 +366,24 @@ class Pipeline(Model):
         if self.has_running:
             outputs, sinks = [*outputs, self.running_topic], [*sinks, "running"]
         inputs, pattern = self.aggregated_topics, None if self.has_ingest else self.source.topic_pattern
-        return Job("aggregate", *self._job_names("aggregate"), self.kafka, inputs, outputs, sinks, pattern=pattern)
+        return Job(
+            "aggregate",
+            *self._job_names("aggregate"),
+            self.kafka,
+            inputs,
+            outputs,
+            sinks,
+            pattern=pattern,
+            retired=self._retired,
+        )
 
     def _job_names(self, short_name: str) -> tuple[str, str, str]:
         """A job's short name, name in Flink, and consumer group."""
-        return short_name, f"{self.name}.{short_name}", self.group_id(short_name)
+        own = in_generation(self.generation, short_name)
+        return short_name, f"{self.name}.{own}", self.group_id(own)
+
+    def _default_topic(self, kind: str) -> str:
+        return default_topic(self.name, self.generation, kind)
 
     @property
     def written(self) -> frozenset[str]:
@@ -364,7 +393,9 @@ class Pipeline(Model):
     @property
     def journal_topics(self) -> JournalTopics:
         """The topics of the journal, of closed periods and of recounts."""
-        return JournalTopics(*(getattr(self.topics, kind) or f"{self.name}.{kind}" for kind in JournalTopics._fields))
+        return JournalTopics(
+            *(getattr(self.topics, kind) or self._default_topic(kind) for kind in JournalTopics._fields)
+        )
 
     @property
     def own_journal_topics(self) -> dict[str, str]:

@@ -6,6 +6,7 @@ from copy import deepcopy
 from typing import Any
 
 from surecount.config import Kafka, Pathway, Pipeline, parse
+from surecount.config.generations import default_topic
 from surecount.config.kept_rules import KeptRules, following
 
 
@@ -42,3 +43,21 @@ def pipeline_of(config: dict[str, Any], zones: KeptRules, present: Pipeline | No
 def _clients(clients: Kafka | Pathway) -> dict[str, Any]:
     security = clients.security
     return {"properties": clients.properties, "security": None if security is None else security.model_dump()}
+
+
+def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
+    """Complete a stored configuration with the settings of ``present`` that are never stored."""
+    kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
+    topics = stored.topics.model_copy(update=kept)
+    return stored.model_copy(update={"topics": topics, "view": present.view, "spool": present.spool})
+
+
+def as_generation(pipeline: Pipeline, generation: int) -> Pipeline:
+    """The same settings for another generation. Topics with a default name get that generation's."""
+    config = pipeline.model_dump(mode="json") | {"generation": generation}
+    config["topics"] = {
+        kind: topic
+        for kind, topic in config["topics"].items()
+        if topic != default_topic(pipeline.name, pipeline.generation, kind)
+    }
+    return with_rest_of(pipeline_of(config, {}, pipeline, pipeline.name), pipeline)

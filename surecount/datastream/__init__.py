@@ -165,6 +165,8 @@ def aggregate(
     spec = settings.aggregate_spec()
     spec = replace(spec, max_result_bytes=largest_record(settings, topics.results, topics.corrections))
     changes = AggregateChanges.between([earlier.aggregate_spec() for earlier in part.arguments.earlier], spec)
+    if part.arguments.earlier:
+        changes = changes.with_other_rules(part.arguments.earlier[-1].spec(), settings.spec())
     java, bundle = get_gateway().jvm.surecount, bundles(settings)
 
     # Decode, filter and check the records of a batch. Those that cannot be used go to rejects. The others are combined

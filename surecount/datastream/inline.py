@@ -19,6 +19,7 @@ from surecount.engine.clean_rows import REPLAY
 from surecount.engine.spec import Spec
 from surecount.jobs.connectors import event_times
 from surecount.jobs.keyed import Shuffle
+from surecount.jobs.submission import known_void_ids
 from surecount.private_parts import java_of
 from surecount.udfs import bucket_state
 from surecount.udfs.inline import DecodeById, DecodeReplayedById, DeduplicateAndCombine
@@ -50,7 +51,7 @@ def deduplicate(
     job, replay, bundle = pipeline.aggregate_job, pipeline.topics.replay, bundles(pipeline)
     inputs, rejected = [accepted], [DataStream(rejects)]
     if replayed is not None:
-        decode = DecodeReplayedById(job.name, spec, replay)
+        decode = DecodeReplayedById(job.name, spec, replay, pipeline.generation)
         router = java.Decoded([replay], None).reporting(decode.note_waiting())
         rows = bundled(replayed, decode, DECODED, bundle["decode_replayed"].settings)
         part.chained(replayed, rows, "decode_replayed")
@@ -60,6 +61,7 @@ def deduplicate(
 
     pathways = {topic: pathway.name for topic, pathway in pipeline.ingested_topics.items()} | {replay: REPLAY}
     function = DeduplicateAndCombine(job.name, spec, pipeline.source.remember, pathways)
+    function.knowing(known_void_ids(part.arguments), pipeline.state.buckets)
     settings = bundle["deduplicate"].settings | bucket_state.SETTINGS
     rows = Shuffle.of(pipeline).process(inputs, function, DECODED, part.uid("deduplicate"), settings, of_ids=True)
     routed = java_of(rows).transform("deduplicated", row, java.WatchingProcess(java.Deduplicated()))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from surecount.engine.spec import Aggregate, Measure, Spec
 
@@ -13,7 +13,7 @@ class AggregateChanges:
     """The changes that make windows partial.
 
     - ``removed``: aggregates of earlier runs that the job lacks. State may still have their open windows.
-    - ``started``: names of aggregates that are new since the last run, or have another window.
+    - ``started``: names of aggregates that are new since the last run, or have another window or other rules.
     - ``earlier_runs``: the number of earlier runs. It tells this change from an earlier one of the same aggregate.
     - ``added``: the measures that are new since the last run, each with the name of its aggregate.
     - ``first``: the aggregates of earlier runs, each as it was in its first run.
@@ -45,6 +45,17 @@ class AggregateChanges:
             tuple((name, new) for name in last if name in now for new in added_measures(last[name], now[name])),
             tuple({aggregate.name: aggregate for run in reversed(earlier) for aggregate in run.aggregates}.values()),
         )
+
+    def with_other_rules(self, was: Spec, now: Spec) -> AggregateChanges:
+        """Add the aggregates whose open windows would have records by both of two specs of the raw topics."""
+        changed = [name for name in now.by_name if name in was.by_name and _rules(was, name) != _rules(now, name)]
+        return replace(self, started=tuple(dict.fromkeys((*self.started, *changed))))
+
+
+def _rules(spec: Spec, name: str) -> tuple[object, ...]:
+    """What decides whether a record counts in an aggregate, and in which window."""
+    of_source = {*spec.where}, {*spec.checks}, spec.event_time, spec.decode, spec.transform
+    return *of_source, {*spec.by_name[name].where}
 
 
 def added_measures(was: Aggregate, now: Aggregate) -> list[Measure]:

@@ -37,6 +37,8 @@ VOID_HEADER, ENTRY_HEADER = "surecount.void", "surecount.entry"
 """On a marker in the replay topic: a void event id, and the journal entry that has voided it."""
 TIME_HEADER = "surecount.time"
 """On the marker of a recount: the event time, in ms since 1970. The event is not void, but counts without ingest."""
+GENERATION_HEADER = "surecount.generation"
+"""On a marker: the generation of its entry, from 2 on."""
 
 _PRODUCER_PREFIX = "producer."
 _RENAMED = re.compile(r"(?:producer\.)+surecount\.", re.DOTALL)

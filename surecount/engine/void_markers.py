@@ -4,19 +4,20 @@ A marker has no value. Its header ``surecount.void`` is a JSON array with the te
 that topic is a record, also one whose header is invalid: it is rejected as a tombstone, and so not lost in silence.
 
 A marker of ``surecount recount`` also has an event time. Ingest holds its id as if it had passed that event.
+That is true of one generation only, so the others skip it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 import numpy as np
 import orjson
 import pyarrow as pa
 
 from surecount.engine.binary import value_bytes
-from surecount.engine.headers import REPLAYED_HEADER, TIME_HEADER, VOID_HEADER
+from surecount.engine.headers import GENERATION_HEADER, REPLAYED_HEADER, TIME_HEADER, VOID_HEADER
 from surecount.engine.id_log import Ids, Int64s
 from surecount.engine.ids import buckets_of, of_fields
 from surecount.engine.record_batches import ENTRY, Batch, Single, split
@@ -27,25 +28,45 @@ _TIMED_PIECE = b"\xfe" * 8
 _VOID = -1
 
 
+@dataclass(frozen=True)
+class KnownVoids:
+    """The void ids that a rebuilt generation knows before its first record, as pieces by bucket."""
+
+    buckets: int = 1
+    by_bucket: dict[int, bytes] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, texts: Sequence[Sequence[str]], buckets: int) -> KnownVoids:
+        """Hash the texts of some ids."""
+        return cls(buckets, dict(pieces(_ids(texts), buckets)) if texts else {})
+
+    def of_key(self, key: int) -> Ids | None:
+        """The ids of the bucket with this key, if it has any."""
+        return ids_in(self.by_bucket.get(key % self.buckets, b""))
+
+
 def take(batch: Batch) -> tuple[Batch | None, Ids]:
     """Split a batch into its records, None if it has only markers, and the ids of its markers."""
     return take_timed(batch)[:2]
 
 
-def take_timed(batch: Batch) -> tuple[Batch | None, Ids, Int64s]:
+def take_timed(batch: Batch, generation: int = 1) -> tuple[Batch | None, Ids, Int64s]:
     """Like :func:`take`, and also return the event time of each marker, or -1.
 
     Markers have no value, so the values of the records keep the places by which rejects refer to them in the JVM.
     """
     texts: list[tuple[list[str], int]] = []
     kept: list[list[Single]] = [[] for _ in batch.source]
+    has_markers = False
     if (np.frombuffer(value_bytes(batch.columns[0]), ENTRY)["size"] < 0).any():
         for single in split(batch.columns):
             if (marked := _marked(single)) is None:
                 kept[single.record_batch].append(single)
-            else:
+                continue
+            has_markers = True
+            if marked[1] == _VOID or _is_of(single, generation):
                 texts.append(marked)
-    if not texts:
+    if not has_markers:
         return batch, np.empty((0, 2), np.uint64), np.empty(0, np.int64)
     columns = tuple(
         pa.array([b"".join(single.columns[column] for single in singles) for singles in kept], pa.binary())
@@ -97,7 +118,13 @@ def _marked(single: Single) -> tuple[list[str], int] | None:
     return texts, int(time) if time.isdigit() and len(time) < 16 else _VOID
 
 
+def _is_of(marker: Single, generation: int) -> bool:
+    return dict(marker.headers()).get(GENERATION_HEADER.encode(), b"1") == b"%d" % generation
+
+
 def _ids(texts: Sequence[Sequence[str]]) -> Ids:
+    if not texts:
+        return np.empty((0, 2), np.uint64)
     # After a change of source.event_id, markers differ in their number of fields.
     by_length = [[marked for marked in texts if len(marked) == length] for length in sorted({*map(len, texts)})]
     columns = ([pa.array(column, pa.string()) for column in zip(*rows, strict=True)] for rows in by_length)

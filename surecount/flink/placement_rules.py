@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from surecount.config import Job, Pipeline
+from surecount.config.generations import REBUILD
 from surecount.engine.placement import EVEN, HASHED
 from surecount.flink.run_ledger import Run, begun
 
@@ -39,5 +40,5 @@ def conflict(pipeline: Pipeline, job: Job, run: Run) -> tuple[str, str] | None:
     return (
         f'its state has the placement "{run.placement}", but state.placement is "{wanted}": the job would not find '
         "its open windows and event ids",
-        f'remove state.placement, or set it to "{run.placement}"; to change it, give the pipeline another name',
+        f'remove state.placement, or set it to "{run.placement}"; to change it, {REBUILD}',
     )

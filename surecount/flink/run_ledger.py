@@ -12,6 +12,7 @@ Each event is a small JSON file. Files are created exclusively and never changed
 - ``settled-MS.json``: a person has accepted the loss of those commits.
 - ``000001-moved-JOBID.json``: a :class:`Moved`, written when a recovery has restored the run's savepoint.
 - ``recovery.json`` and ``recovered.json``: a recovery from a backup has begun, and has copied all files.
+- ``rebuild.json``: the void ids that ``surecount rebuild`` tells a generation before its first record.
 - ``code-HASH.zip``: the code of a run, so that an upgrade can be rolled back.
 - ``code-jar-HASH.zip``: a jar that travelled with a run.
 
@@ -49,6 +50,7 @@ _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]
 _LOST = re.compile(r"\d{6}-lost-[0-9a-f]{32}-\d+-\d+\.json")
 _SETTLED = re.compile(r"settled-\d+\.json")
 _IDENTITY, _RECOVERY, _RECOVERED = "ledger.json", "recovery.json", "recovered.json"
+_REBUILD = "rebuild.json"
 _RESTORE = "restore the file from a backup"
 _SEE_JOBS = "see `surecount jobs`, then run the command again"
 
@@ -193,7 +195,18 @@ class Ledger:
         if not self._folder.has(_IDENTITY):
             self._create(_IDENTITY, {"version": VERSION, "id": uuid4().hex})
         identity = self._read(_IDENTITY)["id"]
-        return hashlib.sha256(f"{identity} {self._name} {number}".encode()).hexdigest()[:32]
+        return _signed(self._name, hashlib.sha256(f"{identity} {self._name} {number}".encode()).hexdigest())
+
+    def begin_rebuild(self, void_ids: Iterable[Sequence[str]]) -> None:
+        """Record the void ids that the job knows from its start. The first call decides."""
+        if not self._folder.has(_REBUILD):
+            self._create(_REBUILD, {"version": VERSION, "at_ms": now_ms(), "void_ids": [*void_ids]})
+
+    def known_void_ids(self) -> list[tuple[str, ...]] | None:
+        """The ids of :meth:`begin_rebuild`. None if no rebuild has begun this job."""
+        if not self._folder.has(_REBUILD):
+            return None
+        return [tuple(one) for one in self._read(_REBUILD)["void_ids"]]
 
     def add(self, run: Run) -> None:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""
@@ -334,6 +347,16 @@ class Ledger:
         wanted = {**json.loads(json.dumps(content)), "at_ms": None}
         if {**self._read(name), "at_ms": None} != wanted:
             raise TakenError(f"{other}: {self._folder.uri}/{name}", hint)
+
+
+def is_of_a_ledger(name: str, job_id: str) -> bool:
+    """Whether a job has its id from a ledger, which may be lost since. Ids from 0.3.0 and earlier do not tell."""
+    return job_id == _signed(name, job_id)
+
+
+def _signed(name: str, digits: str) -> str:
+    """A job id whose last 8 digits follow from the job's name and the others."""
+    return digits[:24] + hashlib.sha256(f"{name} {digits[:24]}".encode()).hexdigest()[:8]
 
 
 def job_ids_of_others(savepoints: Folder, ledger: Ledger) -> set[str]:

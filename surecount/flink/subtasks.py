@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cache
 
 from surecount.config import Pipeline
+from surecount.config.generations import REBUILD
 from surecount.engine.placement import buckets_by_subtask
 
 
@@ -62,7 +63,7 @@ class Subtasks:
         fewer = f"choose a parallelism of at most {self.usable}"
         if self.usable == self.partitions:
             return f"{fewer}, or add partitions"
-        return f"{fewer}; for more buckets, give the pipeline another name"
+        return f"{fewer}; for more buckets, {REBUILD}"
 
 
 def subtasks_of(pipeline: Pipeline, placement: str, parallelism: int, partitions: int | None = None) -> Subtasks:

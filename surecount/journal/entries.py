@@ -14,6 +14,8 @@ from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
 VERSION = 1
+_GENERATIONS_VERSION = 2
+"""The version of an entry with a generation above 1, or with fingerprints. All releases read the others."""
 _DIGEST_BITS = 256
 
 Positions = dict[str, list[int]]
@@ -104,13 +106,17 @@ class Digest:
 
 @dataclass(frozen=True, kw_only=True)
 class _Entry:
-    """What all entries have. The first has the ``number`` 1. ``by`` is the login name of who ran the command."""
+    """What all entries have. The first has the ``number`` 1. ``by`` is the login name of who ran the command.
+
+    The cut and the adjustments are in the topics of its ``generation``.
+    """
 
     kind: str
     number: int
     at: int
     by: str
     cut: Cut
+    generation: int = 1
 
     @property
     def id(self) -> str:
@@ -150,6 +156,14 @@ class Taken:
     event_time: int
 
 
+class Fingerprint(NamedTuple):
+    """What finds a raw record again after its offset has moved: a digest of key, value and headers, and its time."""
+
+    origin: Origin
+    digest: str
+    timestamp: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class Void(_Entry):
     """Events were taken out: all records with one of ``ids``, and those at ``origins``, forever.
@@ -158,6 +172,7 @@ class Void(_Entry):
     - ``unsettled``: the windows in which a min, max, latest or distinct may still have them.
     - ``settled``: such windows of earlier entries, in which this one has put these measures right.
     - ``adjustments``, ``counts``: as for a recount.
+    - ``fingerprints``: those of the records at ``origins``.
     """
 
     kind: Literal["void"] = "void"
@@ -169,6 +184,7 @@ class Void(_Entry):
     settled: tuple[Span, ...] = ()
     adjustments: Digest = Digest()
     counts: dict[str, int] = field(default_factory=dict)
+    fingerprints: tuple[Fingerprint, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -198,21 +214,71 @@ class Close(_Entry):
     accepted: tuple[str, ...] = ()
 
 
-Entry = Recount | Void | Close
+@dataclass(frozen=True, kw_only=True)
+class Restated:
+    """How a generation differs from the statement of the period ``name``.
+
+    - ``totals``: by aggregate, the rows that differ, and the differences of their counts and sums. An aggregate that
+      the generation lacks, or has with another key, is left out.
+    - ``digest``, ``parts``: those rows in the topic of periods, as for a statement. Empty if there are none.
+    """
+
+    name: str
+    totals: dict[str, Any]
+    digest: str = ""
+    parts: dict[str, Any] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rebuild(_Entry):
+    """The switch: from here on, its generation answers for the pipeline.
+
+    - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
+    - ``restated``: its differences at the cut from each period that was closed before.
+    - ``lacks_until``: Kafka had deleted raw records with event times up to this one. None if it had all.
+    - ``replayed``: rejected records that it has voided, since a replay had sent them again.
+    - ``not_found``: what earlier voids have taken out, and this generation may count.
+    - ``audit``, ``accepted``: as for a closed period.
+    """
+
+    kind: Literal["rebuild"] = "rebuild"
+    reason: str
+    config: dict[str, Any] = field(repr=False)
+    zones: dict[str, Any] = field(default_factory=dict, repr=False)
+    restated: tuple[Restated, ...] = ()
+    lacks_until: int | None = None
+    replayed: tuple[Origin, ...] = ()
+    not_found: tuple[str, ...] = ()
+    audit: dict[str, Any] = field(default_factory=dict)
+    accepted: tuple[str, ...] = ()
+
+
+Entry = Recount | Void | Close | Rebuild
+Stored = Close | Restated
+"""What has rows in the topic of periods."""
 _ADAPTER: TypeAdapter[Entry] = TypeAdapter(Annotated[Entry, Field(discriminator="kind")])
 
 
 def to_dict(entry: Entry) -> dict[str, Any]:
     """The JSON object of an entry."""
-    return {"version": VERSION, **_ADAPTER.dump_python(entry, mode="json")}
+    version, left_out = _format_of(entry)
+    return {"version": version, **_ADAPTER.dump_python(entry, mode="json", exclude=left_out)}
 
 
 def encode(entry: Entry) -> bytes:
     """The value of an entry's record."""
-    return b'{"version":%d,' % VERSION + _ADAPTER.dump_json(entry)[1:]
+    version, left_out = _format_of(entry)
+    return b'{"version":%d,' % version + _ADAPTER.dump_json(entry, exclude=left_out)[1:]
+
+
+def _format_of(entry: Entry) -> tuple[int, set[str]]:
+    """The lowest version that can hold an entry, and the members that this version lacks."""
+    if entry.generation > 1 or (isinstance(entry, Void) and entry.fingerprints):
+        return _GENERATIONS_VERSION, set()
+    return VERSION, {"generation", "fingerprints"}
 
 
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), VERSION, what)
+    version_of(orjson.loads(value), _GENERATIONS_VERSION, what)
     return _ADAPTER.validate_json(value)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import getpass
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
 from typing import TypedDict
 
 from surecount import clock
-from surecount.journal.entries import Close, Entry, EventId, Origin, Recount, Span, Void
+from surecount.journal.entries import Close, Entry, EventId, Origin, Rebuild, Recount, Span, Stored, Void
 
 
 class Head(TypedDict):
@@ -18,14 +18,44 @@ class Head(TypedDict):
     number: int
     at: int
     by: str
+    generation: int
 
 
 @dataclass(frozen=True)
 class Journal:
-    """The entries, the oldest first. With ``is_hidden``, this user may not read them, and there may be some."""
+    """The entries, the oldest first. With ``is_hidden``, this user may not read them, and there may be some.
+
+    They are seen from a generation, by default the current one. Closed periods and void ids hold for all later
+    generations. Offsets and adjustments mean something only in their own.
+    """
 
     entries: tuple[Entry, ...] = ()
     is_hidden: bool = False
+    seen_from: int | None = field(default=None, compare=False)
+
+    @cached_property
+    def current(self) -> int:
+        """The generation that answers for the pipeline."""
+        return max((entry.generation for entry in self.entries if isinstance(entry, Rebuild)), default=1)
+
+    @property
+    def generation(self) -> int:
+        """The generation that the entries are seen from."""
+        return self.seen_from or self.current
+
+    @cached_property
+    def own(self) -> tuple[Entry, ...]:
+        """The entries of this generation."""
+        return tuple(entry for entry in self.entries if entry.generation == self.generation)
+
+    @cached_property
+    def switch(self) -> Rebuild | None:
+        """The entry that has made this generation the current one."""
+        return next((entry for entry in self.own if isinstance(entry, Rebuild)), None)
+
+    def of_generation(self, generation: int) -> Journal:
+        """The same entries, seen from another generation."""
+        return replace(self, seen_from=generation)
 
     def next_head(self) -> Head:
         """What an entry needs that is written now, as in ``Void(**journal.next_head(), …)``."""
@@ -33,21 +63,26 @@ class Journal:
             by = getpass.getuser()
         except (KeyError, OSError):  # in a container, a user may have no name
             by = ""
-        return Head(number=len(self.entries) + 1, at=clock.now_ms(), by=by)
+        return Head(number=len(self.entries) + 1, at=clock.now_ms(), by=by, generation=self.generation)
 
     def before(self, number: int) -> Journal:
         """The journal as the entry with this number has found it."""
-        return Journal(self.entries[: number - 1])
+        return Journal(self.entries[: number - 1], seen_from=self.generation)
 
     @cached_property
     def recounts(self) -> tuple[Recount, ...]:
-        """The recounts, the oldest first."""
-        return tuple(entry for entry in self.entries if isinstance(entry, Recount))
+        """The recounts of this generation, the oldest first."""
+        return tuple(entry for entry in self.own if isinstance(entry, Recount))
 
     @cached_property
     def voids(self) -> tuple[Void, ...]:
-        """The voids, the oldest first."""
-        return tuple(entry for entry in self.entries if isinstance(entry, Void))
+        """The voids of this generation, the oldest first."""
+        return tuple(entry for entry in self.own if isinstance(entry, Void))
+
+    @cached_property
+    def earlier_voids(self) -> tuple[Void, ...]:
+        """The voids of earlier generations. This one has never counted their ids, or has taken them out itself."""
+        return tuple(entry for entry in self.entries if isinstance(entry, Void) and entry.generation < self.generation)
 
     @cached_property
     def periods(self) -> dict[str, Close]:
@@ -55,14 +90,22 @@ class Journal:
         return {entry.name: entry for entry in self.entries if isinstance(entry, Close)}
 
     @cached_property
+    def stored(self) -> dict[str, Stored]:
+        """All that has rows in the topic of periods, by a name that is fit for a file."""
+        stored: dict[str, Stored] = {close.id: close for close in self.periods.values()}
+        for rebuild in (entry for entry in self.entries if isinstance(entry, Rebuild)):
+            stored |= {f"{rebuild.id}-{at}": one for at, one in enumerate(rebuild.restated, 1) if one.digest}
+        return stored
+
+    @cached_property
     def before_last_close(self) -> Entry | None:
         """Voids are settled up to the cut of this entry. ``close`` settles them, but before it takes its own cut."""
-        return next((entry for later, entry in pairwise(reversed(self.entries)) if isinstance(later, Close)), None)
+        return next((entry for later, entry in pairwise(reversed(self.own)) if isinstance(later, Close)), None)
 
     @cached_property
     def void_ids(self) -> dict[EventId, Void]:
-        """The void ids, each with the first entry that names it."""
-        return {one: void for void in reversed(self.voids) for one in void.ids}
+        """The void ids of this and earlier generations, each with the first entry that names it."""
+        return {one: void for void in reversed((*self.earlier_voids, *self.voids)) for one in void.ids}
 
     @cached_property
     def void_origins(self) -> dict[Origin, Void]:
@@ -84,7 +127,7 @@ class Journal:
 
     def _not_redone(self, entry: Entry, spans: tuple[Span, ...], *, by_voids: bool) -> list[Span]:
         left = list(spans)
-        for later in self.entries[entry.number :]:
+        for later in (one for one in self.own if one.number > entry.number):
             settled = later.settled if by_voids and isinstance(later, Void) else ()
             for done in later.spans if isinstance(later, Recount) else settled:
                 left = [rest for span in left for rest in without(span, done)]

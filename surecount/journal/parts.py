@@ -18,7 +18,7 @@ from confluent_kafka import KafkaError, KafkaException, Message
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.journal import topics as journal_topics
-from surecount.journal.entries import Close
+from surecount.journal.entries import Stored
 from surecount.journal.reading import DamagedError
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
@@ -32,7 +32,7 @@ _TIMEOUT_S = 60
 _IN_FLIGHT = 16
 
 
-def keys_of(close: Close) -> list[bytes]:
+def keys_of(close: Stored) -> list[bytes]:
     """The keys of a statement's parts, in order."""
     return [_key(close.digest, number) for number in range(close.parts["count"])]
 
@@ -71,7 +71,7 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
     return {"count": count, "bytes": size, "begin": min(offsets), "end": max(offsets) + 1, "topic_id": topic_id}
 
 
-def read_statement(pipeline: Pipeline, close: Close) -> Iterator[bytes]:
+def read_statement(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:
     """Yield the lines of a statement, with their line ends.
 
     Raises DamagedError if a part is missing or the digest differs. Lines are known to be right only after the last one.
@@ -79,7 +79,7 @@ def read_statement(pipeline: Pipeline, close: Close) -> Iterator[bytes]:
     return lines_of(read_parts(pipeline, close))
 
 
-def read_parts(pipeline: Pipeline, close: Close) -> Iterator[bytes]:
+def read_parts(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:
     """Like :func:`read_statement`, but yield the text of each part."""
     topic, keys = pipeline.journal_topics.periods, keys_of(close)
     what = f"the statement of period {close.name} in {topic}"
@@ -99,7 +99,7 @@ def read_parts(pipeline: Pipeline, close: Close) -> Iterator[bytes]:
         raise DamagedError(f"{what} has the digest {digest.hexdigest()}, but the journal has {close.digest}")
 
 
-def has_statement(pipeline: Pipeline, close: Close) -> bool:
+def has_statement(pipeline: Pipeline, close: Stored) -> bool:
     """Whether Kafka has a whole statement, with its digest."""
     if not topics.existing(pipeline.kafka, [pipeline.journal_topics.periods]):
         return False
@@ -120,7 +120,7 @@ def lines_of(parts: Iterable[bytes]) -> Iterator[bytes]:
         yield rest
 
 
-def _messages(pipeline: Pipeline, close: Close) -> Iterator[Message]:
+def _messages(pipeline: Pipeline, close: Stored) -> Iterator[Message]:
     """The records of the topic that may be parts of a statement."""
     topic, parts = pipeline.journal_topics.periods, close.parts
     begin, end = topics.offsets(pipeline.kafka, [topic])[topic, 0]

@@ -22,7 +22,7 @@ _RESTORE = (
 
 
 def read_journal(pipeline: Pipeline, *, if_allowed: bool = False, since: int | None = None) -> Journal:
-    """Return the committed entries. A pipeline without the topic has none.
+    """Return the committed entries, seen from the pipeline's generation. A pipeline without the topic has none.
 
     Raises SurecountError if the journal is damaged, and DeniedError if this user may not read it. With ``if_allowed``,
     the journal ``is_hidden`` instead: rights that were granted for an earlier release do not include it.
@@ -31,10 +31,10 @@ def read_journal(pipeline: Pipeline, *, if_allowed: bool = False, since: int | N
     offset to be decided.
     """
     try:
-        return Journal(_entries(pipeline, since or 0))
+        return Journal(_entries(pipeline, since or 0), seen_from=pipeline.generation)
     except DeniedError:
         if if_allowed:
-            return Journal(is_hidden=True)
+            return Journal(is_hidden=True, seen_from=pipeline.generation)
         raise
 
 
@@ -42,9 +42,10 @@ def read_decided(pipeline: Pipeline) -> Journal:
     """Like ``read_journal(…, if_allowed=True)``, after waiting for an entry that is being committed."""
     try:
         exists = existing(pipeline.kafka, [pipeline.journal_topics.journal])
-        return read_journal(pipeline, since=end_of_journal(pipeline)) if exists else Journal()
+        nothing = Journal(seen_from=pipeline.generation)
+        return read_journal(pipeline, since=end_of_journal(pipeline)) if exists else nothing
     except DeniedError:
-        return Journal(is_hidden=True)
+        return Journal(is_hidden=True, seen_from=pipeline.generation)
 
 
 def end_of_journal(pipeline: Pipeline) -> int:

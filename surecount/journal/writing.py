@@ -19,7 +19,7 @@ from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.journal import topics
-from surecount.journal.entries import Close, Entry, encode
+from surecount.journal.entries import Close, Entry, Rebuild, encode
 from surecount.journal.log import Journal
 from surecount.journal.reading import end_of_journal, read_journal
 from surecount.kafka import clients
@@ -66,7 +66,9 @@ def append(
     has many records, or has been too short. ``records`` are then read again, if they are no iterator.
     """
     longest_ms: int = pipeline.sink.transaction_timeout
-    timeout_ms = _TIMEOUT_MS + (0 if isinstance(entry, Close) else entry.adjustments.records) // _RECORDS_PER_MS
+    timeout_ms = (
+        _TIMEOUT_MS + (0 if isinstance(entry, Close | Rebuild) else entry.adjustments.records) // _RECORDS_PER_MS
+    )
     while True:
         try:
             return _append(pipeline, seen, [entry], records, check, on_produced, min(timeout_ms, longest_ms))

@@ -90,7 +90,9 @@ class Job:
         """Whether it has ended, or has read and committed all that there is."""
         if self.state != "RUNNING" or self.graph.is_bounded:
             return self.has_ended
-        has_read = all(not one.unread() and one.splits == self._committed.get(one) for one in self._sources)
+        has_read = all(
+            not one.unread() and one.splits | one.retired == self._committed.get(one) for one in self._sources
+        )
         return has_read and not self._is_ending and not any(sink.has_uncommitted for sink in self._sinks)
 
     def step(self) -> None:

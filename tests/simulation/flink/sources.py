@@ -37,6 +37,7 @@ class Source(Operator):
             raise Unsupported("source.topic_pattern")
         self._properties, self._topics, self._is_bounded = properties, topics, is_bounded
         self.splits: Splits = {}
+        self.retired: Splits = {}
         self.has_ended = False
         self._logs: dict[Partition, PartitionLog] = {}
         self._announcements: list[RecordBatch] = []
@@ -63,6 +64,9 @@ class Source(Operator):
     def _assign(self, partition: Partition, split: Split) -> None:
         topic, number = partition
         if (zlib.crc32(topic.encode()) + number) % self.attempt.parallelism != self.attempt.subtask:
+            return
+        if topic in self._properties.get("surecount.retired", "").split(";"):
+            self.retired[partition] = split
             return
         if (log := self.world.kafka.log(*partition)) is None:
             raise JobFailureError(f"UnknownTopicOrPartitionException: {partition[0]}-{partition[1]}")
@@ -120,7 +124,8 @@ class Source(Operator):
     def snapshot(self) -> Splits:
         if any(self.world.kafka.log(*partition) is not log for partition, log in self._logs.items()):
             raise Unsupported("a topic is deleted while a job reads it")
-        return {partition: Split(one.offset, one.stop, one.is_finished) for partition, one in self.splits.items()}
+        splits = self.splits | self.retired
+        return {partition: Split(one.offset, one.stop, one.is_finished) for partition, one in splits.items()}
 
 
 class TopicSource(Source):

@@ -94,7 +94,8 @@ public final class AnnouncingSource<T>
                 ReadAhead.begin(clientId),
                 topicIds,
                 progress,
-                properties.get("group.id"));
+                properties.get("group.id"),
+                new RetiredSplits(properties.get("surecount.retired")));
     }
 
     @Override
@@ -140,6 +141,7 @@ public final class AnnouncingSource<T>
         private final TopicIds topicIds;
         private final Progress progress;
         private final String group;
+        private final RetiredSplits retired;
         private final Queue<T> announcements = new ArrayDeque<>();
 
         /** Flink waits for this future if there are neither records nor announcements. */
@@ -155,8 +157,10 @@ public final class AnnouncingSource<T>
                 ReadAhead readAhead,
                 TopicIds topicIds,
                 Progress progress,
-                String group) {
+                String group,
+                RetiredSplits retired) {
             this.group = group;
+            this.retired = retired;
             this.progress = progress;
             this.topicIds = topicIds;
             this.readAhead = readAhead;
@@ -190,7 +194,7 @@ public final class AnnouncingSource<T>
         @Override
         public void addSplits(List<KafkaPartitionSplit> splits) {
             List<KafkaPartitionSplit> all = new ArrayList<>(splits.size());
-            var numbered = GroupOffsets.resolved(splits, () -> GroupOffsets.ask(topicIds.admin(), group));
+            var numbered = GroupOffsets.resolved(retired.take(splits), () -> GroupOffsets.ask(topicIds.admin(), group));
             for (KafkaPartitionSplit split : numbered) {
                 if (announcer != null) {
                     announcements.add(announcer.announcement(split.getTopic(), split.getPartition()));
@@ -244,12 +248,14 @@ public final class AnnouncingSource<T>
         public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
             List<KafkaPartitionSplit> splits = reader.snapshotState(checkpoint);
             topicIds.check(splits);
-            return splits;
+            return retired.addedTo(splits);
         }
 
         @Override
         public void notifyCheckpointComplete(long checkpoint) throws Exception {
             reader.notifyCheckpointComplete(checkpoint);
+            // The answer does not matter: the topic may be deleted, and the next checkpoint tries again.
+            retired.commit(offsets -> topicIds.admin().alterConsumerGroupOffsets(group, offsets));
         }
 
         @Override

@@ -37,7 +37,8 @@ class AnnouncingSourceTest {
                     readAhead,
                     new TopicIds(Map.of()),
                     progress,
-                    "group");
+                    "group",
+                    new RetiredSplits(null));
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);
