@@ -5,6 +5,9 @@ It is a fault only if some checkpoint of ingest is known to have the marker, and
 journal entries, and the starts of later configurations, are such checkpoints.
 
 A marker with an event time is of a recount. The proof of that recount checks its id.
+
+The replay topic also has the markers of other generations. Their recounts mean nothing here. A record with a void id of
+an earlier generation must not pass at all, unless a void of this one has taken it out.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ class _Marker(NamedTuple):
     topic_partition: TopicPartition
     offset: int
     where: str
+    is_own: bool = True
 
 
 class Markers:
@@ -60,6 +64,7 @@ class Markers:
         self._void = {one: event for event in journal.void_ids for one in self._digests(event)}
         self._void_digests = np.fromiter(self._void, np.uint64)
         self._recounts = {recount.id for recount in journal.recounts}
+        self._inherited = {event for void in journal.earlier_voids for event in void.ids}
         self._on_counted = on_counted
         self._copies: list[tuple[int, EventId, TopicPartition, int]] = []
 
@@ -72,13 +77,15 @@ class Markers:
         for message in run.messages:
             if (named := marked(message, headers := headers_of(message))) is None:
                 others.append(message)
+            elif not (is_own := _generation(headers) == self._journal.generation) and marked_time(headers) is not None:
+                continue
             elif named[0] in self._recounts and (time := marked_time(headers)) is not None:
                 ids += (own := [*self._values(named[1])])
                 times += [time] * len(own)
             elif is_unread:
                 self._unread.add(named)
             else:
-                self._found.setdefault(named, _Marker(run.topic_partition, offset_of(message), where(message)))
+                self._found.setdefault(named, _Marker(run.topic_partition, offset_of(message), where(message), is_own))
         if ids and not is_unread:
             digests = id_digests(ids)
             self._on_counted(
@@ -128,10 +135,12 @@ class Markers:
 
     def differences(self, begins: Checkpoint, job: str = "ingest") -> Iterator[Difference]:
         """Markers without an entry, and entries without a marker."""
-        wanted = {(void.id, event) for void in self._journal.voids for event in void.ids}
+        voids = [entry for entry in self._journal.entries if isinstance(entry, Void)]
+        wanted = {(void.id, event) for void in voids for event in void.ids}
         why = "this user may not read the journal to check it" if self._journal.is_hidden else "the journal does not"
         for (entry, event), marker in self._found.items():
-            if (entry, event) not in wanted:
+            # After the loss of a journal, a rebuild voids the ids of the markers again.
+            if (entry, event) not in wanted and (marker.is_own or event not in self._journal.void_ids):
                 detail = f"voids the id {json.dumps(event)} in the name of {json.dumps(entry)}, but {why}"
                 yield Difference("marker_unexpected", detail, marker.where)
         for void, event in self.missing(begins):
@@ -140,6 +149,7 @@ class Markers:
     def void_ids(self) -> set[int]:
         """The digests of the ids that ingest may have known to be void."""
         events = {*self._journal.void_ids} - {event for _, event in self._unread} | {event for _, event in self._found}
+        events |= self._inherited
         return {one for event in events for one in self._digests(event)}
 
     def too_late(self, starts: Iterable[Checkpoint]) -> set[int]:
@@ -147,15 +157,18 @@ class Markers:
 
         ``starts`` are further checkpoints of ingest. An origin that a replay has sent again is left out.
         """
-        checkpoints = [*starts, *map(_read_by, self._journal.entries)]
+        checkpoints = [*starts, *map(_read_by, self._journal.own)]
         markers = {event: marker for (_, event), marker in self._found.items()}
         late, others = set[int](), set[int]()
+        taking = [_read_by(void) for void in self._journal.voids if void.taken]
         for origin, event, partition, offset in self._copies:
             marker = markers.get(event)
             is_late = marker is not None and any(
                 read.get(marker.topic_partition, 0) > marker.offset and read.get(partition, offset + 1) <= offset
                 for read in checkpoints
             )
+            if event in self._inherited:  # the proof of voids judges what they may have taken
+                is_late = not any(offset < read.get(partition, 0) for read in taking)
             (late if is_late else others).add(origin)
         return late - others
 
@@ -183,6 +196,11 @@ def id_digest(values: object) -> int:
 
 def _typed(text: str, field: Field) -> str | int | bool:
     return int(text) if field.type == "int" else text == "true" if field.type == "bool" else text
+
+
+def _generation(headers: Headers) -> int:
+    text = headers.get(f"{PREFIX}generation") or b"1"
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 5 else 0
 
 
 def marked_time(headers: Headers) -> int | None:

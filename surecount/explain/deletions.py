@@ -79,6 +79,7 @@ class LostOutputs:
             close
             for close in reversed(now.journal.periods.values())
             if question.aggregate in close.aggregates and close.begin <= self._last and question.begin < close.end
+            if close.generation == pipeline.generation
         ]
 
     @property

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import pairwise
 
 from surecount.config import Job, Pipeline
+from surecount.config.retired import retired, with_topics
 from surecount.errors import SurecountError
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink
@@ -47,6 +49,10 @@ def past(pipeline: Pipeline, job: Job, runs: Sequence[Run]) -> Past:
     # A relay does not use the configuration.
     found = versions(job, runs) if not job.is_relay else []
     last = runs[-1]
+    if found:  # `audit --follow` takes its topics from there
+        known = retired([run.pipeline() for run in runs], last.pipeline())
+        wanted = {topic: pathway for topic, pathway in known.items() if topic in pipeline.ingested_topics}
+        found[-1] = replace(found[-1], pipeline=with_topics(found[-1].pipeline, wanted))
     if last.moved is not None:  # recovered from a backup: the copied topics have other ids
         return Past(found, moments(runs), unread=lost_at_start(pipeline, runs))
     running = last.pipeline().topics.running  # it is outside the books
@@ -97,7 +103,21 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules
-    return [*found[:-1], replace(found[-1], exact_from_ms=_exact_from(runs))] if found else []
+    return (
+        [*found[:-1], replace(found[-1], exact_from_ms=_exact_from(runs), has_mixed_rules=_is_mixed(runs))]
+        if found
+        else []
+    )
+
+
+def _is_mixed(runs: Sequence[Run]) -> bool:
+    """Whether two runs differ in more than their aggregates, or in the filter of one."""
+    for was, now in pairwise(run.pipeline().spec() for run in runs):
+        if replace(was, aggregates=(), horizon_ms=0) != replace(now, aggregates=(), horizon_ms=0):
+            return True
+        if any(one.where != now.by_name.get(one.name, one).where for one in was.aggregates):
+            return True
+    return False
 
 
 def _exact_from(runs: Sequence[Run]) -> int | None:

@@ -30,6 +30,8 @@ class ConfigVersion:
     started_ms: int | None = field(default=None, compare=False)
     exact_from_ms: int | None = None
     began_ms: int | None = field(default=None, compare=False)
+    has_mixed_rules: bool = False
+    """In the newest version: whether an upgrade has changed which records count. That makes open windows partial."""
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""

@@ -71,7 +71,7 @@ class Amended:
     def search(self, rejects: Iterable[Reject], is_chosen: Callable[[Reject], bool], on_progress: OnProgress) -> None:
         """Look for the events of the chosen rejects. ``rejects`` are all records of the rejects topic."""
         pipeline, journal, database = self._pipeline, self._journal, self._database
-        if not (journal.recounts or journal.voids):
+        if not (journal.recounts or journal.voids or journal.void_ids):
             return
         origins = Origins(pipeline, database)
         for reject in filter(is_chosen, origins.noted(rejects)):

@@ -22,6 +22,7 @@ from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.history.versions import History
+from surecount.journal.generations import check_current
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided, read_journal
 from surecount.journal.writing import Transaction
@@ -122,6 +123,7 @@ def replay(
                 transaction.producer.connect()
         # From here on, a recount or void can commit only by ending this replay: they share the transactional id.
         journal = read_journal(pipeline, if_allowed=True) if dry_run else read_decided(pipeline)
+        check_current(pipeline, journal)
         ranges = committed_ranges(pipeline)
         evidence = Evidence(pipeline, clock.now_ms(), forgotten)
         positions = _Positions(pipeline, ranges, evidence, settled=not dry_run)

@@ -34,7 +34,7 @@ from surecount.history.deletions.outputs import voided_times
 from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
-from surecount.journal.entries import Close, Entry, Positions, Recount, Span, offsets
+from surecount.journal.entries import Close, Entry, Positions, Rebuild, Recount, Span, offsets
 from surecount.journal.log import Journal, without
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -98,8 +98,8 @@ class Context:
     @cached_property
     def foreign(self) -> dict[str, str]:
         """The entries whose positions are in a topic that has another id now, each with that topic."""
-        now = self.log.ids({topic for entry in self.journal.entries for topic in entry.cut.topic_ids})
-        pairs = ((entry.id, *pair) for entry in self.journal.entries for pair in entry.cut.topic_ids.items())
+        now = self.log.ids({topic for entry in self.journal.own for topic in entry.cut.topic_ids})
+        pairs = ((entry.id, *pair) for entry in self.journal.own for pair in entry.cut.topic_ids.items())
         return {entry: topic for entry, topic, was in pairs if now.get(topic) != was}
 
     @cached_property
@@ -122,7 +122,7 @@ class Context:
 
     def concerns(self, entry: Entry) -> bool:
         """Whether an entry may have such a window. The adjustments of these entries are read."""
-        if (scope := self.scope) is None:
+        if (scope := self.scope) is None or isinstance(entry, Rebuild):
             return True
         if isinstance(entry, Close):
             return entry.begin < scope.end and scope.begin < entry.end
@@ -180,6 +180,7 @@ class Context:
         return (
             (entry.number > self.proven or entry.id in self.again)
             and entry.id not in self.foreign
+            and entry.generation == self.journal.generation
             and self.concerns(entry)
         )
 
@@ -187,6 +188,8 @@ class Context:
         """Times between which the windows of an entry start. There are none if that is not known."""
         if isinstance(entry, Close):
             return [entry.begin, entry.end - 1]
+        if isinstance(entry, Rebuild):
+            return []
         if isinstance(entry, Recount):
             return [time for span in self.spans[entry.id] for time in (span.begin, span.end - 1)]
         plans = [plan for plan in self._judges[1].all if plan.name in entry.counts]

@@ -15,7 +15,7 @@ from surecount.audit.adjustments.outputs import Window, parse
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.audit.adjustments.tally import Tally
 from surecount.audit.outputs.results import MalformedError
-from surecount.journal.entries import Close, Digest, Recount, Void, offsets
+from surecount.journal.entries import Digest, Recount, Void, offsets
 from surecount.kafka.reader import offset_of, partition_of, where
 
 
@@ -35,7 +35,7 @@ class Adjustments:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._entries = {one.id: one for one in context.journal.entries if not isinstance(one, Close)}
+        self._entries = {one.id: one for one in context.journal.own if isinstance(one, Recount | Void)}
         self._written: defaultdict[str, _Written] = defaultdict(_Written)
         self.touched: dict[Window, list[Void]] = {}
         self.number = 0

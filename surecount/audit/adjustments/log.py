@@ -9,7 +9,7 @@ from surecount.audit.inline.listed import Listed
 from surecount.history.cuts.consistent_cut import bounds_of
 from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.scope import Scope
-from surecount.journal.entries import Close
+from surecount.journal.entries import Stored
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement
 from surecount.journal.reading import end_of_journal, read_journal
@@ -68,7 +68,7 @@ class Log:
         """The parts of ranges that can concern some windows."""
         return ranges if scope is None else scope.ranges(self._pipeline, KafkaLog(self._pipeline.kafka), ranges)
 
-    def statement(self, close: Close) -> Iterator[bytes]:
+    def statement(self, close: Stored) -> Iterator[bytes]:
         """The lines of a statement. Raises DamagedError."""
         return read_statement(self._pipeline, close)
 

@@ -19,6 +19,7 @@ from surecount.audit.adjustments.log import Log
 from surecount.audit.adjustments.merging import Output, Topic
 from surecount.audit.adjustments.outputs import Window, parse
 from surecount.audit.adjustments.periods import judge_period, read_period
+from surecount.audit.adjustments.rebuilds import judge_rebuild
 from surecount.audit.adjustments.recounts import Recounting, judge_recount
 from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.spelling import entry_of
@@ -130,8 +131,10 @@ class _Prover:
 
     def run(self) -> Proof:
         context, journal, found = self._context, self._journal, self._context.found
+        if (switch := journal.switch) is not None and switch.number > context.proven:
+            judge_rebuild(context, switch)
         for entry in filter(context.concerns, journal.entries[context.proven :]):
-            if (topic := context.foreign.get(entry.id)) and context.spans.get(entry.id) != []:
+            if entry is not switch and (topic := context.foreign.get(entry.id)) and context.spans.get(entry.id) != []:
                 why = f"its positions are in an earlier topic {topic}, as before `surecount recover`"
                 found.doubt(entry.id, why, context.bounds_of(entry))
         adjustments = Adjustments(context)

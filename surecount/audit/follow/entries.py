@@ -15,7 +15,7 @@ from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.follow.state import Watch
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
-from surecount.journal.entries import Close, Entry, Recount, Void
+from surecount.journal.entries import Close, Entry, Rebuild, Recount, Void
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError
 
@@ -80,7 +80,7 @@ class Entries:
         if not (new or again):
             return []
         known = versions()
-        due = [entry for entry in journal.entries if entry.id in again or entry.number > state.proven]
+        due = [entry for entry in journal.own if entry.id in again or entry.number > state.proven]
         return self._prove(known, again, now_ms, len(journal.entries), self._scope(due, known))
 
     def _scope(self, entries: Sequence[Entry], versions: Mapping[str, Sequence[ConfigVersion]]) -> Scope | None:
@@ -92,6 +92,8 @@ class Entries:
             if isinstance(entry, Close):
                 times += [entry.begin, entry.end]
                 continue
+            if isinstance(entry, Rebuild):
+                return None
             times += [
                 time for span in (entry.spans if isinstance(entry, Recount) else entry.settled) for time in span[1:]
             ]
@@ -133,7 +135,7 @@ class Entries:
             return []  # the next check has a scope for the newest entry, too
         if scope and proof.found.differences.count:
             proof = proving(scope=scope.unindexed)
-        new, covered = proof.journal.entries[state.proven :], set[str]()
+        new, covered = [entry for entry in proof.journal.own if entry.number > state.proven], set[str]()
         doubted = {one.entry for one in proof.books.unproven} if proof.books else set()
         for close in (one for one in new if isinstance(one, Close) and one.id in doubted - proof.found.wrong):
             proven = self._on_period(close)
@@ -177,7 +179,7 @@ class Entries:
 
     def _check_numbers(self, journal: Journal, seen: Mapping[str, int]) -> None:
         """Find adjustments of no entry, and those that came after their entry was proven."""
-        entries = {entry.id: entry for entry in journal.entries if not isinstance(entry, Close)}
+        entries = {entry.id: entry for entry in journal.own if isinstance(entry, Recount | Void)}
         for name, number in seen.items():
             if (entry := entries.get(name)) is None:
                 self._once("adjustment_unexpected", name, "adjustments name it, but the journal has no such entry")

@@ -118,10 +118,11 @@ class Follower:
         self.pause_s = 0.0
         """How long to wait before the next step, so that saving does not take most of the time."""
 
-    def run(self, on_problem: Callable[[str], None]) -> NoReturn:
+    def run(self, on_problem: Callable[[str], None], on_turn: Callable[[], object] = lambda: None) -> NoReturn:
         """Follow the job until the process ends. ``on_problem`` gets a text whenever another problem begins.
 
         If Kafka does not answer or the job commits nothing, tries again. Raises SurecountError for other problems.
+        ``on_turn`` is called before each look at the job, and may raise to end the audit.
         """
         followed_at = clock.monotonic()
 
@@ -146,6 +147,7 @@ class Follower:
                 )
                 self._ingest = files.enter_context(closing(ingest))
             while True:
+                on_turn()
                 follow()
                 if not self._problem:
                     self._follow_ingest(on_problem)

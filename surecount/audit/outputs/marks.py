@@ -28,6 +28,7 @@ class MarkRules:
         starts = [version.started_ms for version in versions[1:]]
         self._from = np.array([[NEVER], *([NEVER if ms is None else ms - MAX_CLOCK_SKEW_MS] for ms in starts)])
         self._exact_from = versions[-1].exact_from_ms
+        self._is_mixed = versions[-1].has_mixed_rules
         self._until = np.array([*([FOREVER if ms is None else ms + MAX_CLOCK_SKEW_MS] for ms in starts), [FOREVER]])
 
     def check(self, written: OutputGroup, messages: Sequence[Message], wrong: dict[int, str]) -> Rows:
@@ -44,7 +45,7 @@ class MarkRules:
         def note(chosen: Mask, detail: str) -> None:
             wrong.update(dict.fromkeys(written.numbers[chosen].tolist(), detail))
 
-        if self._has_ledger and len(self._plans.versions_of(index)) == len(self._horizons):
+        if self._has_ledger and not self._is_mixed and len(self._plans.versions_of(index)) == len(self._horizons):
             note(written.is_partial, "it is marked as partial, but no upgrade has changed its aggregate")
         writers = self._writers(written, messages)
         is_within = written.late_by <= np.where(writers, self._horizons, FOREVER).min(axis=0)

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from surecount import clock
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import Bounds, Partitions, open_transactions
@@ -207,7 +208,7 @@ def _cut(sample: Sample, source_end: Offsets, *, quiet: bool, notes: list[str]) 
             raise SurecountError(
                 f"{named(topic_partition)} was read up to offset {end} and ends at "
                 f"{sample.sources.end[topic_partition]}",
-                "the topic was recreated, or lost records: its pipeline has to begin from nothing, too",
+                f"the topic was recreated, or has lost records: {REBUILD}",
                 exit_code=1,
             )
     return Cut(
@@ -239,7 +240,7 @@ class _Job:
     """Asks Kafka for the offsets of a job's consumer group and topics."""
 
     def __init__(self, stage: Stage) -> None:
-        self._group, self._abandoned = stage.group, stage.abandoned
+        self._group, self._abandoned = stage.group, {stage.abandoned, *stage.retired}
         self._kafka = stage.source_kafka
         self._output_kafka, self._adjusted = stage.output_kafka, stage.adjusted
         self._sources = _partitions(stage.source_kafka, stage.sources)
@@ -263,7 +264,7 @@ class _Job:
         lags = sample.sources.undecided()
         for topic_partition, offset in sample.read_through().items():
             end = sample.sources.stable[topic_partition]
-            is_behind = offset < end and topic_partition[0] != self._abandoned
+            is_behind = offset < end and topic_partition[0] not in self._abandoned
             if is_behind and self._sources.has_record(topic_partition, offset, end):
                 lags.append(f"{named(topic_partition)} is read up to {offset} of {end}: lag {end - offset}")
         return lags

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 
 from surecount.config import Job
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.flink import run_ledger
 from surecount.flink.rest import Flink
@@ -62,12 +63,14 @@ class Progress:
             f"{named(one)} is read up to offset {at:,} of {ends[one]:,}"
             for one, at in sample.read.items()
             if at < ends.get(one, 0)
+            and one[0] not in self.job.retired
             and (sample.input_stable[one] < ends[one] or self.inputs.has_record(one, at, ends[one]))
         ]
 
     def has_read(self, sample: Sample, ends: Offsets) -> bool:
         """Whether the job has read all records before ``ends``. These offsets have to be stable by now."""
-        return not any(at < ends[one] and self.inputs.has_record(one, at, ends[one]) for one, at in sample.read.items())
+        read_to = {one: at for one, at in sample.read.items() if one[0] not in self.job.retired}
+        return not any(at < ends[one] and self.inputs.has_record(one, at, ends[one]) for one, at in read_to.items())
 
     def ask_snapshot(self) -> None:
         """For a job that does not run, take the offsets of its newest snapshot: it may not have committed these."""
@@ -83,7 +86,7 @@ class Progress:
         if newest is None:
             raise SurecountError(
                 f"{self.job.name} does not run, and no snapshot tells how far it has read",
-                "start it first; `--flink` or `--dir` names its cluster",
+                f"start it first; `--flink` or `--dir` names its cluster. If its state is lost, {REBUILD}",
                 exit_code=1,
             )
         self._of_snapshot = with_translated_offsets(newest, runs).offsets
@@ -97,6 +100,6 @@ class Progress:
         if unread := self.unread(sample, {one: end for one, end in sample.input_stable.items() if one[0] != replay}):
             raise SurecountError(
                 f"{self.job.name} was bounded, and may or may not have read what came since: {'; '.join(unread)}",
-                "nothing was changed; count all records with a pipeline of another name",
+                f"nothing was changed; to count all records, {REBUILD}",
                 exit_code=1,
             )

@@ -18,7 +18,8 @@ class Stage:
     """One job: its consumer group, the topics it reads and writes, and their clusters.
 
     It also reads the topics that match ``pattern``. Commands write adjustments to its output ``adjusted``.
-    It will never read what waits in its source ``abandoned``. It lists the records that it drops in ``dropped``.
+    It will never read what waits in its sources ``abandoned`` and ``retired``.
+    It lists the records that it drops in ``dropped``.
     """
 
     group: str
@@ -31,6 +32,7 @@ class Stage:
     adjusted: str | None = None
     abandoned: str | None = None
     dropped: str | None = None
+    retired: Sequence[str] = ()
 
 
 def relay_stage(pipeline: Pipeline, pathway: Pathway) -> Stage:
@@ -42,7 +44,9 @@ def relay_stage(pipeline: Pipeline, pathway: Pathway) -> Stage:
 def ingest_stage(pipeline: Pipeline, *, has_finished: bool = False) -> Stage:
     """The ingest job. Voids write markers for it also after a bounded run ``has_finished``."""
     job, interval = pipeline.ingest_job, pipeline.checkpoint.interval
-    stage = Stage(job.group_id, job.source, job.inputs, pipeline.kafka, job.outputs, interval, job.pattern)
+    stage = Stage(
+        job.group_id, job.source, job.inputs, pipeline.kafka, job.outputs, interval, job.pattern, retired=job.retired
+    )
     return replace(stage, abandoned=pipeline.topics.replay) if has_finished else stage
 
 
@@ -51,6 +55,7 @@ def aggregate_stage(pipeline: Pipeline, *, has_finished: bool = False) -> Stage:
     job, interval = pipeline.aggregate_job, pipeline.checkpoint.interval
     outputs, adjusted = pipeline.topics.all, pipeline.topics.corrections
     stage = Stage(job.group_id, job.source, job.inputs, pipeline.kafka, outputs, interval, job.pattern, adjusted)
+    stage = replace(stage, retired=job.retired)
     if not pipeline.is_inline:
         return stage
     return replace(stage, abandoned=pipeline.topics.replay if has_finished else None, dropped=pipeline.dropped_topic)

@@ -57,10 +57,10 @@ def deleted_from(
     names, now = {topic for topic, _ in ranges}, now_ms()
     # Deleted outputs were appended before the first that remains, and before each cut that is past them.
     firsts = {at: first.timestamp()[1] for at, (first, *_) in log.sample(ranges).items()}
-    ids = log.ids(names) if journal.entries else {}
-    seen = [Moment(entry.at, entry.cut.still_valid(entry.cut.outputs, ids)) for entry in journal.entries]
+    ids = log.ids(names) if journal.own else {}
+    seen = [Moment(entry.at, entry.cut.still_valid(entry.cut.outputs, ids)) for entry in journal.own]
     appended = {at: passed_at(seen, at, low, firsts.get(at, now)) for at, (low, _) in ranges.items()}
-    began = [*(entry.at for entry in journal.entries[:1]), *(ms - DAY_MS for ms in firsts.values())]
+    began = [*(entry.at for entry in journal.own[:1]), *(ms - DAY_MS for ms in firsts.values())]
     expired = _expired(pipeline, log, names, _began_ms(history, min(began, default=now)), now)
     until = max(min(at_ms, expired.get(topic, now)) for (topic, _), at_ms in appended.items()) + MAX_CLOCK_SKEW_MS
     lows = {at: low for at, (low, _) in ranges.items() if at[0] == pipeline.topics.corrections}
