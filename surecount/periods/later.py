@@ -11,7 +11,7 @@ from confluent_kafka import Message
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog
-from surecount.journal.entries import Close, Span, offsets
+from surecount.journal.entries import Close, Rebuild, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.reader import Ranges, where
 from surecount.outputs.parsing import UNREADABLE, parse
@@ -31,12 +31,13 @@ class Since:
     is_another: bool
 
 
-def since(pipeline: Pipeline, close: Close) -> Since:
-    """Ask Kafka where the committed corrections since a period are."""
-    topic, frozen = pipeline.topics.corrections, offsets(close.positions)
+def since(pipeline: Pipeline, close: Close | Rebuild) -> Since:
+    """Ask Kafka where the committed corrections since a period, or since a rebuild, are."""
+    positions = close.positions if isinstance(close, Close) else close.cut.outputs
+    topic, frozen = pipeline.topics.corrections, offsets(positions)
     bounds, topic_id = topics.offsets(pipeline.kafka, [topic]), topics.ids_of(pipeline.kafka, [topic]).get(topic)
     stable = KafkaLog(pipeline.kafka).stable(bounds)
-    is_another = topic not in close.positions or close.cut.topic_ids.get(topic) != topic_id
+    is_another = topic not in positions or close.cut.topic_ids.get(topic) != topic_id
     if is_another or any(frozen.get(at, 0) > high for at, (_, high) in bounds.items()):
         return Since({at: (low, stable[at]) for at, (low, _) in bounds.items()}, {}, topic_id, True)
     kept = {at: (max(low, frozen.get(at, 0)), stable[at]) for at, (low, _) in bounds.items()}

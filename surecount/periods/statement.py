@@ -70,6 +70,13 @@ class Draft:
         """The rows, in no order."""
         return (line for (line,) in self._database.execute("SELECT line FROM rows"))
 
+    def sorted_lines(self, aggregate: str, begin: int, end: int) -> Iterator[bytes]:
+        """The rows of some windows, in the order of a statement."""
+        with _on_disk():
+            self._database.execute("CREATE INDEX IF NOT EXISTS ordered ON rows (aggregate, start, key, end)")
+        query = "SELECT line FROM rows WHERE aggregate = ? AND start >= ? AND start < ? ORDER BY start, key, end"
+        return (line for (line,) in self._database.execute(query, (aggregate, begin, end)))
+
     @contextmanager
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
         """The statement as a temporary file, and its digest."""

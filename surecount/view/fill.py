@@ -21,11 +21,13 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount import clock
 from surecount.breaker import Breaker
 from surecount.config import Pipeline
+from surecount.config.generations import REBUILD
 from surecount.engine.headers import PREFIX
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.log import KafkaLog
+from surecount.journal.generations import check_current
 from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import topics
@@ -40,6 +42,7 @@ from surecount.rejects.reading import Reject
 from surecount.view.committed_ends import CommittedEnds
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
+from surecount.view.layout import FIRST, Generation
 from surecount.view.positions import Position, Positions, read_progress
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.running_reader import RunningReader
@@ -98,12 +101,13 @@ class Session:
         self._looked_s = self._expired_s = float("-inf")
         self.store = Store(
             database, pipeline.name, shapes(pipeline), is_spare=is_spare, horizon_ms=pipeline.source.horizon,
-            read_results=partial(_read_results, pipeline),
+            read_results=partial(_read_results, pipeline), generation=_generation_of(pipeline),
         )  # fmt: skip
         self._group = f"{pipeline.name}.view.{self.store.id}"
         self._running: RunningReader | None = None
         with ExitStack() as opened:
             opened.callback(self.store.close)
+            self._check_same_topics(database)
             self.store.note_types(pipeline.spec().aggregates)
             self._began_ms = self.store.clock_ms()
             if names := [aggregate.name for aggregate in pipeline.aggregate if aggregate.running]:
@@ -125,6 +129,9 @@ class Session:
     @property
     def is_complete(self) -> bool:
         """Whether this view and others have written all that was readable when the session began."""
+        return not self.store.is_aside and self._has_all()
+
+    def _has_all(self) -> bool:
         times = [one.complete_ms or 0 for (topic, _), one in self.store.positions().items() if topic in self._topics]
         has_running = self._running is None or self._running.complete_ms >= self._began_ms
         return has_running and min(times, default=0) >= self._began_ms
@@ -147,7 +154,19 @@ class Session:
             if self._running and self._has_begun:
                 self._running.step()
         self._expire()
+        if self.store.is_aside and self._has_all():
+            self.store.switch()
+            raise FencedError(f"the tables of generation {self._pipeline.generation} answer from now on")
         return is_written
+
+    def _check_same_topics(self, database: Database) -> None:
+        """Raise SurecountError if the tables have the outputs of other topics. They would count twice."""
+        if others := sorted({topic for topic, _ in self.store.positions()} - {*self._topics}):
+            raise SurecountError(
+                f"{database} has the records of {', '.join(others)}, and other topics would be added to them",
+                f"change the topics back; if state is lost, {REBUILD}",
+                exit_code=1,
+            )
 
     def _on_assign(self, consumer: Consumer, partitions: Sequence[ClientPartition]) -> None:
         consumer.assign([])  # without this, the client would choose offsets itself
@@ -188,7 +207,8 @@ class Session:
             raise SurecountError(
                 f"{named(topic_partition)} was deleted and recreated, or has lost records, since the view read it: "
                 f"the view is at offset {position.next_offset}, and the topic ends at {high}",
-                "`surecount view PIPELINE --rebuild --accept records_gone` begins again, with what the topics have now",
+                "`surecount view PIPELINE --rebuild --accept records_gone` begins again with what the topics have; "
+                f"if they lack outputs, {REBUILD}",
             )
 
     def _read(self) -> list[Message]:
@@ -305,6 +325,16 @@ def _with_times(pipeline: Pipeline, gaps: Sequence[Missing], kept: Ranges) -> li
     voided = deleted.until if journal.is_hidden else max(deleted.voided, default=None)
     timed = partial(replace, ended_by=deleted.until, started_by=voided)
     return [gap if gap.topic == pipeline.topics.rejects else timed(gap) for gap in gaps]
+
+
+def _generation_of(pipeline: Pipeline) -> Generation:
+    """Raises OtherGenerationError before the switch: the generation is not proven yet."""
+    if pipeline.generation == 1:
+        return FIRST
+    journal = read_journal(pipeline)
+    check_current(pipeline, journal)
+    assert journal.switch is not None
+    return Generation(pipeline.generation, journal.switch.lacks_until)
 
 
 def _read_results(

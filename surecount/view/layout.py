@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from types import NoneType
-from typing import Any
+from typing import Any, NamedTuple
 
 from sqlalchemy import Column, Connection, Table, func, insert, inspect, select, text, update
 from sqlalchemy.schema import CreateSchema, SetColumnComment
@@ -24,6 +24,8 @@ VERSION = 5
 2 adds ``partial``, and null and boolean keys; 3 the other measures; 4 adjustments; 5 exact float sums, and
 the times of missing offsets.
 """
+_REBUILT_VERSION = 6
+"""Adds ``_generation``, from the second one on. Earlier releases refuse it: they would add the first one's outputs."""
 
 _GRANTS = text("""
     WITH objects (spare, rights) AS (
@@ -38,7 +40,29 @@ _GRANTS = text("""
 """Selects the statements that grant the rights on one schema and its tables on another one."""
 
 
-def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
+class Generation(NamedTuple):
+    """Whose outputs some tables have. When it was counted, raw records up to ``lacks_until`` were missing."""
+
+    number: int = 1
+    lacks_until: int | None = None
+
+
+FIRST = Generation()
+
+
+def read_generation(connection: Connection, tables: Tables) -> Generation:
+    """The generation of tables that exist."""
+    if (connection.scalar(select(tables.about.c.version)) or 0) < _REBUILT_VERSION:
+        return FIRST
+    return Generation(*connection.execute(select(*tables.generation.c["generation", "lacks_until"])).one())
+
+
+def exist(connection: Connection, tables: Tables) -> bool:
+    """Whether a view has made these tables."""
+    return inspect(connection).has_table(tables.about.name, schema=tables.namespace.schema)
+
+
+def prepare(connection: Connection, tables: Tables, pipeline: str, generation: Generation = FIRST) -> str:
     """Create the view's own tables if they are missing, or migrate older ones. Returns the id of the view.
 
     Raises SurecountError if the tables are another pipeline's, or of a later version.
@@ -51,7 +75,7 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
                 f"the database has the encoding {encoding}, which lacks characters that keys may have",
                 "create one with: createdb --encoding UTF8 --template template0 NAME",
             )
-    if not inspect(connection).has_table(tables.about.name, schema=schema):
+    if not exist(connection, tables):
         if schema is not None:
             # Two views may begin at once. IF NOT EXISTS does not help them, and needs the right to create a schema.
             connection.execute(select(func.pg_advisory_xact_lock(func.hashtext(schema))))
@@ -61,7 +85,11 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
     found = connection.execute(select(*tables.about.c["id", "pipeline", "version"])).first()
     if found is None:
         found_id = _token()
-        connection.execute(insert(tables.about), {"id": found_id, "pipeline": pipeline, "version": VERSION})
+        version = VERSION if generation == FIRST else _REBUILT_VERSION
+        connection.execute(insert(tables.about), {"id": found_id, "pipeline": pipeline, "version": version})
+        if generation != FIRST:
+            tables.generation.create(connection)
+            connection.execute(insert(tables.generation).values(generation))
         return found_id
     if found.pipeline != pipeline:
         raise SurecountError(
@@ -76,9 +104,9 @@ def prepare(connection: Connection, tables: Tables, pipeline: str) -> str:
 
 def check_version(version: int) -> None:
     """Raise SurecountError if a later surecount has written the tables."""
-    if version > VERSION:
+    if version > _REBUILT_VERSION:
         raise SurecountError(
-            f"the view's tables have version {version}, and this surecount knows versions up to {VERSION}",
+            f"the view's tables have version {version}, and this surecount knows versions up to {_REBUILT_VERSION}",
             "use the surecount that has written them, or set view.store to another database",
         )
 
@@ -267,22 +295,37 @@ def drop(connection: Connection, tables: Tables) -> None:
     """Drop all tables of a view, if there are any. Fails if other objects of the database depend on them."""
     names = set(inspect(connection).get_table_names(schema=tables.namespace.schema))
     if tables.entries.name in names:
-        mine = [name for name in tables.names(read_entries(connection, tables).values()) if name in names]
-        for name in mine:
+        for name in _names(connection, tables):
             execute(connection, f"DROP TABLE {quoted(tables.namespace.schema, name)}")
     if tables.namespace.schema is not None and inspect(connection).has_schema(tables.namespace.schema):
         execute(connection, f"DROP SCHEMA {quoted(tables.namespace.schema)}")
 
 
-def replace_main(connection: Connection, spare: Tables, main: Namespace) -> None:
-    """Replace the main tables with the spare ones. Whoever could read those can read these."""
+def replace_main(connection: Connection, spare: Tables, main: Namespace, aside: Namespace | None = None) -> None:
+    """Replace the main tables with the spare ones. Whoever could read those can read these.
+
+    The former ones are put ``aside``, or else dropped.
+    """
     if main.schema is not None:
         for grant in connection.scalars(_GRANTS, {"main": main.schema, "spare": spare.namespace.schema}).all():
             execute(connection, grant)
-    drop(connection, Tables(main))
-    if spare.namespace.schema is not None:
-        execute(connection, f"ALTER SCHEMA {quoted(spare.namespace.schema)} RENAME TO {quoted(main.schema)}")
+    drop(connection, Tables(aside or main))
+    if aside is not None:
+        _move(connection, Tables(main), aside)
+    _move(connection, spare, main)
+
+
+def _move(connection: Connection, tables: Tables, to: Namespace) -> None:
+    if tables.namespace.schema is not None:
+        execute(connection, f"ALTER SCHEMA {quoted(tables.namespace.schema)} RENAME TO {quoted(to.schema)}")
         return
-    for name in spare.names(read_entries(connection, spare).values()):
-        new = name.removeprefix(spare.namespace.prefix)
+    for name in _names(connection, tables):
+        new = to.prefix + name.removeprefix(tables.namespace.prefix)
         execute(connection, f"ALTER TABLE {quoted(name)} RENAME TO {quoted(new)}")
+
+
+def _names(connection: Connection, tables: Tables) -> list[str]:
+    """The names of those tables of a view that exist."""
+    existing = set(inspect(connection).get_table_names(schema=tables.namespace.schema))
+    possible = [*tables.names(read_entries(connection, tables).values()), tables.generation.name]
+    return [name for name in possible if name in existing]

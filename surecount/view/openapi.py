@@ -51,6 +51,7 @@ _AS_OF = {
         "positions": {"type": "object", "additionalProperties": _COUNT, "description": "next offset of each partition"},
         "missing": {**_COUNT, "description": "offsets that the database will not get"},
         "version": {**_TEXT, "description": "changes with the content"},
+        "generation": {"type": "integer", "description": "whose outputs the database has; left out for the first"},
         "incomplete_until": {
             **_TIME,
             "type": ["string", "null"],

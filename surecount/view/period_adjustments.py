@@ -12,6 +12,7 @@ from typing import Any
 from surecount.config import Pipeline
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.history.deletions.outputs import deleted_from
+from surecount.history.generations import of_generation
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.journal.entries import Close, Span, offsets
@@ -22,7 +23,7 @@ from surecount.kafka.reader import offset_of, partition_of
 from surecount.outputs.measures import KINDS, REMAINDER
 from surecount.outputs.totals import read_sums
 from surecount.outputs.values import format_ms, moment, ms_of
-from surecount.periods import later, rows
+from surecount.periods import later, restated, rows
 from surecount.periods.rows import Totals
 from surecount.periods.shapes import has_key_of
 from surecount.rejects.of_period import outstanding
@@ -50,7 +51,12 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
         raise BadQueryError("adjustments are listed one by one", "ask without grouping and order; their totals follow")
     begin = close.begin if query.since is None else ms_of(query.since)
     span = Span(query.aggregate.name, begin, close.end if query.until is None else ms_of(query.until))
-    since, listing = later.since(pipeline, close), _Listing(query, _place(query.after))
+    seen = journal()
+    seen = seen.of_generation(seen.current)
+    if seen.current != pipeline.generation:
+        pipeline = of_generation(pipeline, seen, None)
+    switch = seen.switch if close.generation < seen.current else None
+    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after))
     remarks, problem = [], None
     if since.is_another:
         problem = (
@@ -61,12 +67,16 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
         listing, problem = _from_view(pipeline, span, since, listing)
         if listing.totals.rows:
             remarks.append("rows that Kafka has deleted are from the view, which lacks replaced values and some times")
+    if switch is not None:
+        problem = problem or restated.why_incomplete(switch, close.name, span)
+        for row in restated.adjustments(pipeline, switch, close.name, span):
+            listing.add(row)
     for message, output in later.outputs(pipeline, since.kept, [span]):
         number = int(output["adjustment"]["id"].rpartition("-")[2]) if "adjustment" in output else 0
-        if not since.is_another or number > close.number:
+        if not since.is_another or number > (switch or close).number:
             at = format_ms(message.timestamp()[1])
             listing.add(output | {"at": at, "partition": partition_of(message), "offset": offset_of(message)})
-    if span.aggregate not in close.aggregates and _had_outputs(pipeline, close, span, journal()):
+    if span.aggregate not in close.aggregates and not switch and _had_outputs(pipeline, close, span, seen):
         problem = problem or f"the statement lacks {span.aggregate}, which may have had numbers at that time"
     frozen = _of_statement(pipeline, close, query, span)
     now = Totals.of_all(query.aggregate, [frozen, listing.totals])
@@ -76,7 +86,7 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
         remarks.append(f"the list may be incomplete: {problem}; {_COMPARE}")
     rejected = 0
     if pipeline.deduplicates:
-        rejected = outstanding(pipeline, journal(), [query.aggregate], *span[1:], only_too_old=True).reasons.total()
+        rejected = outstanding(pipeline, seen, [query.aggregate], *span[1:], only_too_old=True).reasons.total()
     if rejected:
         remarks.append(
             f"{rejected:,} events of these windows, of any key, were rejected for their age and are in no number; "

@@ -12,12 +12,14 @@ from typing import Any
 
 from sqlalchemy import Connection, literal_column, select
 
+from surecount.engine import window_bounds
 from surecount.engine.reasons import RejectedError
 from surecount.errors import SurecountError
 from surecount.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
 from surecount.outputs.values import ms_of
 from surecount.view.entries import shape_of
 from surecount.view.fitting import check_range
+from surecount.view.layout import read_generation
 from surecount.view.open_windows import with_open
 from surecount.view.positions import read_clock, read_missing, read_positions, read_running_positions
 from surecount.view.queries import HOW_TO_ASK, BadQueryError, Query
@@ -64,6 +66,8 @@ class AsOf:
     - ``missing``: number of offsets that the database does not have, and will not get.
     - ``version``: changes with the content.
     - ``incomplete_until``: Kafka had deleted outputs of windows up to about this time before the view could read them.
+      Or it had deleted their raw records before a rebuild.
+    - ``generation``: the one that the database has.
     """
 
     store: str
@@ -75,6 +79,7 @@ class AsOf:
     missing: int
     version: str
     incomplete_until: str | None = None
+    generation: int = 1
 
     @property
     def behind_s(self) -> float:
@@ -107,9 +112,12 @@ class Answer:
     @property
     def notes(self) -> list[str]:
         """Why rows or their measures are null or not exact."""
+        deleted = "outputs before the view read them"
+        if self.as_of.generation > 1:
+            deleted = f"raw records before the rebuild, or {deleted}"
         lacking = (
             f"windows that start before {self.incomplete_before} may be incomplete, or have void events: Kafka had "
-            "deleted outputs before the view read them. `surecount query --period` has those of closed periods"
+            f"deleted {deleted}. `surecount query --period` has those of closed periods"
         )
         return [*([lacking] if self.incomplete_before else []), *notes_of(self.rows)]
 
@@ -117,6 +125,8 @@ class Answer:
         """Convert to JSON."""
         covers = self.covers and {"from": self.covers.since, "to": self.covers.until}
         content: dict[str, Any] = {"rows": self.rows, "as_of": asdict(self.as_of), "next": self.next, "covers": covers}
+        if self.as_of.generation == 1:  # answers about closed periods never change
+            del content["as_of"]["generation"]
         content |= {} if self.zone == "UTC" else {"zone": self.zone}
         content |= {"incomplete_before": self.incomplete_before} if self.incomplete_before else {}
         return content | ({"notes": notes} if (notes := self.notes) else {})
@@ -143,7 +153,8 @@ def read_as_of(name: str, connection: Connection, tables: Tables, *, with_runnin
         positions |= running
     complete_ms = min((at for at in times if at is not None), default=None) if times and None not in times else None
     offsets = {f"{topic}-{partition}": p.next_offset for (topic, partition), p in sorted(positions.items())}
-    lost_ms = max((one.ended_by or 0 for one in missing), default=0)
+    generation = read_generation(connection, tables)
+    lost_ms = max([generation.lacks_until or 0, *(one.ended_by or 0 for one in missing)])
     return AsOf(
         store=name,
         complete_until=None if complete_ms is None else format_ms(complete_ms),
@@ -154,6 +165,7 @@ def read_as_of(name: str, connection: Connection, tables: Tables, *, with_runnin
         missing=sum(one.lost for one in missing),
         version=hashlib.sha256(repr((about.id, about.kept_since, offsets)).encode()).hexdigest()[:16],
         incomplete_until=format_ms(lost_ms) if lost_ms else None,
+        generation=generation.number,
     )
 
 
@@ -224,7 +236,10 @@ def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:
     if snapshot.as_of.incomplete_until is None:
         return None
     missing = read_missing(snapshot.connection, snapshot.tables)
-    before = format_ms(max(one.lacking_before(query.aggregate.window) for one in missing))
+    ends = [one.lacking_before(query.aggregate.window) for one in missing]
+    if (lacks_until := read_generation(snapshot.connection, snapshot.tables).lacks_until) is not None:
+        ends.append(window_bounds.end(query.aggregate.window, lacks_until))
+    before = format_ms(max(ends))
     return before if (query.since or "") < before else None
 
 

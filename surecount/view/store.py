@@ -27,6 +27,7 @@ from sqlalchemy.dialects import postgresql, sqlite
 
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
+from surecount.journal.generations import OtherGenerationError
 from surecount.kafka.partition import TopicPartition, named
 from surecount.view import layout
 from surecount.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
@@ -84,26 +85,62 @@ class Store:
         is_spare: bool = False,
         horizon_ms: int = 3_600_000,
         read_results: ReadResults = lambda *_: (),
+        generation: layout.Generation = layout.FIRST,
     ) -> None:
         """Create missing tables, those for ``shapes`` with their measures, too.
 
         ``is_spare`` stands for the tables that a rebuild fills beside the present ones. ``horizon_ms`` is
         ``source.horizon``. ``read_results`` is needed if a window gets a result after its recount. Raises
         UnavailableError.
+
+        If the present tables are of an earlier ``generation``, this one ``is_aside`` until :meth:`switch`. If they are
+        of a later one, it raises OtherGenerationError.
         """
         self._horizon_ms, self._read_results = horizon_ms, read_results
         self._database, self._pipeline = database, pipeline
         self._present = frozenset(shapes)
-        self.tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres, is_spare=is_spare))
+        self._generation = generation.number
+        self.tables = self._tables(is_spare=is_spare)
         self._connection = database.connect()
         try:
             with database.begin(self._connection):
-                self.id = layout.prepare(self._connection, self.tables, pipeline)
+                self.is_aside = self._main_generation() < generation.number and not is_spare
+                if self.is_aside:
+                    self.tables = self._tables(aside=generation.number)
+                self.id = layout.prepare(self._connection, self.tables, pipeline, generation)
                 self.entries = layout.read_entries(self._connection, self.tables)
             self._grow(shapes)
         except BaseException:
             self.close()
             raise
+
+    def _tables(self, *, is_spare: bool = False, aside: int | None = None) -> Tables:
+        in_postgres = self._database.is_postgres
+        return Tables(Namespace.of(self._pipeline, in_postgres=in_postgres, is_spare=is_spare, aside=aside))
+
+    def _main_generation(self) -> int:
+        """The generation of the tables that answer. Raises OtherGenerationError if it is later than this one."""
+        main = self._tables()
+        if not layout.exist(self._connection, main):
+            return self._generation
+        if (number := layout.read_generation(self._connection, main).number) > self._generation:
+            raise OtherGenerationError(
+                f"{self._database} has generation {number} of {self._pipeline}, and must not get {self._generation}",
+                f"use the file with the line `generation = {number}`; if the journal has lost that rebuild, repeat it",
+                exit_code=1,
+            )
+        return number
+
+    def switch(self) -> None:
+        """Let these tables answer, and put the present ones aside. If another view was faster, drop these."""
+        connection, main = self._connection, self._tables()
+        check_replaceable(self._pipeline, self._database)  # a user's own view would stay with the old tables
+        with self._database.begin(connection, _REPLACE_S):
+            self._check_id(is_alone=True)
+            if (former := self._main_generation()) < self._generation:
+                layout.replace_main(connection, self.tables, main.namespace, self._tables(aside=former).namespace)
+            else:
+                layout.drop(connection, self.tables)
 
     def close(self) -> None:
         """Close the connection. An open transaction is rolled back."""

@@ -80,10 +80,11 @@ class Filling:
             # A thread that is cut off leaves an open transaction, which the database rolls back.
             thread.join(max(0, until_s - clock.monotonic()))
 
-    def wait(self) -> None:
-        """Wait until a database cannot be filled any more, and raise the reason."""
+    def wait(self, until: Callable[[], bool] = lambda: False) -> None:
+        """Wait ``until`` something holds. If a database cannot be filled any more, raise the reason."""
         while not self.ended.wait(1):  # a wait without a limit would not be interrupted by signals
-            pass
+            if until():
+                return
         for problem in self.problems:
             raise problem
 

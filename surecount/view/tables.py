@@ -93,12 +93,16 @@ class Namespace:
     prefix: str = ""
 
     @classmethod
-    def of(cls, pipeline: str, *, in_postgres: bool, is_spare: bool = False) -> Namespace:
-        """The namespace of a pipeline's view; ``is_spare`` is for the tables that ``--rebuild`` fills beside it."""
+    def of(cls, pipeline: str, *, in_postgres: bool, is_spare: bool = False, aside: int | None = None) -> Namespace:
+        """The namespace of a pipeline's view; ``is_spare`` is for the tables that ``--rebuild`` fills beside it.
+
+        The tables of a generation are ``aside`` while they are filled, and again when a later one has their place.
+        """
+        mark = _SPARE if is_spare else "" if aside is None else f"~g{aside}~"
         if not in_postgres:
-            return cls(None, _SPARE if is_spare else "")
+            return cls(None, mark)
         is_reserved = pipeline.startswith("pg_") or pipeline in ("public", "information_schema")
-        return cls(fitting(f"view_{pipeline}" if is_reserved else pipeline, _SPARE if is_spare else ""))
+        return cls(fitting(f"view_{pipeline}" if is_reserved else pipeline, mark.removesuffix("~")))
 
 
 class Tables:
@@ -138,6 +142,13 @@ class Tables:
             Column("closed_until", Moment, comment="the latest end of a closed window at the time of noted_ms"),
             Column("noted_ms", BigInteger, comment="ms since 1970"),
             comment="How far running totals are read",
+        )
+        self.generation = Table(
+            f"{namespace.prefix}_generation",
+            MetaData(schema=namespace.schema),  # the first generation has none
+            Column("generation", Integer, primary_key=True, autoincrement=False, comment="whose outputs are here"),
+            Column("lacks_until", BigInteger, comment="raw records up to this event time were missing; ms since 1970"),
+            comment="The generation of the pipeline, in one row",
         )
         self.entries = self._table(
             "_tables",
