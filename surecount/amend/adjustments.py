@@ -13,7 +13,7 @@ from surecount import _released
 from surecount.amend.totals import Cell
 from surecount.config import Pipeline
 from surecount.engine import times
-from surecount.engine.headers import ENTRY_HEADER, TIME_HEADER, VOID_HEADER
+from surecount.engine.headers import ENTRY_HEADER, GENERATION_HEADER, TIME_HEADER, VOID_HEADER
 from surecount.journal.entries import Cut, Digest, EventId
 from surecount.kafka.transactional_producer import Record
 from surecount.outputs.measures import Name, by_kind
@@ -35,6 +35,7 @@ class Adjustments:
         self._counts: Counter[str] = Counter()
         self._markers = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         self._replay = pipeline.topics.replay
+        self._generation = pipeline.generation
 
     def __enter__(self) -> Self:
         return self
@@ -87,6 +88,8 @@ class Adjustments:
         for line in self._markers:
             texts, _, time = line[:-1].partition(b"\t")
             headers = [(VOID_HEADER, texts), (ENTRY_HEADER, self._head["id"].encode())]
+            if self._generation > 1:
+                headers.append((GENERATION_HEADER, b"%d" % self._generation))
             yield Record(self._replay, None, partition=0, headers=[*headers, *[(TIME_HEADER, time)] * bool(time)])
 
     def _parts(self) -> Iterator[tuple[bytes, bytes]]:

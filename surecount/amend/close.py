@@ -23,8 +23,10 @@ from surecount.audit.view.tables import Contents, Open
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.generations import own_folder
 from surecount.history.ledger import finished_run
 from surecount.history.other_rules import other_rules
 from surecount.history.scope import Scope
@@ -94,6 +96,7 @@ class Closer:
     def _attempt(self, period: Period, *, are_chosen: bool) -> Closed:
         pipeline, journal = self.pipeline, read_journal(self.pipeline)
         if period.name not in journal.periods:
+            check_may_amend(pipeline, self.flink, journal)
             check_fits(period)
             if journal.voids and not self.dry_run:
                 self.on_step("settling voids")
@@ -121,6 +124,7 @@ class Closer:
                 *close_doubts.of_journal(period, journal, draft, obstacle), *close_doubts.of_view(view),
                 *close_doubts.of_rejects(rejects, obstacle), *close_doubts.of_rules(period, others, draft, obstacle),
             )  # fmt: skip
+            doubts += tuple(close_doubts.of_rebuild(period, journal))
             entry = Close(
                 **journal.next_head(), cut=cut, name=period.name, begin=period.begin, end=period.end, zone=period.zone,
                 totals={name: totals.to_dict() for name, totals in draft.totals.items()}, audit={},
@@ -219,7 +223,8 @@ class Closer:
 
     def _followed(self, entry: Close, draft: Draft) -> Proven:
         """Ask the files of a continuous audit."""
-        if (folder := self.audit_folder) is None or not any(folder.glob(f"{self.pipeline.name}.*{SUFFIX}")):
+        folder = self.audit_folder and own_folder(self.audit_folder, self.pipeline)
+        if folder is None or not any(folder.glob(f"{self.pipeline.name}.*{SUFFIX}")):
             return Proven()
         self.on_step("asking the continuous audit")
         rows, log = digests_of(draft.lines()), Log(self.pipeline, self.timeout_s)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from surecount.amend.period_rows import FromView
+from surecount.config.generations import REBUILD
 from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.history.other_rules import OtherRules
@@ -45,6 +46,14 @@ def of_journal(period: Period, journal: Journal, draft: Draft, obstacle: Obstacl
         (recount, span), *_ = left
         problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
         yield LEFT_OPEN, (f"{problem}, which were open then", recount_fix([span for _, span in left], obstacle))
+
+
+def of_rebuild(period: Period, journal: Journal) -> Iterator[Doubt]:
+    """The windows that this generation has counted without all their raw records."""
+    switch = journal.switch
+    if switch is not None and switch.lacks_until is not None and period.begin <= switch.lacks_until:
+        problem = f"{switch.id} lacked raw records until {shown(switch.lacks_until // 1000 * 1000, period.zone)}"
+        yield PARTIAL, (problem, f"restore these records, {REBUILD}")
 
 
 def of_view(view: FromView | None) -> Iterator[Doubt]:

@@ -26,12 +26,14 @@ from surecount.config.stored import config_of
 from surecount.errors import SurecountError
 from surecount.explain.taken_in import taken_in
 from surecount.flink.rest import Flink
+from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.deletions.inputs import raw_ends
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.other_rules import other_rules
 from surecount.history.partitions import between
+from surecount.history.retired import with_retired
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
 from surecount.journal.entries import Cut, Origin, Recount, encode, positions
@@ -52,7 +54,8 @@ class Options:
     """What to recount: the windows of ``aggregates``, or of all, that overlap the time from ``since`` to ``until``.
 
     With ``trust_timestamps``, deleted records are taken to be no newer than the first records that remain.
-    ``timeout_s`` limits the wait for the running jobs to commit what they have to read.
+    ``timeout_s`` limits the wait for the running jobs to commit what they have to read. ``is_rebuilding`` says
+    that the generation is not yet the current one.
     """
 
     since: str
@@ -64,6 +67,7 @@ class Options:
     trust_timestamps: bool = False
     parallelism: int = 1
     timeout_s: float = 120.0
+    is_rebuilding: bool = False
 
 
 @dataclass(frozen=True)
@@ -162,6 +166,9 @@ class _Attempt:
     ) -> None:
         self._file, self._flink, self._environment, self._options, self._to = file, flink, environment, options, to
         to.step("reading the run ledger")
+        self._journal = read_journal(pipeline)
+        if not options.is_rebuilding:
+            check_may_amend(pipeline, flink, self._journal)
         self._runs, changes = read_runs(pipeline, file, flink)
         self._notes: list[str] = []
         if changes:
@@ -174,10 +181,9 @@ class _Attempt:
         zones = {one.name: one.zone for one in run.pipeline().aggregate}
         same = [one.name for one in pipeline.aggregate if one.name in run.zones and zones[one.name] == one.zone]
         self._zones = {name: run.zones[name] for name in same}
-        self._as_written = pipeline
+        self._as_written = pipeline = with_retired(pipeline, flink, self._note)
         self._pipeline = resolved(following(pipeline, self._zones))
         self._history = history(pipeline, flink)
-        self._journal = read_journal(pipeline)
 
     def _note(self, text: str) -> None:
         self._notes.append(text)
@@ -362,7 +368,7 @@ def moved(journal: Journal, cut: Cut) -> set[str]:
 
 def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]) -> bool:
     """Whether an entry without adjustments still changes something: what is left to do, a replay, or a close."""
-    after = Journal((*journal.entries, entry))
+    after = replace(journal, entries=(*journal.entries, entry))
     if after.unsettled() != journal.unsettled():
         return True
     if {span for _, span in after.left_open()} != {span for _, span in journal.left_open()}:

@@ -13,6 +13,7 @@ from typing import Any
 
 from surecount import clock
 from surecount.amend.adjustments import Adjustments
+from surecount.amend.fingerprints import fingerprints
 from surecount.amend.replays import check_no_replay
 from surecount.amend.totals import Cell
 from surecount.amend.void_measures import Change
@@ -28,6 +29,7 @@ from surecount.errors import SurecountError
 from surecount.explain.engine_judge import EngineJudge
 from surecount.explain.trail import Trail
 from surecount.flink.rest import Flink
+from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.closed_until import closed_until
 from surecount.history.versions import History
@@ -143,6 +145,7 @@ class Voiding:
     - ``on_plan`` gets each plan before it is written, and may raise to prevent that.
     - ``on_status`` learns what the command waits for, ``on_progress`` how many offsets are read, of how many.
     - ``on_produced`` is called before each commit, for tests that end the process there.
+    - ``is_rebuilding``: the generation is not yet the current one, and takes over earlier voids.
     """
 
     pipeline: Pipeline
@@ -155,6 +158,7 @@ class Voiding:
     on_status: Callable[[str], object] = field(default=_nothing)
     on_progress: Callable[[int, int], object] = field(default=_nothing)
     on_produced: Callable[[], object] = field(default=_nothing)
+    is_rebuilding: bool = False
 
     def void(self, request: Request, wait_s: float = DEFAULT_WAIT_S) -> Voided:
         """Void events, then settle. Raises SurecountError."""
@@ -182,6 +186,7 @@ class Voiding:
         It waits for the windows that should close within ``wait_s``. Raises SurecountError.
         """
         journal = self._journal(written)
+        self._check(journal)
         if not (may_slip(self.pipeline, journal) or journal.unsettled() or replaced(self.pipeline, journal)):
             return Voided(is_dry_run=self.is_dry_run)
         if not self.is_dry_run:
@@ -197,6 +202,10 @@ class Voiding:
         left = {span for _, span in journal.unsettled()} - {*plan.entry.settled}
         return self._outcome(plans, left, plan.entry.cut, journal)
 
+    def _check(self, journal: Journal) -> None:
+        if not self.is_rebuilding:
+            check_may_amend(self.pipeline, self.flink, journal)
+
     def _journal(self, written: Void | None) -> Journal:
         """Read the journal. An entry becomes readable a moment after its commit."""
         journal = read_journal(self.pipeline)
@@ -207,6 +216,7 @@ class Voiding:
     def _attempt(self, request: Request | None, written: Void | None = None) -> Plan:
         """Plan an entry and append it. Without a request, it settles."""
         pipeline, journal = self.pipeline, self._journal(written)
+        self._check(journal)
         cut = take_cut(
             pipeline,
             Weights,
@@ -237,6 +247,7 @@ class Voiding:
             taken=tuple(Taken(one.origin, one.position, one.counted[0].time) for one in targets.records),
             unsettled=tuple(sorted({span_of(cell) for cell, change in changes.items() if change.unsettled})),
             settled=tuple(settled),
+            fingerprints=fingerprints(pipeline, targets.origins),
         )
         with Adjustments(pipeline, entry.id, entry.reason, cut) as adjustments:
             for cell, change in changes.items():
@@ -266,7 +277,7 @@ class Voiding:
     def _wait_for_windows(self, journal: Journal, wait_s: float) -> None:
         """Wait for the unsettled windows that should close within ``wait_s`` by the clock. The watermark may stand."""
         pipeline, now_s = self.pipeline, clock.now_s()
-        known = journal.entries[-1].cut.closed_until
+        known = max((entry.cut.closed_until for entry in journal.own[-1:]), default=0)
         due_s = {span.end: (span.end + pipeline.source.out_of_orderness) / 1000 for _, span in journal.unsettled()}
         end = max((end for end, at_s in due_s.items() if end > known and at_s <= now_s + wait_s), default=None)
         if end is None or not wait_s or not self._runs(pipeline.aggregate_job.name):

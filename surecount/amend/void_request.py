@@ -38,6 +38,7 @@ class Request:
 
     The ids are of events ``between`` two times, in ms since 1970, if that is given.
     With ``accepts_gone``, an id becomes void even if its event cannot be subtracted.
+    ``told_late`` are void ids of an earlier generation, which this one may have counted before it learned of them.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -46,6 +47,7 @@ class Request:
     accepts_unknown: bool = False
     between: tuple[int, int] | None = None
     accepts_gone: bool = False
+    told_late: tuple[EventId, ...] = ()
 
 
 def request(

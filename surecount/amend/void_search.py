@@ -45,7 +45,7 @@ class Targets:
 
 def may_slip(pipeline: Pipeline, journal: Journal) -> bool:
     """Whether a record of an earlier void may come to count."""
-    return bool(journal.void_ids or _untaken(pipeline, journal))
+    return bool(_own_ids(journal) or _untaken(pipeline, journal))
 
 
 def search(
@@ -56,7 +56,8 @@ def search(
     ids = [one for one in request.ids if one not in journal.void_ids]
     origins = [one for one in request.origins if one not in journal.void_origins and one not in taken]
     already = len(request.ids) + len(request.origins) - len(ids) - len(origins)
-    late_ids, late_origins = _slipped_ids(pipeline, journal, cut), _slipped_origins(pipeline, journal, cut)
+    late_ids = [*request.told_late, *_slipped_ids(pipeline, journal, cut)]
+    late_origins = _slipped_origins(pipeline, journal, cut)
     if not (ids or origins or late_ids or late_origins):
         return Targets(already=already)
     between = None if late_ids or late_origins else request.between
@@ -129,6 +130,11 @@ def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], betwe
     return trail.of_events(ids, origins)
 
 
+def _own_ids(journal: Journal) -> list[EventId]:
+    """The void ids whose markers this generation's job may have read late. A rebuild has settled the others."""
+    return [event_id for event_id, void in journal.void_ids.items() if void.generation == journal.generation]
+
+
 def _untaken(pipeline: Pipeline, journal: Journal) -> set[Origin]:
     """The void origins that have never counted. The replay topic keeps the origin of a reject."""
     if not pipeline.deduplicates:
@@ -150,7 +156,7 @@ def _slipped_origins(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[Ori
 
 def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId]:
     """The void ids that deduplication may have passed since the last search."""
-    if not (events := [one for one in journal.void_ids if len(one) == len(pipeline.source.id_fields)]):
+    if not (events := [one for one in _own_ids(journal) if len(one) == len(pipeline.source.id_fields)]):
         return []
     last = _searched_until(journal)
     since = last.still_valid(last.inputs, cut.topic_ids)

@@ -16,7 +16,7 @@ from surecount.explain.collecting import TooManyError
 from surecount.explain.trail import Event, Traced, Trail
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.versions import History
-from surecount.journal.entries import Close, Cut, Recount, Span
+from surecount.journal.entries import Cut, Recount, Span, Void
 from surecount.journal.log import Journal
 from surecount.outputs.measures import KINDS
 from surecount.outputs.parsing import parse
@@ -40,8 +40,8 @@ def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
     found = []
     for aggregate in pipeline.spec().aggregates:
         if not all(KINDS[measure.kind].is_mergeable for measure in aggregate.measures):
-            for entry in journal.entries:
-                if not isinstance(entry, Close) and aggregate.name in entry.counts:
+            for entry in journal.own:
+                if isinstance(entry, Recount | Void) and aggregate.name in entry.counts:
                     until = entry.cut.closed_until
                     near = Span(aggregate.name, until - pipeline.source.horizon - aggregate.window.longest_ms, until)
                     spans = entry.spans if isinstance(entry, Recount) else (near,)

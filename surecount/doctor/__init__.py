@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from surecount import clock
 from surecount.config import Job, Kafka, Pipeline
-from surecount.doctor import ask_flink, ask_journal, ask_kafka, topic_ids
+from surecount.doctor import ask_flink, ask_journal, ask_kafka, lost_state, topic_ids
 from surecount.doctor.ask_rights import lacking, transactional_ids
 from surecount.doctor.checks import BEFORE_START, CHECKS
-from surecount.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, Unknown
+from surecount.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
 from surecount.doctor.findings import Row, examine, is_blind
 from surecount.doctor.hiccups import confirmed
 from surecount.doctor.schema_rules import ask_misfits, ask_records, ask_registry
@@ -94,7 +94,12 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
         misfits=ask_misfits(pipeline) if costly and not problem else (),
         sampled=ask_records(pipeline) if costly and not problem and isinstance(own, KafkaFacts) else NOT_ASKED,
         journal=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: ask_journal.journal(pipeline)),
+        ledger=_ledger(pipeline, flink, own if isinstance(own, Away) else away),
     )
+
+
+def _ledger(pipeline: Pipeline, flink: Flink, away: Away | None) -> LedgerFacts | Unknown:
+    return away if away is not None else ask_kafka.or_unknown(lambda: lost_state.ask_ledger(pipeline, flink))
 
 
 def _ask_cluster(

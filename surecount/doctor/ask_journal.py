@@ -6,19 +6,34 @@ from dataclasses import replace
 
 from surecount.config import Pipeline
 from surecount.doctor.facts import JournalFacts
+from surecount.history.absent import lost_journal
 from surecount.history.log import KafkaLog
-from surecount.journal.entries import Close
+from surecount.journal.entries import Stored
 from surecount.journal.parts import has_statement
 from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
+from surecount.kafka.partition import TopicPartition
 
 _last: dict[tuple[str, str], tuple[object, JournalFacts]] = {}
 """By cluster and topic: the ids and offsets of the topics at the last reading, and what was read."""
+_searched: dict[tuple[str, ...], dict[TopicPartition, int]] = {}
+"""By cluster and topic ids: how far the topics of a pipeline without entries have no marker and no adjustment."""
 
 
 def journal(pipeline: Pipeline) -> JournalFacts:
     """Describe the journal's topics, and read its entries. Raises SurecountError."""
+    found = _described(pipeline)
+    found = replace(found, log=found.log.of_generation(pipeline.generation))
+    if found.damage or found.log.entries:
+        return found
+    names = [pipeline.topics.replay, pipeline.topics.corrections]
+    place = pipeline.kafka.bootstrap_servers, *names, *topics.ids_of(pipeline.kafka, names).values()
+    lost = lost_journal(pipeline, found.log, _searched.setdefault(place, {}))
+    return replace(found, damage=lost, is_lost=True) if lost else found
+
+
+def _described(pipeline: Pipeline) -> JournalFacts:
     admin, names = Admin(pipeline.kafka), pipeline.own_journal_topics
     found = topics.describe(admin, names.values()).topics
     if (topic := pipeline.journal_topics.journal) not in found:
@@ -43,9 +58,9 @@ def _read(pipeline: Pipeline, periods_id: str | None, periods_held: tuple[int, i
         return JournalFacts(damage=error.message)
     low, end = periods_held
 
-    def is_lost(close: Close) -> bool:
+    def is_lost(close: Stored) -> bool:
         where = close.parts
         is_in_place = where["topic_id"] == periods_id and low <= where["begin"] and where["end"] <= end
         return not is_in_place and not has_statement(pipeline, close)
 
-    return JournalFacts(log, lost_periods=tuple(name for name, close in log.periods.items() if is_lost(close)))
+    return JournalFacts(log, lost_periods=tuple(close.name for close in log.stored.values() if is_lost(close)))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from surecount.config.generations import REBUILD
 from surecount.doctor import (
     flink_rules,
     flow_rules,
     job_rules,
     journal_rules,
     kafka_rules,
+    lost_state,
     reading_rules,
     schema_rules,
     spool_rules,
@@ -346,6 +348,20 @@ CHECKS: tuple[Check, ...] = (
         "retention ends",
         "see the log of `surecount view`; mend the database, and the view fills it from where it was",
         view_rules.views,
+    ),
+    Check(
+        "run_ledger",
+        "whether the run ledger knows the jobs that have written the output topics",
+        "without ledger and snapshots, no job can continue, and open windows are lost",
+        f"restore Flink's savepoint folder; or {REBUILD}",
+        lost_state.run_ledger,
+    ),
+    Check(
+        "generation",
+        "the file's `generation` against the newest rebuild in the journal",
+        "another generation answers for the pipeline, so the other checks look at the wrong jobs and topics",
+        "use the file of the current generation, or let `surecount rebuild` finish",
+        lost_state.generation,
     ),
     Check(
         "journal",

@@ -212,7 +212,8 @@ class JournalFacts:
     """The journal, or why it is damaged. ``lost_periods`` are those whose statements Kafka lacks.
 
     ``topics`` are those of its three topics that exist. ``held`` has their first and last stable offsets, and ``ids``
-    their topic ids and that of the corrections. Both are empty without the journal's own topic.
+    their topic ids and that of the corrections. Both are empty without the journal's own topic. ``is_lost`` says that
+    it has no entries, although other topics show that it had.
     """
 
     log: Journal = field(default_factory=Journal)
@@ -221,6 +222,15 @@ class JournalFacts:
     topics: Mapping[str, Topic] = field(default_factory=dict)
     ids: Mapping[str, str] = field(default_factory=dict)
     held: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    is_lost: bool = False
+
+
+@dataclass(frozen=True)
+class LedgerFacts:
+    """The outputs that the run ledger does not explain, and the jobs of other programs that may have written them."""
+
+    lost: str | None = None
+    other_jobs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -277,6 +287,7 @@ class Facts:
     journal: JournalFacts | Unknown = NOT_ASKED
     misfits: tuple[str, ...] = ()
     sampled: Sampled | Unknown = NOT_ASKED
+    ledger: LedgerFacts | Unknown = NOT_ASKED
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

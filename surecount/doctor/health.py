@@ -172,7 +172,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
             unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}"),
             Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
         ]
-    ours = pipeline.job(job.name.removeprefix(f"{pipeline.name}."))
+    ours = pipeline.job(job.name.removeprefix(pipeline.aggregate_job.name.removesuffix("aggregate")))
     facts = with_lost_commits(ledger, cluster.facts(job, ours.inputs))
     findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
     if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):

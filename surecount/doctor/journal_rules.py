@@ -8,6 +8,7 @@ from surecount.doctor.facts import Facts, Flow, JournalFacts, Unknown, UnknownFa
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import first_few
 from surecount.flink.accepted import JOURNAL_MOVED
+from surecount.history.absent import JOURNAL_FIX
 from surecount.journal import advice
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal
@@ -21,7 +22,7 @@ def journal(facts: Facts) -> Iterator[Finding]:
     """The journal has all its entries, and Kafka has the statements of the closed periods."""
     found, names = require(facts.journal), facts.pipeline.journal_topics
     if found.damage:
-        yield Finding("fail", found.damage)
+        yield Finding("fail", found.damage, JOURNAL_FIX if found.is_lost else "")
         return
     if lost := found.lost_periods:
         yield Finding("fail", f"{names.periods} no longer has the statement of {first_few(lost)}")
@@ -37,7 +38,7 @@ def _moved(facts: Facts, found: JournalFacts) -> Iterator[Finding]:
     if not facts.accepts(JOURNAL_MOVED):
         return
     topic = facts.pipeline.topics.corrections
-    earlier = [one.number for one in found.log.entries if one.cut.topic_ids.get(topic) != found.ids.get(topic)]
+    earlier = [one.number for one in found.log.own if one.cut.topic_ids.get(topic) != found.ids.get(topic)]
     for span in advice.adjusted(found.log, facts.pipeline, max(earlier, default=0)):
         seen = f"{advice.named(span)} has adjustments from before a recovery, which a view may merge wrongly"
         yield Finding("warn", seen, f"`{advice.recount_command(span)}`")
@@ -81,7 +82,7 @@ def waiting(facts: Facts) -> tuple[list[Span], list[Span]]:
     log = entries(facts)
     running = None if isinstance(facts.jobs, Unknown) else facts.jobs.get("aggregate")
     watermark_ms = running.flow.watermark_ms if running and isinstance(running.flow, Flow) else None
-    closed_ms = max([watermark_ms or 0, *(entry.cut.closed_until for entry in log.entries)])
+    closed_ms = max([watermark_ms or 0, *(entry.cut.closed_until for entry in log.own)])
     return advice.unsettled(log, facts.pipeline, closed_ms), advice.left_open(log, facts.pipeline, closed_ms)
 
 

@@ -146,7 +146,7 @@ class Stack:
         *,
         brokers: int = 1,
         taskmanagers: int = 1,
-        slots: int = 3,
+        slots: int = 4,
         kafka_port: int = 9092,
         flink_port: int = 8081,
         flink: bool = True,

@@ -23,10 +23,11 @@ from prometheus_client.core import GaugeMetricFamily
 from surecount import clock, config
 from surecount.audit.follow.state import Status, status_of
 from surecount.doctor import gather
-from surecount.doctor.facts import Facts
+from surecount.doctor.facts import Facts, JournalFacts
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.storage import Folder
+from surecount.history.generations import current, own_folder
 from surecount.hosts import is_this_machine
 from surecount.monitor.backups import newest_ms
 from surecount.monitor.catalog import COLLECTED, METRICS
@@ -60,7 +61,7 @@ class Watch:
         on_problem: Callable[[str], None] = lambda _: None,
         audits: Path | None = None,
     ) -> None:
-        self.pipeline = config.load(file)
+        self.pipeline = self._written = config.load(file)
         self._file, self._flink, self._environment = file, flink, environment
         self._backups, self._audits, self._on_problem = backups, audits, on_problem
         self._costly: Facts | None = None
@@ -87,6 +88,7 @@ class Watch:
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
         try:
             facts = gather(self.pipeline, self._flink, self._environment, costly=costly)
+            facts = self._follow_switch(facts, costly=costly)
             if costly:
                 problems |= self._look_for_backups()
         finally:
@@ -124,8 +126,19 @@ class Watch:
             return {"file": f"{error.message}; the last valid version is used"}
         if loaded.name != self.pipeline.name:
             return {"file": f"{self._file} now describes {loaded.name}; restart the monitor to follow it"}
-        self.pipeline = loaded
+        if loaded != self._written:
+            self.pipeline = self._written = loaded
         return {}
+
+    def _follow_switch(self, facts: Facts, *, costly: bool) -> Facts:
+        """Gather the facts again if they are not of the current generation."""
+        if not isinstance(facts.journal, JournalFacts) or facts.journal.damage:
+            return facts
+        if facts.journal.log.current == self.pipeline.generation:
+            return facts
+        self.pipeline = current(self._written, self._flink)
+        self._snapshots.clear()
+        return gather(self.pipeline, self._flink, self._environment, costly=costly)
 
     def _look_for_backups(self) -> dict[str, str]:
         if self._backups is not None:
@@ -141,7 +154,7 @@ class Watch:
         if self._audits is None:
             return None
         try:
-            return status_of(self._audits, self.pipeline.name) or Status()
+            return status_of(own_folder(self._audits, self.pipeline), self.pipeline.name) or Status()
         except SurecountError as error:
             problems["audit"] = error.message
             return None

@@ -30,6 +30,7 @@ from surecount.flink.run_ledger import LEDGER, now_ms, run_of
 from surecount.flink.snapshots import Folders, is_complete, maker, read
 from surecount.flink.steps import OnStep, ignore_step
 from surecount.flink.storage import Folder
+from surecount.journal.generations import check_current
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided
 from surecount.kafka import consumer_groups, patterns, topics
@@ -189,7 +190,8 @@ class BackupRun:
 
     def _check_journal(self) -> None:
         """Raise SurecountError if the journal is damaged, and warn if this user may not read it."""
-        if read_decided(self.pipeline).is_hidden:
+        check_current(self.pipeline, journal := read_decided(self.pipeline))
+        if journal.is_hidden:
             self.on_note(
                 f"this user may not read {self.pipeline.journal_topics.journal}, so the backup lacks any recounts, "
                 "voids and closed periods; `surecount acls PIPELINE` prints the rights"

@@ -18,7 +18,7 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
 from surecount.journal import marks, parts, writing
-from surecount.journal.entries import Close, decode, encode
+from surecount.journal.entries import Stored, decode, encode
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
@@ -41,9 +41,9 @@ def keep(pipeline: Pipeline, journal: Journal, backup: Folder) -> JournalBackup 
     if not journal.entries:
         return None
     folder = backup.folder(FOLDER)
-    for close in journal.periods.values():
+    for name, close in journal.stored.items():
         for number, part in enumerate(parts.read_parts(pipeline, close)):
-            folder.write(_file(close, number), gzip.compress(part, 6, mtime=0))
+            folder.write(_file(name, number), gzip.compress(part, 6, mtime=0))
     content = b"".join(encode(entry) + b"\n" for entry in journal.entries)
     folder.write(_ENTRIES, content)
     return JournalBackup(len(journal.entries), sha256(content).hexdigest())
@@ -58,9 +58,9 @@ def load(backup: Folder, kept: JournalBackup | None) -> Journal:
     if sha256(content).hexdigest() != kept.sha256:
         raise SurecountError(f"{path} has changed since the backup", _ANOTHER)
     journal = Journal(tuple(decode(line, path) for line in content.splitlines()))
-    for close in journal.periods.values():
+    for name, close in journal.stored.items():
         digest = sha256()
-        for part in _parts(folder, close):
+        for part in _parts(folder, name, close):
             digest.update(part)
         if digest.hexdigest() != close.digest:
             raise SurecountError(f"{folder.uri}: the statement of {close.name} has changed since the backup", _ANOTHER)
@@ -70,9 +70,9 @@ def load(backup: Folder, kept: JournalBackup | None) -> Journal:
 def restore(pipeline: Pipeline, backup: Folder, kept: Journal, there: Journal) -> list[str]:
     """Write the statements and entries that Kafka lacks, and name them. ``there`` is the journal that it has."""
     restored = []
-    for close in kept.periods.values():
+    for name, close in kept.stored.items():
         if not parts.has_statement(pipeline, close):
-            text = io.BufferedReader(_Joined(_parts(backup.folder(FOLDER), close)))
+            text = io.BufferedReader(_Joined(_parts(backup.folder(FOLDER), name, close)))
             parts.write_statement(pipeline, text, close.digest)
             if not parts.has_statement(pipeline, close):
                 topic = pipeline.journal_topics.periods
@@ -98,17 +98,17 @@ def later_adjustments(pipeline: Pipeline, begins: Mapping[TopicPartition, int]) 
     return Counter((entry, partition) for entry, partition in found if entry is not None)
 
 
-def _parts(folder: Folder, close: Close) -> Iterator[bytes]:
+def _parts(folder: Folder, name: str, close: Stored) -> Iterator[bytes]:
     for number in range(close.parts["count"]):
         try:
-            yield gzip.decompress(folder.read(_file(close, number)))
+            yield gzip.decompress(folder.read(_file(name, number)))
         except (OSError, EOFError, zlib.error) as error:
-            raise SurecountError(f"{folder.uri}/{_file(close, number)} cannot be read: {error}", _ANOTHER) from error
+            raise SurecountError(f"{folder.uri}/{_file(name, number)} cannot be read: {error}", _ANOTHER) from error
 
 
-def _file(close: Close, number: int) -> str:
+def _file(name: str, number: int) -> str:
     # Arrow would decompress a file that ends with .gz when it reads it.
-    return f"{close.id}.{number}.gzip"
+    return f"{name}.{number}.gzip"
 
 
 class _Joined(io.RawIOBase):

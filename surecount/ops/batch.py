@@ -39,6 +39,7 @@ def temporary_stack() -> Iterator[Stack]:
 def moved(pipeline: Pipeline, servers: str, folder: Path) -> Pipeline:
     """Return the pipeline with these brokers and a database in ``folder``, and with no address or login of its own."""
     data = pipeline.model_dump(mode="json", exclude_none=True)
+    data.pop("generation", None)  # nothing came before it there
     data["kafka"] = {"bootstrap_servers": servers}
     data["view"] = {"store": f"sqlite:///{folder}/view.db"}
     if data["source"].pop("topic_pattern", None):

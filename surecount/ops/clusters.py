@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.generations import current
 from surecount.history.ledger import assumed_history, history
+from surecount.history.retired import with_retired
 from surecount.history.versions import History
 from surecount.local.own_client import environment_for as environment_for
 from surecount.local.stack import Stack
@@ -26,6 +29,26 @@ def find_cluster(directory: Path, flink: str | None) -> tuple[Flink, dict[str, s
         return client, environment_for(client)
     stack = Stack(directory)
     return Flink(stack.flink_url), stack.flink_env()
+
+
+def current_pipeline(
+    pipeline: Pipeline, directory: Path | None, flink: str | None, on_note: Callable[[str], object]
+) -> Pipeline:
+    """The generation that answers for a pipeline. The run ledger has its newest settings, if there is a cluster."""
+    cluster = None
+    with suppress(SurecountError):
+        cluster = Flink(flink_url(directory, flink)) if directory else None
+    return with_past(current(pipeline, cluster, on_note), directory, flink, on_note)
+
+
+def with_past(
+    pipeline: Pipeline, directory: Path | None, flink: str | None, on_note: Callable[[str], object]
+) -> Pipeline:
+    """Add the retired source topics, if there is a run ledger. Whoever needs that says so if there is none."""
+    with suppress(SurecountError):
+        if directory is not None:
+            return with_retired(pipeline, Flink(flink_url(directory, flink)), on_note)
+    return pipeline
 
 
 def replay_history(pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object]) -> History:

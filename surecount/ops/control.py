@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 from surecount.config import Job, Pipeline
 from surecount.doctor import Row, refuse_to_start
@@ -12,6 +13,8 @@ from surecount.flink.accepted import check_accepted
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Folders
 from surecount.flink.subtasks import Subtasks
+from surecount.journal.generations import check_not_outdated
+from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import topics
 from surecount.ops import placing, rejected
 from surecount.ops.life import Life, OnNote, log_note
@@ -50,6 +53,7 @@ def prepare(
     to ignore. Without a ``parallelism``, each job takes that of its last run. One that a job cannot use gets a note.
     """
     check_accepted(accepted)
+    refuse_outdated(pipeline)
     for note in topics.check_sources(pipeline):
         on_note(f"{note}\n  → the relay starts to read when it exists")
     with ThreadPoolExecutor(1) as pool:
@@ -64,6 +68,12 @@ def prepare(
         for job, subtasks in placing.subtasks(pipeline, folders, jobs, parallelism).items():
             if subtasks.is_too_many:
                 on_note(f"{subtasks.describe(job.name)}\n  → {subtasks.fix}")
+
+
+def refuse_outdated(pipeline: Pipeline) -> None:
+    """Raise SurecountError if a rebuild has replaced the file's generation. A damaged journal keeps no job down."""
+    with suppress(DamagedError):
+        check_not_outdated(pipeline, read_journal(pipeline, if_allowed=True))
 
 
 def note_of(row: Row) -> str:

@@ -18,7 +18,7 @@ from surecount.explain.answer import explain, plan_of
 from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.history.versions import History
-from surecount.ops.clusters import flink_url
+from surecount.ops.clusters import current_pipeline, flink_url
 from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import instant, local_time
 
@@ -46,7 +46,8 @@ def explained(
 ) -> dict[str, Any]:
     """The JSON object of ``surecount explain``. Raises SurecountError."""
     past: History = {}
-    notes = []
+    notes: list[str] = []
+    pipeline = current_pipeline(pipeline, directory, flink, notes.append)
     try:
         past = history(pipeline, Flink(flink_url(directory, flink)))
     except SurecountError as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from surecount.config import Job, Pipeline
+from surecount.config.generations import REBUILD
 from surecount.doctor.formatting import first_few
 from surecount.errors import SurecountError
 from surecount.flink.accepted import NAMESAKE
@@ -67,6 +68,6 @@ def unknown_to_ledger(
             NAMESAKE,
             f"{job.name} has no run in this Flink cluster's run ledger, but a job of that name was "
             "active in the last 7 days: " + "; ".join(known),
-            "if it runs on another Flink cluster, stop it there or give this pipeline another name; to continue it, "
-            "run `surecount start` on that cluster",
+            "if it is on another Flink cluster, continue it there with `surecount start`; if it is another pipeline, "
+            f"give this one another name; if its state is lost, {REBUILD}",
         )

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from surecount.config import Pipeline
+from surecount.config.generations import default_job
 from surecount.doctor.formatting import rough_duration
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
@@ -25,15 +26,23 @@ _FLINK_S = 3.0
 """The database has the answer, so a silent Flink must not hold it up."""
 
 
-def job_states(pipeline: Pipeline, directory: Path, flink: str | None) -> dict[str, str] | None:
-    """Flink's state of each job by name, or else NOT_RUNNING or NO_ANSWER. None if no cluster is known."""
+def job_states(
+    pipeline: Pipeline, directory: Path, flink: str | None, generation: int | None = None
+) -> dict[str, str] | None:
+    """Flink's state of each job by name, or else NOT_RUNNING or NO_ANSWER. None if no cluster is known.
+
+    ``generation`` is that of an answer. If the file describes another one, only its aggregate job is known.
+    """
     try:
         client = Flink(flink_url(directory, flink))
     except SurecountError:
         if flink is not None:
             raise
         return None
-    states = dict.fromkeys((job.name for job in pipeline.jobs), NO_ANSWER)
+    names = [job.name for job in pipeline.jobs]
+    if generation is not None and generation != pipeline.generation:
+        names = [default_job(pipeline.name, generation, "aggregate")]
+    states = dict.fromkeys(names, NO_ANSWER)
 
     def ask() -> None:
         with suppress(SurecountError, ValueError, KeyError, TypeError):  # another program may have the port by now
@@ -62,7 +71,7 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
         covered = "no window starts between them" if is_empty else f"the answer covers the time {limits}"
         yield f"the bounds cut windows: {covered}"
     if partial := sum("partial" in row and PARTIAL_MEASURES not in row for row in answer.rows):
-        yield f"partial rows: {partial:,}; the aggregate was added, changed or removed during their windows"
+        yield f"partial rows: {partial:,}; the aggregate or its rules have changed during their windows"
     if added := [names for row in answer.rows if (names := marked(row, PARTIAL_MEASURES))]:
         measures = ", ".join(dict.fromkeys(visible(name) for names in added for name in names))
         yield f"rows with partial measures: {len(added):,}; records from before an upgrade are not in {measures}"
@@ -76,6 +85,10 @@ def about_question(
 
     With ``in_python``, advice names the parameters of ``Client.query``, and not options.
     """
+    if (generation := answer.as_of.generation) != answers.pipeline.generation:
+        yield f"the answer is of generation {generation}, but {file.name} describes {answers.pipeline.generation}" + (
+            "; a view follows when `surecount rebuild` has switched" if generation < answers.pipeline.generation else ""
+        )
     if query.aggregate.name not in answers.pipeline.spec().by_name:
         yield f"{query.aggregate.name} is no longer in {file.name}: newer input is not counted in it"
     if key and not answer.rows and query.after is None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping
-from contextlib import ExitStack
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
-from surecount.flink.accepted import check_accepted
+from surecount.flink.accepted import JOURNAL_MOVED, check_accepted
 from surecount.flink.access import prove_ledgers
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
@@ -120,7 +120,7 @@ class Recovery:
             return made
         if kept.entries:
             names = pipeline.journal_topics
-            journal_topics.ensure(pipeline, [names.journal, *([names.periods] if kept.periods else [])])
+            journal_topics.ensure(pipeline, [names.journal, *([names.periods] if kept.stored else [])])
         places = {
             fingerprint: translated[name].get(fingerprint)
             for name, one in self.backup.jobs.items()
@@ -130,6 +130,8 @@ class Recovery:
         made.refusals += recover_journal.ahead(pipeline, kept, journal, {entry for entry, _ in later})
         made.refusals += recover_journal.moved(pipeline, kept, places)
         made.notes += recover_journal.notes(kept, journal)
+        if any(refusal.code == JOURNAL_MOVED for refusal in made.refusals):
+            made.notes += (f"after the recovery, run `{one}`" for one in recover_journal.recounts(pipeline, kept))
         return made
 
     def rehearse(
@@ -144,6 +146,15 @@ class Recovery:
 
         ``file`` is the pipeline file, ``environment`` that of Flink's command line.
         """
+        problems: list[SurecountError] = []
+
+        @contextmanager
+        def collected() -> Iterator[None]:
+            try:
+                yield
+            except SurecountError as error:
+                problems.append(error)
+
         self._check_plan(made, accepted)
         here, there = self.folder.folder(SAVEPOINTS), Folders.of(self.flink).savepoints
         for job in self.pipeline.jobs:
@@ -151,14 +162,20 @@ class Recovery:
         check_decode(file, self.pipeline)
         self.on_step(Step.CHECKING.of(self.pipeline.name))
         # Without jobs: their slots and their past follow from the run ledger, which is still in the backup.
-        control.prepare(self.pipeline, self.flink, environment, (), None, accepted, on_note)
+        with collected():
+            control.prepare(self.pipeline, self.flink, environment, (), None, accepted, on_note)
         runs = {job: Ledger(here, job.name).runs() for job in self.pipeline.jobs}
         for job, one in self._jobs().items():
             self.on_step(Step.CHECKING.of(job.name))
             *earlier, last = runs[job]
             restored = [*earlier, replace(last, moved=_moved(made, job, one))]
             path = here.folder(one.savepoint).uri
-            find(self.pipeline, job, Folders(here, here), restored, path, environment, last.parallelism, accepted)
+            with collected():
+                find(self.pipeline, job, Folders(here, here), restored, path, environment, last.parallelism, accepted)
+        if len(problems) > 1:  # each may have a code of its own
+            raise SurecountError("\n".join(map(str, problems)), exit_code=1)
+        if problems:
+            raise problems[0]
         needed, free = sum(of_job[-1].parallelism for of_job in runs.values()), self.flink.free_slots()
         if needed > free:
             raise SurecountError(

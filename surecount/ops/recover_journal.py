@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from surecount.config import Pipeline
+from surecount.config.generations import REBUILD
 from surecount.doctor.formatting import first_few
 from surecount.errors import SurecountError
 from surecount.flink.accepted import JOURNAL_AHEAD, JOURNAL_MOVED
@@ -57,19 +58,24 @@ def moved(pipeline: Pipeline, kept: Journal, places: Mapping[Fingerprint, Transl
     if not kept.entries or not names:
         return
     effects = ["the audit cannot prove these entries"]
-    recounts = [advice.recount_command(span) for span in advice.adjusted(kept, pipeline, len(kept.entries))]
+    needed = recounts(pipeline, kept)
     if names & {pipeline.topics.results, pipeline.topics.corrections}:
-        effects += ["a view may merge their adjustments wrongly"] if recounts else []
+        effects += ["a view may merge their adjustments wrongly"] if needed else []
         effects += ["closed periods keep their totals, but may list other adjustments"] if kept.periods else []
     if by_origin := [void.id for void in kept.voids if void.origins]:
         effects.append(f"the origins of {first_few(by_origin)} may name other records")
-    commands = "".join(f"\n    {command}" for command in recounts)
+    commands = "".join(f"\n    {command}" for command in needed)
     yield Refusal(
         JOURNAL_MOVED,
         f"the journal names offsets of {first_few(sorted(names))}, which have moved: {'; '.join(effects)}",
-        "restore the topics with their offsets, from copies of the brokers' disks"
+        f"if the raw topics have the whole history, {REBUILD}; or restore the topics from copies of the brokers' disks"
         + (f"; if you accept it, run after the recovery:{commands}" if commands else ""),
     )
+
+
+def recounts(pipeline: Pipeline, kept: Journal) -> list[str]:
+    """The commands that put right the adjusted windows, after their offsets have moved."""
+    return [advice.recount_command(span) for span in advice.adjusted(kept, pipeline, len(kept.entries))]
 
 
 def notes(kept: Journal, there: Journal) -> Iterator[str]:

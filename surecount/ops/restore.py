@@ -7,11 +7,23 @@ from dataclasses import replace
 from typing import TypeVar
 
 from surecount.config import Job, Pipeline
+from surecount.config.generations import REBUILD
+from surecount.config.retired import retired
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
-from surecount.flink.snapshots import Committable, Folders, Snapshot, latest, maker, read, with_translated_offsets
+from surecount.flink.snapshots import (
+    Committable,
+    Folders,
+    Snapshot,
+    latest,
+    lineage,
+    maker,
+    read,
+    with_translated_offsets,
+)
 from surecount.flink.storage import uri_of
 from surecount.flink.transactions import AdminAnswer, ask
+from surecount.history.retired import unread_records
 from surecount.kafka import consumer_groups, patterns, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
@@ -76,9 +88,22 @@ def find(
     committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
     check_restore(
         pipeline, job, chosen, newest, available, parallelism, accepted, runs, known.transactions, ids, committed,
-        bounded=bounded, outcomes=known.outcomes,
+        bounded=bounded, outcomes=known.outcomes, retired=_retired(pipeline, job, chosen, runs),
     )  # fmt: skip
     return chosen
+
+
+def _retired(pipeline: Pipeline, job: Job, snapshot: Snapshot, runs: Sequence[Run]) -> dict[str, str | None]:
+    """The topics that the job is to leave alone. One that it has read until now has the reason why it must not."""
+    if job.is_relay:
+        return {}
+    earlier = [run.pipeline() for run in lineage([run for run in runs if run.number <= snapshot.run.number])]
+    reasons: dict[str, str | None] = dict.fromkeys(retired(earlier, pipeline))
+    for topic in retired(earlier[-1:], pipeline):
+        read_to = {at: offset for at, offset in snapshot.offsets.items() if at[0] == topic}
+        if topics.existing(pipeline.kafka, [topic]):
+            reasons[topic] = next(unread_records(pipeline.kafka, read_to), None)
+    return reasons
 
 
 def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: Job) -> dict[Committable, str]:
@@ -102,7 +127,7 @@ def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: J
 
 
 def _missing(path: str, more: str) -> SurecountError:
-    hint = "restore its files, or choose another snapshot with --from; `surecount snapshots PIPELINE` lists them"
+    hint = f"restore its files, or choose one of `surecount snapshots PIPELINE` with --from; if all are lost, {REBUILD}"
     return SurecountError(f"there is no snapshot at {path}: {more}", hint, exit_code=1)
 
 

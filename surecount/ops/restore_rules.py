@@ -11,6 +11,7 @@ from types import MappingProxyType
 
 from surecount.config import Job, Pipeline
 from surecount.config.describe import field_text
+from surecount.config.generations import REBUILD
 from surecount.config.topic_patterns import matches
 from surecount.engine.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, MeasureKind
 from surecount.errors import SurecountError
@@ -67,6 +68,7 @@ def check_restore(
     *,
     bounded: bool = False,
     outcomes: Mapping[Committable, Outcome] | None = None,
+    retired: Mapping[str, str | None] | None = None,
 ) -> None:
     """Raise SurecountError with every refusal whose code is not in ``accepted``.
 
@@ -78,10 +80,12 @@ def check_restore(
     - ``ids``: the current ids of the topics that the job reads, if known.
     - ``committed``: the offsets that the job's consumer group has committed.
     - ``outcomes``: what became of the snapshot's transactions, also by their topics. It goes before ``transactions``.
+    - ``retired``: the source topics that the job no longer reads, each with its unread records, if it has any.
     """
     refusals = [
         *_order(snapshot, newest),
-        *(_unchecked(job) if available is None else _offsets(pipeline, snapshot, available)),
+        *(_unchecked(job) if available is None else _offsets(pipeline, snapshot, available, retired or {})),
+        *_unread(retired or {}),
         *_recreated_topics(snapshot, ids or {}),
         *_parallelism(pipeline, snapshot.max_parallelism, parallelism),
         *_bounds(snapshot, bounded=bounded),
@@ -124,14 +128,29 @@ def _unchecked(job: Job) -> Iterator[Refusal]:
     )
 
 
+def _unread(retired: Mapping[str, str | None]) -> Iterator[Refusal]:
+    for topic, unread in retired.items():
+        if unread is not None:
+            yield Refusal(
+                "sources",
+                f"the pipeline no longer lists {topic}, but {unread}",
+                "list it again; retire it when its producers have moved, and the job has read it to its end",
+            )
+
+
 def _offsets(
-    pipeline: Pipeline, snapshot: Snapshot, available: Mapping[TopicPartition, tuple[int, int]]
+    pipeline: Pipeline,
+    snapshot: Snapshot,
+    available: Mapping[TopicPartition, tuple[int, int]],
+    retired: Collection[str],
 ) -> Iterator[Refusal]:
     own = pipeline.written
     # Empty in ledgers of earlier versions. Partitions that were added later began at offset 0.
     begins = {(topic, partition): low for topic, partition, low in snapshot.run.begins}
     read_now = {topic for topic, _ in available}
     for (topic, partition), offset in snapshot.offsets.items():
+        if topic in retired:
+            continue
         if topic not in read_now and matches(pipeline.source.topic_pattern, topic):
             yield Refusal(
                 "sources",
@@ -145,7 +164,7 @@ def _offsets(
                 "sources",
                 f"it would continue to read {topic} (partition {partition} from offset {offset}), but the pipeline no "
                 "longer lists that topic",
-                "add the topic to the sources again, or give the pipeline another name",
+                f"add the topic to the sources again; or {REBUILD}",
             )
             continue
         if (topic, partition) not in available:
@@ -171,7 +190,7 @@ def _offsets(
                 "topic_made_anew",
                 f"{topic} partition {partition}: offset {offset} is to be read next, but the partition ends at {high}: "
                 "the topic was deleted and created again, or lost records",
-                "restore the topic, or give the pipeline another name to start from nothing",
+                f"restore the topic; or {REBUILD}",
             )
 
 
@@ -187,7 +206,7 @@ def _recreated_topics(snapshot: Snapshot, ids: Mapping[str, str]) -> Iterator[Re
             "topic_made_anew",
             f"{topic} was deleted and created again, and its records before offset {', '.join(skipped)} would be "
             "skipped",
-            "restore the topic with `surecount recover`, or give the pipeline another name to start from nothing",
+            f"{REBUILD}; if the topic lacks the history, use `surecount recover`",
         )
 
 
@@ -264,7 +283,7 @@ def _parallelism(pipeline: Pipeline, was: int, parallelism: int) -> Iterator[Ref
         yield Refusal(
             "max_parallelism",
             f"its state has max parallelism {was}, but state.max_parallelism is {pipeline.state.max_parallelism}",
-            f"set state.max_parallelism = {was}; to change it, give the pipeline another name",
+            f"set state.max_parallelism = {was}; to change it, {REBUILD}",
         )
     if parallelism > pipeline.state.max_parallelism:
         yield Refusal(
@@ -280,7 +299,7 @@ def _bounds(snapshot: Snapshot, *, bounded: bool) -> Iterator[Refusal]:
         yield Refusal(
             "bounded",
             "it is from a bounded run, and the job would end where the topics ended then",
-            "start with --bounded, or give the pipeline another name",
+            f"start with --bounded; or {REBUILD}",
         )
     if bounded and not snapshot.run.bounded:
         yield Refusal("bounded", "it is from an unbounded run, so the job would never end", "start without --bounded")
@@ -306,7 +325,7 @@ def _namesake(
             NAMESAKE,
             f"the consumer group of {name} is ahead of all runs in this ledger ({', '.join(ahead)}): a job of that "
             "name runs or ran on another Flink cluster, or newer snapshots were removed",
-            "stop the other job and give one of the two pipelines another name, or restore the snapshots",
+            f"stop the other job, if there is one; then restore the snapshots, or {REBUILD}",
         )
 
 
@@ -337,7 +356,7 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
         yield Refusal(
             "buckets",
             f"its state has {was.state.buckets} buckets, but state.buckets is {now.state.buckets}",
-            f"set state.buckets = {was.state.buckets}; to change it, give the pipeline another name",
+            f"set state.buckets = {was.state.buckets}; to change it, {REBUILD}",
         )
     if job.kind == "aggregate":
         yield from _aggregates(was, now, before_upgrade)
@@ -349,7 +368,7 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
             "event_id",
             f"its event ids come from {was.source.event_id!r}, but source.event_id is {now.source.event_id!r}: "
             "duplicates of earlier events would not be detected",
-            "change it back, or give the pipeline another name",
+            f"change it back; or {REBUILD}",
         )
     for kind in (*_OUTPUTS.get(job.kind, ()), *(["dropped"] if "dropped" in job.sinks else [])):
         before, after = getattr(was.topics, kind), getattr(now.topics, kind)
@@ -357,7 +376,7 @@ def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates
             yield Refusal(
                 "outputs",
                 f"its {kind} are in {before}, but topics.{kind} is {after}",
-                "change it back; the audit reads one topic only",
+                f"change it back; or {REBUILD}",
             )
 
 
@@ -372,7 +391,7 @@ def changed_mode(was: Pipeline) -> Refusal:
         "deduplicate",
         f'it has run {"with" if was.is_inline else "without"} deduplicate = "inline", and its state does not fit '
         "the other mode",
-        "change it back; to move, let a second pipeline take over at the end of a period (docs/ingest.md)",
+        f"change it back; or {REBUILD}",
     )
 
 
@@ -392,7 +411,7 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
             yield Refusal(
                 "aggregate_again",
                 f"aggregate {name!r} existed in run {earlier.number} and was removed later",
-                "give the new aggregate another name",
+                f"give the new aggregate another name; or {REBUILD}",
             )
         for measure, was in _measured(earlier.pipeline()).items() if added else ():
             if measure in added and _stored(added.pop(measure)) != _stored(was):
@@ -401,7 +420,7 @@ def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) ->
                     TRAITS[kind].refusal,
                     f"aggregate {name!r} had the {kind} of {field_text(was)} in run {earlier.number}: a measure cannot "
                     "come back with another type",
-                    "give its field that type, or another name",
+                    f"give its field that type, or another name; or {REBUILD}",
                 )
 
 
@@ -416,7 +435,7 @@ def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: _Aggregates = _NON
     for aggregate in now.spec().aggregates:
         if (name := aggregate.name) not in before:
             continue
-        hint = f"change it back, or rename the changed aggregate: then {name!r} ends and a new one begins"
+        hint = f"change it back; or rename the aggregate, so that {name!r} ends and a new one begins; or {REBUILD}"
         if not _key_fits(before[name].key, aggregate.key):
             keys = f"had key = {_fields(before[name].key)}, but now has {_fields(aggregate.key)}"
             yield Refusal("aggregate_key", f"aggregate {name!r} {keys}", hint)

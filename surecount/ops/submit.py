@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from surecount.config import Job, Pipeline
+from surecount.config.generations import REBUILD
 from surecount.config.kept_rules import KeptRules, kept
 from surecount.engine.placement import EVEN, HASHED
 from surecount.errors import SurecountError
@@ -38,8 +40,7 @@ def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
     if written := {topic for (topic, _), (low, high) in found.items() if high > low}:
         raise SurecountError(
             f"{', '.join(sorted(written))}: records of an earlier run exist, and a new run would write them again",
-            "continue the earlier run with `surecount start` (--from PATH selects a snapshot), or give the pipeline "
-            "new output topics",
+            f"continue the earlier run with `surecount start`; if its state is lost, {REBUILD}",
             exit_code=1,
         )
 
@@ -81,6 +82,7 @@ def submit(
     folders = Folders.of(flink)
     ledger = Ledger(folders.savepoints, job.name)
     runs = ledger.runs()
+    _check_begun_by_rebuild(pipeline, ledger)
     if job.kind == "ingest":
         _check_never_inline(pipeline, folders)
     start = _Start(pipeline, job, parallelism, bounded, snapshot, accepted, code)
@@ -96,7 +98,7 @@ def submit(
         on_step(Step.SUBMITTING.of(job.name))
         try:
             jars.check()
-            variables = jars.environment | statement(origin, start.accepted)
+            variables = jars.environment | statement(origin, start.accepted) | _known_voids(ledger, shipped.parent)
             launch(
                 start.pipeline, flink, variables, start.job, run, shipped.parent, settings=settings,
                 moved=_drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
@@ -127,6 +129,23 @@ def _drops_state(start: _Start, origin: Snapshot | None) -> bool:
         return False
     had_running = start.job.kind == "aggregate" and origin.run.pipeline().has_running
     return origin.moved or (had_running and not start.pipeline.has_running)
+
+
+def _check_begun_by_rebuild(pipeline: Pipeline, ledger: Ledger) -> None:
+    """Refuse to begin a later generation in another way. It would count void events."""
+    if pipeline.generation > 1 and ledger.known_void_ids() is None:
+        raise SurecountError(
+            f"generation {pipeline.generation} of {pipeline.name} is not in the run ledger",
+            "`surecount rebuild PIPELINE --reason TEXT` begins it; a new pipeline needs no `generation`",
+            exit_code=1,
+        )
+
+
+def _known_voids(ledger: Ledger, folder: Path) -> dict[str, str]:
+    """The environment variable that names a file with the void ids of earlier generations."""
+    file = folder / "void ids.json"
+    file.write_text(json.dumps(ledger.known_void_ids() or []), encoding="utf-8")
+    return {"SURECOUNT_VOID_IDS": str(file)}
 
 
 def _check_never_inline(pipeline: Pipeline, folders: Folders) -> None:
@@ -299,8 +318,9 @@ def build_successor(
             config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped), limits=limits_of(pipeline, job),
             zones=_zones(pipeline, job, runs),
         )  # fmt: skip
+        variables = job_jars.choose(flink, environment).environment | _known_voids(ledger, shipped.parent)
         with build_ahead(
-            pipeline, flink, job_jars.choose(flink, environment).environment, job, expected, shipped.parent,
+            pipeline, flink, variables, job, expected, shipped.parent,
             lineage(runs), job_settings.to_add(flink.settings(), environment),
         ) as client:  # fmt: skip
             yield client
@@ -363,7 +383,6 @@ def _has_earlier_runs(job: Job, last: Run) -> SurecountError:
     return SurecountError(
         f"the run ledger has {last.number} run(s) of {job.name}: a start from nothing would count "
         "records again, and miss those that Kafka has deleted",
-        "continue the last run with `surecount start` (--from PATH selects a snapshot), or give the pipeline another "
-        "name",
+        f"continue the last run with `surecount start` (--from PATH selects a snapshot); to count again, {REBUILD}",
         exit_code=1,
     )

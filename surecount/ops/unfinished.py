@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from enum import Enum
 
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
 from surecount.ops.restore import LATEST
@@ -62,7 +63,6 @@ def check_not_finished(run: Run, name: str, outcome: Outcome) -> None:
         raise SurecountError(
             f"run {run.number} of {name} was bounded and has finished, or may have: a new run would write all results "
             f"since {run.snapshot or 'its start'} again",
-            "`surecount audit PIPELINE` checks whether all records are counted; to count again, give the pipeline "
-            "another name",
+            f"`surecount audit PIPELINE` checks whether all records are counted; to count again, {REBUILD}",
             exit_code=1,
         )

@@ -130,6 +130,7 @@ def _write(file: Path, folder: Path, servers: str) -> Path:
     """Write the pipeline to ``folder`` with new names and these brokers, and link the module of its decode function."""
     data = config.load(file).model_dump(mode="json", exclude_none=True)
     data["name"] = name = f"{data['name'][:40]}-{next(_numbers)}"
+    data.pop("generation", None)  # nothing came before it under this name
     data["kafka"] = {"bootstrap_servers": servers}
     source = data["source"]
     if source.pop("topic_pattern", None):  # it might match the topics of other calls

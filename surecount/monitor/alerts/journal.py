@@ -15,9 +15,9 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
             "SurecountJournalAtRisk",
             "page",
             # A topic that was deleted looks like that of a pipeline which never had an entry.
-            f"{check(pipeline, '=~journal|journal_topics')}\nor {entries} < max_over_time({entries}[1h])",
+            f"{check(pipeline, '=~journal|journal_topics|run_ledger')}\nor {entries} < max_over_time({entries}[1h])",
             SEEN_MS,
-            f"{pipeline.name}: the journal has lost records, or Kafka may delete them",
+            f"{pipeline.name}: the journal or the run ledger has lost records, or Kafka may delete them",
         ),
         Alert(
             "SurecountAdjustmentsDue",
