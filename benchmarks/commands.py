@@ -28,6 +28,7 @@ from benchmarks import (
     pages,
     planted,
     questions,
+    rebuild,
     recount,
     restarts,
     running,
@@ -358,6 +359,17 @@ def distinct_command(
 ) -> None:
     """Measure state and worker memory of distinct counts, over 1,000 keys and in a single key."""
     distinct.run(context.obj, values, worker_memory, limit)
+
+
+@app.command("rebuild")
+def rebuild_command(
+    context: typer.Context,
+    events: Annotated[
+        list[int] | None, typer.Option(min=1_000, help="Rebuild this many events. Repeatable. Default: 3,000,000.")
+    ] = None,
+) -> None:
+    """Compare `surecount rebuild` with its job alone, on the reference meter."""
+    rebuild.run(context.obj, events or [3_000_000])
 
 
 @app.command("recount")

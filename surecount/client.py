@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from surecount.errors import SurecountError
 
 if TYPE_CHECKING:
+    from surecount import config
     from surecount.amend.close import Closed
     from surecount.amend.recount import Recounted
     from surecount.amend.void import Voided
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from surecount.ops.upgrade_plan import Plan
     from surecount.periods.statement import Checked
     from surecount.pipelines import Pipeline
+    from surecount.rebuild.switching import Rebuilt
     from surecount.send.send import Summary
     from surecount.view.answers import Answer
 
@@ -176,10 +178,11 @@ class Client:
         from surecount.periods.bounds import optional_range
         from surecount.view.contents import databases_of
 
-        _, past = cluster_and_history(self._pipeline, self._directory, self._flink, self._on_note)
-        between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
-        views = databases_of(self._pipeline, self._file, between) if view else []
-        return audit(self._pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
+        pipeline = self._current()
+        _, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
+        between = optional_range(pipeline, _optional_text(since), _optional_text(until), None)
+        views = databases_of(pipeline, self._file, between) if view else []
+        return audit(pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
 
     def doctor(self) -> list[dict[str, Any]]:
         """Check for risks of loss, duplicates and delay. A finding raises no error.
@@ -205,14 +208,14 @@ class Client:
 
         if limit < 1:
             raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
-        return [reject.to_dict() for reject in reading.newest(self._pipeline, limit, _names(reason))]
+        return [reject.to_dict() for reject in reading.newest(self._current(), limit, _names(reason))]
 
     def count_rejects(self) -> dict[str, int]:
         """Count the rejects that Kafka has, by reason."""
         from surecount.rejects import reading
 
         by_reason: dict[str, int] = {}
-        for (reason, _, _), number in sorted(reading.count(self._pipeline).items()):
+        for (reason, _, _), number in sorted(reading.count(self._current()).items()):
             by_reason[reason] = by_reason.get(reason, 0) + number
         return by_reason
 
@@ -227,13 +230,16 @@ class Client:
 
         ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed.
         """
-        from surecount.ops.clusters import replay_history
+        from surecount.ops.clusters import replay_history, with_past
         from surecount.rejects.replay import replay
 
         if forgotten not in ("skip", "send", None):
             raise SurecountError(f"forgotten = {forgotten!r}: no such choice", 'choose "skip" or "send"')
-        past = replay_history(self._pipeline, self._directory, self._flink, self._on_note)
-        summary = replay(self._pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten, history=past)
+        pipeline = self._pipeline
+        if pipeline.is_inline:  # a retired topic may have the first record of an event
+            pipeline = with_past(pipeline, self._directory, self._flink, self._on_note)
+        past = replay_history(pipeline, self._directory, self._flink, self._on_note)
+        summary = replay(pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten, history=past)
         for warning in summary.warnings:
             self._on_note(warning)
         return summary.to_dict()
@@ -248,7 +254,7 @@ class Client:
         from surecount.view.fill import fill_once
         from surecount.view.stores import members
 
-        pipeline = places.located(self._pipeline, self._file, above=False)
+        pipeline = places.located(self._current(), self._file, above=False)
         for member in members(pipeline, self._on_note):
             if lost := [missing for missing in fill_once(pipeline, member.database) if missing.lost]:
                 raise SurecountError(
@@ -316,7 +322,7 @@ class Client:
             raise SurecountError("adjustments needs a period", "name one of periods()")
         asked = queries.parse(pipeline, aggregate, former=answers.former, **texts)
         answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
-        jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink)
+        jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink, answer.as_of.generation)
         # With the usual time limit: a note is not worth the wait for all rows.
         about = about_question(Answers(pipeline), asked, answer, self._file, texts["key"], in_python=True)
         for note in (*warnings(asked, answer, jobs), *about):
@@ -351,6 +357,29 @@ class Client:
         flink, environment = find_cluster(self._directory, self._flink)
         return recount(self._pipeline, self._file, flink, environment, options, Observer(self._on_note))
 
+    def rebuild(
+        self,
+        *,
+        reason: str,
+        dry_run: bool = False,
+        parallelism: int | None = None,
+        accept: Collection[str] = (),
+        timeout_s: float = 120.0,
+    ) -> Rebuilt:
+        """Count the pipeline's ``generation`` from the raw topics, prove it, and switch to it. It does not ask.
+
+        The outcome has the ``id`` of its entry in the journal, and ``to_dict()`` with all that
+        ``surecount rebuild --json`` prints. A dry run raises no error for the ``doubts`` of its plan.
+        """
+        from surecount.ops.clusters import find_cluster
+        from surecount.rebuild.observer import Observer
+        from surecount.rebuild.switching import Options, rebuild
+
+        _check_parallelism(parallelism)
+        options = Options(reason, dry_run, parallelism, _names(accept), timeout_s)
+        flink, environment = find_cluster(self._directory, self._flink)
+        return rebuild(self._pipeline, self._file, flink, environment, options, Observer(self._on_note))
+
     def close(
         self,
         name: str,
@@ -370,11 +399,11 @@ class Client:
         ``audit`` is the ``--state`` folder of a continuous audit, which proves windows that Kafka has deleted.
         """
         from surecount.amend.close import Closer
-        from surecount.ops.clusters import cluster_and_history
+        from surecount.ops.clusters import cluster_and_history, with_past
         from surecount.periods import bounds
         from surecount.view import places
 
-        pipeline = places.located(self._pipeline, self._file)
+        pipeline = with_past(places.located(self._pipeline, self._file), self._directory, self._flink, self._on_note)
         period = bounds.parse(pipeline, name, _text(since), _text(until), zone=zone, aggregates=aggregates)
         flink, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
         return Closer(
@@ -485,18 +514,24 @@ class Client:
         from surecount.amend.void_request import request
         from surecount.flink.rest import Flink
         from surecount.history.ledger import history
-        from surecount.ops.clusters import flink_url
+        from surecount.ops.clusters import flink_url, with_past
         from surecount.periods.bounds import optional_range
 
+        pipeline = with_past(self._pipeline, self._directory, self._flink, self._on_note)
         between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
         if isinstance(ids, str) or isinstance(origins, str):
             raise SurecountError("ids and origins are lists", 'write void(["e-1"], reason=…)')
         if settle and (ids or origins or reason or accept):
             raise SurecountError("settle=True takes no events and no reason", "leave it out: every void also settles")
-        asked = None if settle else request(self._pipeline, ids, origins, reason, accept, between)
+        asked = None if settle else request(pipeline, ids, origins, reason, accept, between)
         flink = Flink(flink_url(self._directory, self._flink))
-        voiding = Voiding(self._pipeline, flink, history(self._pipeline, flink), timeout_s, dry_run, self._on_note)
+        voiding = Voiding(pipeline, flink, history(pipeline, flink), timeout_s, dry_run, self._on_note)
         return voiding.settle(wait_s) if asked is None else voiding.void(asked, wait_s)
+
+    def _current(self) -> config.Pipeline:
+        from surecount.ops.clusters import current_pipeline
+
+        return current_pipeline(self._pipeline, self._directory, self._flink, self._on_note)
 
     def _control(self) -> Control:
         from surecount.ops.clusters import find_cluster

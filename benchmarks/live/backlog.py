@@ -72,7 +72,7 @@ def run(session: Session, plan: Plan) -> None:
     peer = Ours(on)
     wholes: dict[int, list[Cost]] = {subtasks: [] for subtasks in plan.subtasks}
     starts: dict[int, list[Cost]] = {subtasks: [] for subtasks in plan.subtasks}
-    with _filled(on, plan.events) as many, _filled(on, FEW) as few:
+    with filled(on, plan.events) as many, filled(on, FEW) as few:
         if plan.warm_up:
             _cost(peer, many, plan.subtasks[0], plan)
         for number in range(plan.rounds):
@@ -106,7 +106,7 @@ def table(wholes: Mapping[int, Sequence[Cost]], starts: Mapping[int, Sequence[Co
 
 
 @contextmanager
-def _filled(on: Stage, events: int) -> Iterator[_Backlog]:
+def filled(on: Stage, events: int) -> Iterator[_Backlog]:
     """Fill a topic with what the reference meter has got until a minute ago, at 1,000 events a second."""
     topic = f"backlog-{uuid.uuid4().hex[:8]}"
     drawn = draw(Records(events), span_ms=events)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated, NoReturn
@@ -28,10 +29,12 @@ from surecount.cli.console import (
     print_json,
     progress,
 )
+from surecount.cli.generations import followed, followed_if_up
 from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
+from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.kafka.reader import NoAnswerError
@@ -86,12 +89,16 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
-        store = Store(state or directory / "audit", loaded.name, share)
-        past = partial(_past, loaded, directory, flink)
-        _follow(loaded, store, share, past, timeout_s, as_json=as_json)
+        while True:
+            present = followed_if_up(loaded, directory, flink)
+            store = Store(own_folder(state or directory / "audit", present), present.name, share)
+            with suppress(_SwitchedError):
+                _follow(present, store, share, partial(_past, present, directory, flink), timeout_s, as_json=as_json)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
             raise SurecountError(f"{option} needs --follow", f"leave out {option}, or add --follow")
+    bounds.optional_range(loaded, since, until, zone)  # wrong usage needs no Kafka
+    loaded = followed(loaded, directory, flink)
     between = bounds.optional_range(loaded, since, until, zone)
     known, views = _history(loaded, directory, flink), _views(loaded, pipeline, between) if with_view else []
     report = run_audit(loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
@@ -133,10 +140,14 @@ def _past(pipeline: Pipeline, directory: Path, flink: str | None, job: str = "ag
         raise NoAnswerError(f"the run ledger cannot be read: {error.message}") from error
 
 
+class _SwitchedError(Exception):
+    """A rebuild has replaced the generation that the audit follows."""
+
+
 def _follow(
     pipeline: Pipeline, store: Store, share: Share, past: Callable[..., Past], timeout_s: float, *, as_json: bool
 ) -> NoReturn:
-    """Audit the jobs until Ctrl-C."""
+    """Audit the jobs until Ctrl-C, or until another generation is the current one."""
     if pipeline.has_ingest and share.sample < 1:
         note = (
             f"note: a sample leaves ingest out; `surecount audit` compares {pipeline.topics.clean} with the raw topics"
@@ -156,7 +167,15 @@ def _follow(
             on_progress=show,
             ingest_past=partial(past, "ingest") if pipeline.has_ingest else lambda: NO_PAST,
         )
-        follower.run(lambda problem: err.print(f"{problem}; trying again", style="yellow", soft_wrap=True))
+        watch = SwitchWatch(pipeline)
+
+        def check_generation() -> None:
+            if watch.has_switched():
+                raise _SwitchedError
+
+        follower.run(
+            lambda problem: err.print(f"{problem}; trying again", style="yellow", soft_wrap=True), check_generation
+        )
 
 
 def _print_line(progress: Progress) -> None:

@@ -13,6 +13,7 @@ from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, print_note
 from surecount.config import Job
+from surecount.flink.accepted import ACCEPTABLE
 from surecount.flink.storage import Folder, uri_of
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops import backup as backups
@@ -81,9 +82,12 @@ def recover(
         made, created = recovery.prepare()
         ids: dict[Job, str] = {}
         refusals = [refusal for refusal in made.refusals if refusal.code not in (accept or ())]
-        if dry_run and not refusals:
-            with noted("this is a dry run: nothing was restored"):
-                recovery.rehearse(made, pipeline, environment, accept or (), print_note)
+        if dry_run and all(refusal.code in ACCEPTABLE for refusal in refusals):
+            # As if all were accepted, so that one dry run names each code that the recovery needs.
+            codes = [*(accept or ()), *(refusal.code for refusal in refusals)]
+            lines = [*(f"would be refused: {one}" for one in refusals), "this is a dry run: nothing was restored"]
+            with noted("\n".join(lines)):
+                recovery.rehearse(made, pipeline, environment, codes, print_note)
         elif not dry_run:
             recovery.bring(made, accept or ())
             with noted("the backup is restored; `surecount start` starts the jobs that do not run"):

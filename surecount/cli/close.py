@@ -15,7 +15,7 @@ from surecount.config import parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.clusters import cluster_and_history
+from surecount.ops.clusters import cluster_and_history, with_past
 from surecount.periods import bounds
 from surecount.view import places
 
@@ -58,6 +58,7 @@ def close(
             f"--audit {audit}: no such folder", "name the --state folder of `surecount audit --follow`"
         )
     check_decode(pipeline, loaded)
+    loaded = with_past(loaded, directory, flink, _note)
     cluster, history = cluster_and_history(loaded, directory, flink, _note)
     steps = ["reading the journal"]
     with err.status(steps[0]) as line:

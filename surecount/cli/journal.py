@@ -15,7 +15,7 @@ from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
 from surecount.engine.times import to_rfc3339
 from surecount.foreign_text import visible
 from surecount.journal.advice import named
-from surecount.journal.entries import Close, Entry, Recount, Void, to_dict
+from surecount.journal.entries import Close, Entry, Rebuild, Recount, Void, to_dict
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
 from surecount.ops.recover_journal import restore_journal
@@ -60,7 +60,8 @@ def lines(log: Journal) -> Iterator[Text]:
         if entry.number > 1:
             yield Text()
         by = f" by {visible(entry.by)}" if entry.by else ""
-        yield Text.assemble((entry.id, "bold"), f"  {to_rfc3339(entry.at - entry.at % 1000)}{by}")
+        within = f", in generation {entry.generation}" if entry.generation > 1 else ""
+        yield Text.assemble((entry.id, "bold"), f"  {to_rfc3339(entry.at - entry.at % 1000)}{by}{within}")
         yield from (Text(f"  {visible(line)}") for line in _described(entry))
         yield from (Text(f"  {visible(line)}", style="yellow") for of, line in undone if of is entry)
 
@@ -75,9 +76,23 @@ def _described(entry: Entry) -> Iterator[str]:
         yield f"digest: {entry.digest}"
         return
     yield f"reason: {entry.reason}"
+    if isinstance(entry, Rebuild):
+        yield from _rebuilt(entry)
+        return
     yield from (f"recounted {named(span)}" for span in entry.spans) if isinstance(entry, Recount) else _voided(entry)
     counts = ", ".join(f"{name} {count:+,}" for name, count in entry.counts.items())
     yield _counted(entry.adjustments.records, "adjustment") + (f"; counts: {counts}" if counts else "")
+
+
+def _rebuilt(entry: Rebuild) -> Iterator[str]:
+    yield f"switched to generation {entry.generation}"
+    for period in entry.restated:
+        differing = sum(totals["rows"] for totals in period.totals.values())
+        yield f"period {period.name}: {_counted(differing, 'adjustment')}"
+    if entry.lacks_until is not None:
+        yield f"raw records were missing until {to_rfc3339(entry.lacks_until)}"
+    if entry.not_found:
+        yield f"void records that were not found: {_first_few(entry.not_found)}"
 
 
 def _voided(void: Void) -> Iterator[str]:

@@ -39,6 +39,7 @@ COMMANDS = {
     "upgrade": ("upgrade.upgrade", "Upgrade jobs to the present file and code; roll back on failure."),
     "backup": ("backup.backup", "Back up savepoints, run ledger, topic settings and offsets."),
     "recover": ("backup.recover", "Restore a backup on a stack with mirrored or restored topics."),
+    "rebuild": ("rebuild.rebuild", "Count a new generation from the raw topics, prove it, and switch to it."),
     "doctor": ("doctor.doctor", "Check for risks of loss, duplicates and delay; exit 1 on failure."),
     "monitor": ("monitor.monitor", "Serve the state of pipelines as metrics for Prometheus."),
     "acls": ("acls.acls", "Print a pipeline's minimal ACLs, as kafka-acls commands."),
@@ -72,7 +73,7 @@ _GROUPS = {
     "Read results": ("serve", "watch", "view", "query", "rejects"),
     "Answer for a number": ("explain", "recount", "void", "close", "periods", "journal"),
     "Check health": ("status", "doctor", "audit", "monitor", "chaos"),
-    "Keep state": ("savepoint", "snapshots", "backup", "recover"),
+    "Keep state": ("savepoint", "snapshots", "backup", "recover", "rebuild"),
 }
 
 

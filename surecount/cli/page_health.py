@@ -16,6 +16,7 @@ from surecount.doctor.findings import examine
 from surecount.engine import times
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.generations import own_folder
 
 _EVERY_S = 15.0
 _OUTDATED_S = 90.0
@@ -61,7 +62,7 @@ class Health:
 def audit_verdict(pipeline: Pipeline, folder: Path) -> dict[str, str]:
     """What the continuous audit has found, as a check. It is ok only if it has compared windows, and still runs."""
     try:
-        status = status_of(folder, pipeline.name) or Status()
+        status = status_of(own_folder(folder, pipeline), pipeline.name) or Status()
     except SurecountError as error:
         return {"state": "unknown", "told": error.message}
     if status.differences:

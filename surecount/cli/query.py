@@ -119,7 +119,7 @@ def query(
         answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT))
     else:
         answer = answers.ask(asked)
-    jobs = job_states(loaded, places.find(directory, pipeline), flink)
+    jobs = job_states(loaded, places.find(directory, pipeline), flink, answer.as_of.generation)
     if as_json:
         print_json(answer.to_dict() | {"jobs": jobs})
     else:

@@ -29,11 +29,12 @@ from surecount.cli.console import (
     table,
     with_rest_tls,
 )
+from surecount.cli.generations import followed
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.foreign_text import visible
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.clusters import replay_history
+from surecount.ops.clusters import replay_history, with_past
 from surecount.rejects import reading
 from surecount.rejects import replay as replaying
 
@@ -71,7 +72,7 @@ def list_(
 
     Avro, Protobuf and JSON Schema values are shown as JSON if they can be decoded; with --json, in the field decoded.
     """
-    loaded = config.load(pipeline)
+    loaded = followed(config.load(pipeline))
     with progress("rejects", None) as bar:
         found = reading.newest(loaded, limit, reason or (), bar.both)
     documents = _documents(loaded, found)
@@ -125,7 +126,7 @@ def printable(data: bytes | None, length: int) -> str:
 @app.command()
 def count(pipeline: PipelineFile, as_json: AsJson = False) -> None:
     """Count rejects by reason, job and pathway."""
-    loaded = config.load(pipeline)
+    loaded = followed(config.load(pipeline))
     with progress("rejects", None) as bar:
         counts = reading.count(loaded, bar.both)
     by_reason: Counter[str] = Counter()
@@ -187,6 +188,8 @@ def replay(
         check_decode(pipeline, loaded)
     with progress("rejects", None) as bar:
         what = forgotten.value if forgotten else None
+        if loaded.is_inline:  # a retired topic may have the first record of an event
+            loaded = with_past(loaded, directory, flink, _warn)
         past = replay_history(loaded, directory, flink, _warn)
         summary = replaying.replay(
             loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar.both, history=past

@@ -15,7 +15,7 @@ def up(
     directory: Directory = DEFAULT_DIRECTORY,
     brokers: Annotated[int | None, typer.Option(help="Start 1 or 3 brokers; default: 3 with --ha, else 1.")] = None,
     taskmanagers: Annotated[int, typer.Option(min=1, help="Start this many TaskManagers.")] = 1,
-    slots: Annotated[int, typer.Option(min=1, help="Give each TaskManager this many slots.")] = 3,
+    slots: Annotated[int, typer.Option(min=1, help="Give each TaskManager this many slots.")] = 4,
     kafka_port: Annotated[int, typer.Option(help="Set the first broker's port; 0 picks a free one.")] = 9092,
     flink_port: Annotated[int, typer.Option(help="Set the first port of Flink's REST API and UI; 0 picks one.")] = 8081,
     flink: Annotated[bool, typer.Option("--flink/--no-flink", help="Start Flink, or Kafka only.")] = True,

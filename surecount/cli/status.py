@@ -12,9 +12,10 @@ from rich.text import Text
 
 from surecount import clock
 from surecount.cli.console import AsJson, Directory, FlinkUrl, err, indented, out, print_json, table
-from surecount.doctor import health
+from surecount.doctor import health, lost_state
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Broken, Unknown
+from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import rough_duration
 from surecount.doctor.health import JobHealth, ViewHealth
 from surecount.doctor.hiccups import confirmed
@@ -40,13 +41,15 @@ def status(
     Failed or overdue checkpoints are problems, and so are failed commits that were not accepted. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.
-    So is a broker that is not in sync. With --flink, JobManagers and jobs are checked, but no processes or views.
+    So are outputs without a run ledger, markers or adjustments without a journal, and a broker that is not in sync.
+    With --flink, JobManagers and jobs are checked, but no processes or views.
     """
     stack = Stack(directory)
     found, jobs = _remote(Flink(flink)) if flink else _local(stack)
     views, blind = _views(stack) if found.ok and not flink else ([], [])
+    lost = _lost_state(stack, flink or found.flink_url, is_local=not flink) if found.ok else []
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
-    problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind]
+    problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
     if as_json:
         shown = {"jobs": [*map(dataclasses.asdict, jobs)], "views": [*map(dataclasses.asdict, views)]}
         print_json({**dataclasses.asdict(found), "ok": not problems, "problems": problems, **shown})
@@ -66,6 +69,19 @@ def _local(stack: Stack) -> tuple[StackStatus, list[JobHealth]]:
 def _remote(flink: Flink) -> tuple[StackStatus, list[JobHealth]]:
     problems, jobs = health.of_cluster(flink)
     return StackStatus("", bool(jobs) or not problems, not problems, None, flink.url, None, (), tuple(problems)), jobs
+
+
+def _lost_state(stack: Stack, url: str | None, *, is_local: bool) -> list[str]:
+    """The outputs without a run ledger, and the markers and adjustments without a journal. Prints what is unknown."""
+    if not url:
+        return []
+    findings = or_unknown(lambda: lost_state.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
+    if isinstance(findings, Unknown):
+        findings = [Finding("unknown", f"run ledgers and journals were not checked: {findings.why}")]
+    for finding in findings:
+        if finding.state != "fail":
+            err.print(f"note: {finding.seen}", style="yellow", soft_wrap=True)
+    return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state == "fail"]
 
 
 def _views(stack: Stack) -> tuple[list[ViewHealth], list[str]]:

@@ -16,6 +16,7 @@ from surecount.journal import topic_plan as journal_plan
 from surecount.kafka import topic_plan
 from surecount.kafka.settings import BROKERS_DEFAULT
 from surecount.kafka.topic_plan import Planned
+from surecount.ops.control import refuse_outdated
 
 _STYLES = {"ok": "green", "missing": "yellow", "differs": "yellow", "unknown": "dim"}
 
@@ -39,6 +40,8 @@ def topics(
     if alter_sources and not apply:
         raise SurecountError("--alter-sources needs --apply", "add --apply, or leave out --alter-sources")
     loaded = config.load(pipeline)
+    if apply:
+        refuse_outdated(loaded)
 
     def note(text: str) -> None:
         err.print(text, soft_wrap=True)

@@ -14,11 +14,14 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
+from surecount.cli.generations import followed, followed_if_up
 from surecount.cli.page_health import Health
 from surecount.config import Pipeline
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
+from surecount.history.generations import SwitchWatch
+from surecount.journal.generations import OtherGenerationError
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.view import places
 from surecount.view.answers import Answers
@@ -63,26 +66,39 @@ def view(
             hint = f"for other folders, move it beside {pipeline.name}, or write an absolute path in view.store"
             err.print(f"note: only commands in this folder find {path}; {hint}", style="yellow", soft_wrap=True)
     if again:
-        _rebuild(loaded, accepted=bool(accept))
+        _rebuild(followed(loaded, directory, flink), accepted=bool(accept))
         return
 
     def tell(text: str) -> None:
         err.print(text, soft_wrap=True)
 
+    directory = places.find(directory, pipeline)
     if once:
-        _fill_once(loaded, members(loaded, tell))
+        present = followed(loaded, directory, flink)
+        _fill_once(present, members(present, tell))
         return
-    with ending_within(_END_S), ExitStack() as running:
-        stores = members(loaded, tell)
-        if listen is not None:
-            url = running.enter_context(
-                serving(loaded, listen, _flink(places.find(directory, pipeline), flink), audits)
-            )
-            out.print(f"page at {url}, API at {url}/v1", soft_wrap=True)
-        filling = running.enter_context(Filling(loaded, stores, tell))
-        for member in stores:
-            out.print(f"filling {member.database}", soft_wrap=True)
-        filling.wait()
+    with ending_within(_END_S):
+        while True:
+            present = followed_if_up(loaded, directory, flink)
+            with ExitStack() as running:
+                stores = members(present, tell)
+                if listen is not None:
+                    url = running.enter_context(serving(present, listen, _flink(directory, flink), audits))
+                    listen = f"{listen.rpartition(':')[0]}:{url.rpartition(':')[2]}"  # the same port after a switch
+                    out.print(f"page at {url}, API at {url}/v1", soft_wrap=True)
+                filling = running.enter_context(Filling(present, stores, tell))
+                for member in stores:
+                    out.print(f"filling {member.database}", soft_wrap=True)
+                _wait_for_switch(filling)
+
+
+def _wait_for_switch(filling: Filling) -> None:
+    """Return when another generation is the current one. Raises why a database cannot be filled any more."""
+    try:
+        filling.wait(SwitchWatch(filling.pipeline).has_switched)
+    except OtherGenerationError:
+        if not SwitchWatch(filling.pipeline).has_switched():
+            raise
 
 
 def _fill_once(pipeline: Pipeline, stores: Sequence[Member]) -> None:

@@ -32,7 +32,7 @@ from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.clusters import flink_url
+from surecount.ops.clusters import flink_url, with_past
 from surecount.outputs.parsing import to_json
 from surecount.periods.bounds import optional_range
 
@@ -87,6 +87,7 @@ def void(
     """
     loaded = config.load(pipeline)
     check_decode(pipeline, loaded)
+    loaded = with_past(loaded, directory, flink, lambda note: err.print(f"note: {note}", style="yellow"))
     wait_s, timeout_s = _seconds("--wait", wait), _seconds("--timeout", timeout)
     if settle and (ids or ids_from or origins or reason or accept or since or until):
         raise SurecountError("--settle takes no events and no reason", "leave out --settle: every void also settles")

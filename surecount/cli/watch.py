@@ -19,6 +19,7 @@ from surecount import clock, config
 from surecount.cli.closed_windows import ClosedWindows as ClosedWindows
 from surecount.cli.clusters import flink_url
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
+from surecount.cli.generations import followed
 from surecount.config import Job, Pipeline
 from surecount.config.describe import window_text
 from surecount.engine import times, window_bounds
@@ -45,7 +46,7 @@ def watch(
     ] = None,
 ) -> None:
     """Show windows as they close, with rates and checkpoints."""
-    loaded = config.load(pipeline)
+    loaded = followed(config.load(pipeline), directory, flink)
     with Watch(loaded, Flink(flink_url(directory, flink))) as watched:
         show(watched, (lambda elapsed: elapsed < seconds) if seconds else (lambda _: True))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.simulation.histories.plan import Plan, Step, plan_of
+from tests.simulation.histories.plan import Plan, Step, plain_plan_of
 from tests.simulation.histories.rules import Rules
 
 _IDS = Rules()
@@ -26,7 +26,7 @@ def _plan(seed: int, rules: Rules, *steps: str | int | Step) -> Plan:
 
 FINDERS = {
     "ingest_passes_copies": _plan(1, _IDS, 2, "copies", "query"),
-    "ingest_ignores_voids": plan_of(11),
+    "ingest_ignores_voids": plain_plan_of(11),
     "late_batch_loses_open_rows": _plan(0, _NO_IDS, 2, "late", "late", 1, "query"),
     "added_aggregate_is_not_partial": _plan(0, _NO_IDS, 2, "late", _ADDS_AN_AGGREGATE, "late", "late", 1, "query"),
     "remainders_are_dropped": _plan(2, _NO_IDS, 3, *["late"] * 5, "query"),
@@ -44,7 +44,12 @@ FINDERS = {
     "close_ignores_old_rejects": _plan(0, _IDS, 9, 33, "old", "close"),
     "view_skips_a_record": _plan(0, _NO_IDS, 3, "query"),
     "audit_passes_changed_rows": _plan(0, _NO_IDS, 3, "tamper"),
-    "audit_excuses_all_after_a_deletion": plan_of(78),
-    "followed_windows_stay_unproven": plan_of(3),
-    "digests_lack_outputs": plan_of(7),
+    "audit_excuses_all_after_a_deletion": plain_plan_of(78),
+    "followed_windows_stay_unproven": plain_plan_of(3),
+    "rebuild_forgets_void_origins": _plan(0, _NO_IDS, 3, "void", "rebuild"),
+    "rebuild_obeys_old_recounts": _plan(
+        0, replace(_IDS, remembers=True), 2, 20, _WIDENS_THE_FILTER, "recount_all", Step("rebuild", 5)
+    ),
+    "rebuild_restates_nothing": _plan(0, _NO_IDS, 9, 33, "close", "old", "old", "rebuild", "periods", "periods"),
+    "digests_lack_outputs": plain_plan_of(7),
 }

@@ -64,6 +64,10 @@ class Model:
 
     upgraded_ms: int = -1
     """When an upgrade last changed the rules."""
+    filtered_ms: int = -1
+    """When one last changed the filter. Windows that had begun may be partial."""
+    came_old: set[str] = field(default_factory=set)
+    """The events with a record that came beyond the horizon."""
     were_too_old: Counter[str] = field(default_factory=Counter)
     marked: set[str] = field(default_factory=set)
     """The events whose copies ingest drops since a recount has taken them in."""
@@ -75,6 +79,8 @@ class Model:
         self.events.setdefault(name := event["id"], event)
         self.sent_ms.setdefault(name, now_ms)
         self.records += 1
+        if event["ts"] < now_ms - HORIZON:
+            self.came_old.add(name)
         if name in self.void or not self.rules.passes(event):
             return
         if event["ts"] < now_ms - HORIZON and self.rules.has_ids and not self.rules.remembers:
@@ -101,7 +107,9 @@ class Model:
             if event["ts"] < now_ms - HORIZON:
                 self.beyond_sets.add(window)
             if self.rules.counts(aggregate, event):
-                if aggregate in self.added_ms:  # the job marks its correction, and does not know of a recount
+                if (
+                    aggregate in self.added_ms or self.filtered_ms >= 0
+                ):  # the job marks its correction, and does not know of a recount
                     self.recounted.discard(window)
                 self.counted[aggregate].add(name)
 
@@ -149,6 +157,9 @@ class Model:
             if is_added:
                 self.added_ms[aggregate] = now_ms
                 self.recounted = {window for window in self.recounted if window[0] != aggregate}
+        if {*rules.envs} != {*self.rules.envs}:
+            self.filtered_ms = now_ms
+            self.recounted.clear()
         self.upgraded_ms = now_ms if rules != self.rules else self.upgraded_ms
         self.rules = rules
 
@@ -170,19 +181,38 @@ class Model:
                     for marked in (self.beyond_sets, self.warned):
                         marked.discard(window)
 
+    def rebuild(self, rules: Rules, now_ms: int, too_old: Counter[str], rejected: Collection[str]) -> None:
+        """All events count by these rules, but the ``rejected`` ones only in the closed windows of a recount."""
+        self.rules, self.upgraded_ms, self.filtered_ms, self.added_ms = rules, -1, -1, {}
+        self.counted.clear()
+        for names in (self.passed, self.marked, self.recounted, self.left_open, self.warned):
+            names.clear()
+        for name, event in self.events.items():
+            if event["ts"] < now_ms - HORIZON and name in self.came_old:
+                self.beyond_sets |= {self.window(aggregate, event) for aggregate in rules.aggregates}
+            if name not in self.void and name not in rejected and rules.passes(event):
+                self._count(name, event["ts"])
+        self.too_old = [(now_ms, name) for name in too_old.elements()]
+        self.were_too_old = too_old
+        for aggregate in rules.aggregates:
+            if times := [self.events[name]["ts"] for name in too_old if self.is_due(aggregate, name)]:
+                self.recount(min(times), max(times) + 1, now_ms, [aggregate])
+
     def may_follow_recount(self, names: Iterable[str]) -> None:
         """These events came while a recount ran. After its cut, they are corrections with the job's mark."""
+        marking = self.rules.aggregates if self.filtered_ms >= 0 else self.added_ms
         for name in names:
-            self.recounted -= {
-                self.window(one, self.events[name]) for one in self.added_ms if name in self.counted[one]
-            }
+            self.recounted -= {self.window(one, self.events[name]) for one in marking if name in self.counted[one]}
 
     def is_due(self, aggregate: str, name: str) -> bool:
         """Whether a bill by the present rules has to have an event."""
         return name not in self.void and self.rules.counts(aggregate, self.events[name])
 
     def may_be_partial(self, aggregate: str, start: int) -> bool:
-        return start <= self.added_ms.get(aggregate, -1) and (aggregate, start) not in self.recounted
+        return (
+            start <= max(self.added_ms.get(aggregate, -1), self.filtered_ms)
+            and (aggregate, start) not in self.recounted
+        )
 
     def window(self, aggregate: str, event: Event) -> Window:
         return aggregate, self.rules.window(aggregate, event["ts"])[0]

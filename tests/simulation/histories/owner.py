@@ -18,12 +18,13 @@ from tests.simulation.histories.old_records import OldRecords
 from tests.simulation.histories.plan import PARALLELISMS, Step
 from tests.simulation.histories.producer import PARTITIONS, Producer
 from tests.simulation.histories.questions import Questions
+from tests.simulation.histories.rebuilds import Rebuilds
 from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso, kept_ms, ms_of
 from tests.simulation.histories.stage import Done, Trouble
 
 _OLD = 10 * DAY
 """Far beyond the horizon."""
-_RESTORING = ("kill", "pause", "rescale", "upgrade")
+_RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild")
 _CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open")
 
 
@@ -331,6 +332,10 @@ class Owner:
         if self._troubled("upgrade", "--yes")[0].code != 0:
             self._desk.bring_up("upgrade", "--yes")
         self._model.upgrade(changed, self._stage.now_ms)
+
+    def rebuild(self) -> None:
+        Rebuilds(self._desk, self._producer).take(self._random, self._troubled)
+        self._questions.query(self._random)
 
     def pause(self) -> None:
         """Stop the jobs, send events, and start them again."""

@@ -53,6 +53,16 @@ class Plan:
 
 
 def plan_of(seed: int) -> Plan:
+    """A year, in which the pipeline may be rebuilt. A plan's early steps are likelier: Kafka still has all then."""
+    plan, random = plain_plan_of(seed), Random(f"{seed} rebuilds")
+    steps = [*plan.steps]
+    for _ in range(random.choice([0, 1, 1, 2])):
+        last = len(steps) - 4 if plan.input_days in (None, 400) else len(steps) // 4
+        steps.insert(random.randint(1, max(1, last)), _step(random, "rebuild"))
+    return replace(plan, steps=tuple(steps))
+
+
+def plain_plan_of(seed: int) -> Plan:
     """A year, with one to three steps between its stretches of days."""
     random = Random(seed)
     has_ids = random.random() < 0.7
@@ -80,6 +90,6 @@ def plan_of(seed: int) -> Plan:
 
 
 def _step(random: Random, kind: str) -> Step:
-    trouble = random.choice(_TROUBLES) if kind in _WRITING else ""
+    trouble = random.choice(_TROUBLES) if kind in (*_WRITING, "rebuild") else ""
     at = random.randint(1, random.choice([4, 10, 30])) if trouble else 0
     return Step(kind, random.randrange(1000), 0, trouble, at)

@@ -37,6 +37,13 @@ FAULTS = {
     "recount_counts_void_origins": Planted(
         "surecount.amend.recount", "void_origins=self._journal.void_origins.keys()", "void_origins=()"
     ),
+    "rebuild_forgets_void_origins": Planted("surecount.rebuild.switching", "_parts(planned.carried.origins)", "()"),
+    "rebuild_obeys_old_recounts": Planted(
+        "surecount.engine.void_markers", "or _is_of(single, generation)", "or generation"
+    ),
+    "rebuild_restates_nothing": Planted(
+        "surecount.periods.restated", "before and after and _agree(before, after)", "True"
+    ),
     "two_commands_both_write": Planted(
         "surecount.journal.writing",
         "len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1",

@@ -39,7 +39,9 @@ def unmarked_rows(model: Model, rows: Iterable[Row], begin: int, end: int) -> It
     due, counted = model.cells("large", begin, end, due=True), model.counted["large"]
     for row in rows:
         start, _ = cell = ms_of(row["start"]), (*row["key"].values(),)
-        lacks = any(one["ts"] < model.added_ms["large"] and one["id"] not in counted for one in due.get(cell, ()))
+        lacks = any(
+            one["ts"] < model.added_ms.get("large", -1) and one["id"] not in counted for one in due.get(cell, ())
+        )
         if lacks and model.may_be_partial("large", start) and not row.get("partial"):
             yield row
 

@@ -18,6 +18,7 @@ LARGE = 50
 Event = dict[str, Any]
 
 _FILE = """name = "{name}"
+generation = {generation}
 
 [kafka]
 bootstrap_servers = "{servers}"
@@ -87,12 +88,13 @@ class Rules:
     """Of the setting topics.retention."""
     is_inline: bool = False
     has_running: bool = False
+    generation: int = 1
 
     def text(self, name: str, servers: str) -> str:
         ids = 'event_id = "id"' + '\nremember = "500 d"' * self.remembers if self.has_ids else ""
         ids += '\ndeduplicate = "inline"' * self.is_inline
         envs = str([*self.envs]).replace("'", '"')
-        text = _FILE.format(name=name, servers=servers, envs=envs, ids=ids, zone=self.zone)
+        text = _FILE.format(name=name, servers=servers, envs=envs, ids=ids, zone=self.zone, generation=self.generation)
         added = _ADDED_AGGREGATE.format(large=LARGE, zone=self.zone) * self.has_added_aggregate
         text += _ADDED_MEASURES * self.has_added_measures + added
         if self.retention_days is not None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tests.simulation import commands
+from surecount.config import Kafka
+from surecount.config.generations import default_topic
+from tests.simulation import commands, losses
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.rules import HOUR
@@ -21,6 +23,7 @@ _A_WHILE_MS = 20_000
 
 class SimulatedStage:
     name = "shop"
+    generation = 1
 
     def __init__(self, world: World, cluster: Cluster) -> None:
         self._world, self._cluster = world, cluster
@@ -56,7 +59,7 @@ class SimulatedStage:
 
     def run_for_a_while(self, command: str, arguments: Sequence[str]) -> Done:
         done = self._run(command, arguments, kill_after_ms=_A_WHILE_MS)
-        for lock in self.folder.glob("*/*.lock"):  # the system frees those of a real process
+        for lock in self.folder.glob("follow/**/*.lock"):  # the system frees those of a real process
             lock.unlink()
         return done
 
@@ -82,15 +85,24 @@ class SimulatedStage:
         name = self._world.random.choice(["", "", ".ingest", ".aggregate"])
         self._cluster.kill(name if len(self._cluster.running) > 1 else "")
 
+    def lose_state(self) -> None:
+        losses.lose_state(self._cluster)
+
+    def mirror(self) -> None:
+        names = [f"{self.name}.{kind}" for kind in ("in", "replay", "journal", "periods")]
+        losses.mirror(self._world, self._cluster, Kafka(bootstrap_servers=self.servers), names)
+
     def apply_retention(self) -> None:
         self._world.kafka.apply_retention()
 
     def trimmed(self) -> dict[str, Trimmed]:
         trimmed = {}
         for name, topic in self._world.kafka.topics.items():
-            if logs := [log for log in topic.logs if log.start > 0]:
+            kind = name.rpartition(".")[2]
+            is_present = kind == "in" or name == default_topic(self.name, self.generation, kind)
+            if is_present and (logs := [log for log in topic.logs if log.start > 0]):
                 last_gone_ms = max(log.last_gone_ms for log in logs)
-                trimmed[name.removeprefix(f"{self.name}.")] = Trimmed(last_gone_ms, max(map(self._first_ms, logs)))
+                trimmed[kind] = Trimmed(last_gone_ms, max(map(self._first_ms, logs)))
         return trimmed
 
     def _first_ms(self, log: PartitionLog) -> int:

@@ -44,6 +44,8 @@ class Stage(Protocol):
     servers: str
     folder: Path
     """Commands run here."""
+    generation: int
+    """The current one. :meth:`trimmed` is about its topics."""
 
     @property
     def now_ms(self) -> int:
@@ -69,6 +71,12 @@ class Stage(Protocol):
 
     def kill_jobs(self) -> None:
         """Flink restores them."""
+
+    def lose_state(self) -> None:
+        """Flink's jobs, snapshots and run ledger are gone."""
+
+    def mirror(self) -> None:
+        """That, and Kafka is replaced by a copy of the topics that nothing can make again."""
 
     def apply_retention(self) -> None:
         """Let Kafka delete all that it may."""

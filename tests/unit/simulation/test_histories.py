@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.simulation.histories import planted
-from tests.simulation.histories.plan import Plan, Step, plan_of
+from tests.simulation.histories.plan import Plan, Step, plain_plan_of
 from tests.simulation.histories.rules import Rules
 from tests.simulation.histories.running import simulate, without_timing
 from tests.simulation.histories.shrinking import shortest
@@ -52,7 +52,7 @@ def test_each_fault_can_be_planted(fault):
 
 SHORT_PLANS = {
     "a void says that a deleted record may stay in an aggregate that was not recounted": replace(
-        plan_of(2525162096),
+        plain_plan_of(2525162096),
         steps=(
             *(Step("days", 174, days=9), Step("days", 957, days=1), Step("upgrade", 520), Step("backfill", 444)),
             *(Step("days", 372, days=240), Step("dispute", 634)),
@@ -94,7 +94,7 @@ def test_both_modes_of_deduplication_give_the_same_totals(remembers):
 
 def test_a_failing_plan_is_shortened_to_what_it_needs():
     void, close = Step("void", 1, trouble="killed", at=3), Step("close", 2, trouble="late", at=1)
-    long = plan_of(7)
+    long = plain_plan_of(7)
     long = replace(long, steps=(*long.steps[:5], void, *long.steps[5:], close), input_days=7, output_days=7)
 
     def fails(plan):

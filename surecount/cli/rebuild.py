@@ -1,0 +1,164 @@
+"""The command ``surecount rebuild``."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from typing import Annotated
+
+import typer
+from rich.status import Status
+
+from surecount import clock, config
+from surecount.cli.clusters import find_cluster
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
+from surecount.doctor.formatting import first_few, rough_duration
+from surecount.errors import SurecountError
+from surecount.local.stack import DEFAULT_DIRECTORY
+from surecount.periods.rows import numbers_of
+from surecount.rebuild import switching
+from surecount.rebuild.observer import Observer
+from surecount.rebuild.plan import Plan
+from surecount.rebuild.switching import Options, Rebuilt
+
+_ADD_YES = "add --yes, or --dry-run"
+_LINE_EVERY_S = 30.0
+
+
+def rebuild(
+    pipeline: PipelineFile,
+    reason: Annotated[str, typer.Option(metavar="TEXT", help="Say why, for the journal.")],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print the plan.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Switch without asking for confirmation.")] = False,
+    parallelism: Annotated[
+        int | None, typer.Option(min=1, help="Run this many subtasks; default: as the old generation.")
+    ] = None,
+    accept: Annotated[
+        list[str] | None, typer.Option(metavar="CODE", help="Rebuild despite a refusal: records_gone, not_found.")
+    ] = None,
+    timeout: Annotated[str, typer.Option(help="Wait this long for a checkpoint; the backlog has no limit.")] = "2 min",
+    as_json: AsJson = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
+) -> None:
+    """Count a new generation from the raw topics, prove it, and switch to it.
+
+    First raise `generation` in the pipeline file. Void events stay out, and statements do not change. The old
+    generation answers until the switch; then its jobs are stopped.
+
+    If the command is killed, run it again: it continues.
+    """
+    loaded = config.load(pipeline)
+    timeout_s = parsed_option("--timeout", config.parse_duration, timeout) / 1000
+    options = Options(reason, dry_run, parallelism, accept or (), timeout_s)
+    switching.check_options(options)
+    asks = not (yes or dry_run)
+    if asks and (as_json or not sys.stdin.isatty()):
+        raise SurecountError("--json cannot ask" if as_json else "there is no terminal to ask", _ADD_YES)
+    cluster, environment = find_cluster(directory, flink)
+    terminal = _Terminal(is_quiet=as_json, asks=asks)
+    try:
+        done = switching.rebuild(loaded, pipeline, cluster, environment, options, terminal)
+    finally:
+        terminal.end_step()
+    if as_json:
+        print_json(done.to_dict())
+    else:
+        for line in _outcome(done):
+            out.print(line, soft_wrap=True)
+    if dry_run and done.plan is not None:
+        done.plan.check(options.accept)
+
+
+class _Terminal(Observer):
+    """Shows steps on standard error, and plan and differences on standard output."""
+
+    def __init__(self, *, is_quiet: bool, asks: bool) -> None:
+        super().__init__(lambda text: err.print(f"note: {text}", style="yellow", soft_wrap=True))
+        self._is_quiet, self._asks = is_quiet, asks
+        self._shown = ExitStack()
+        self._status: Status | None = None
+        self._step = ""
+        self._first: tuple[float, int] | None = None
+        self._told_s = 0.0
+
+    def end_step(self) -> None:
+        self._shown.close()
+        self._status = None
+
+    def step(self, text: str) -> None:
+        self.end_step()
+        self._step, self._first, self._told_s = text, None, clock.monotonic()
+        if err.is_terminal:
+            self._status = self._shown.enter_context(err.status(text))
+
+    def progress(self, done: int, total: int) -> None:
+        now_s = clock.monotonic()
+        if self._first is None or done < self._first[1]:
+            self._first = now_s, done
+        since_s, begun = self._first
+        text = f"{self._step}: {done:,} of {total:,} offsets"
+        if done > begun:
+            text += f", about {rough_duration((now_s - since_s) * 1000 * (total - done) / (done - begun))} left"
+        if self._status is not None:
+            self._status.update(text)
+        elif now_s - self._told_s >= _LINE_EVERY_S:
+            self._told_s = now_s
+            err.print(text, soft_wrap=True)
+
+    def planned(self, plan: Plan) -> None:
+        self._print(_plan(plan))
+
+    def confirm(self, found: Rebuilt) -> None:
+        self._print(_differences(found))
+        if self._asks:
+            typer.confirm(f"switch to generation {found.generation}? Otherwise its jobs keep running", abort=True)
+
+    def _print(self, lines: Iterator[str]) -> None:
+        self.end_step()
+        for line in () if self._is_quiet else lines:
+            out.print(line, soft_wrap=True)
+
+
+def _plan(plan: Plan) -> Iterator[str]:
+    pipeline = plan.pipeline
+    names = ", ".join(job.name for job in pipeline.jobs)
+    yield f"generation {pipeline.generation} of {pipeline.name} replaces generation {plan.old.generation}"
+    yield f"  {'continues' if plan.is_begun else 'starts'} {names}, for {plan.offsets:,} offsets of the raw topics"
+    yield f"  keeps out {len(plan.void_ids):,} void ids and {len(plan.carried.origins):,} void records"
+    if plan.periods:
+        yield f"  keeps the statements of {first_few(plan.periods)}; what differs becomes their adjustments"
+    if plan.old_jobs:
+        yield f"  stops {', '.join(plan.old_jobs)} after the switch"
+    yield "  other programs that read the outputs have to move, and to start from nothing:"
+    yield from (f"    {old} → {new}" for old, new in plan.moved_topics.items())
+    yield from (f"  ! {problem}" for _, problem, _ in plan.doubts())
+
+
+def _differences(found: Rebuilt) -> Iterator[str]:
+    yield found.verdict or ""
+    for period in found.periods:
+        differing = {name: totals for name, totals in period.totals.items() if totals["rows"]}
+        if not period.totals:
+            yield f"period {period.name} is not compared: its aggregates have changed"
+        elif not differing:
+            yield f"period {period.name}: {', '.join(period.totals)} as in its statement"
+        for name, totals in differing.items():
+            yield f"period {period.name}: {totals['rows']:,} rows of {name} differ, by {numbers_of(totals)}"
+    for one in found.from_old:
+        compared = (
+            f"{one.aggregate}: {one.differing:,} of {one.windows:,} closed windows differ from the old generation"
+        )
+        yield f"{compared}: {numbers_of(one.old)} → {numbers_of(one.new)}" if one.differing else compared
+
+
+def _outcome(done: Rebuilt) -> Iterator[str]:
+    if done.id is None:
+        yield "dry run: nothing was started"
+    elif done.is_new:
+        yield f"{done.id}: switched to generation {done.generation}; a view follows when it runs"
+    else:
+        yield f"{done.id} has switched to generation {done.generation} already"
+    if done.stopped:
+        yield f"stopped {', '.join(done.stopped)}"

@@ -1,0 +1,143 @@
+"""The plan of a rebuild: what it reads, what it takes over, and what it cannot count."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE
+from surecount.config import Pipeline
+from surecount.doctor.formatting import first_few
+from surecount.engine.times import to_rfc3339
+from surecount.errors import SurecountError
+from surecount.flink.rest import Flink
+from surecount.history.absent import lost_journal
+from surecount.history.generations import of_generation, runs_of
+from surecount.history.runs import Gap
+from surecount.journal.entries import EventId
+from surecount.journal.log import Journal
+from surecount.kafka import topics
+from surecount.kafka.rights import raw_topics
+from surecount.rebuild import jobs, voids
+from surecount.rebuild.gaps import raw_gaps
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What a rebuild of ``pipeline`` will do. ``old`` is the current generation, as far as it is known.
+
+    - ``offsets``: the size of the raw topics. ``old_jobs``: the jobs of earlier generations that run.
+    - ``void_ids``: all that the job has to know. ``unexplained``: those of them that only markers tell.
+    - ``lost_journal``: a trace of an entry that the journal lacks.
+    """
+
+    pipeline: Pipeline
+    old: Pipeline
+    is_begun: bool
+    offsets: int
+    old_jobs: tuple[str, ...]
+    periods: tuple[str, ...]
+    void_ids: tuple[EventId, ...]
+    unexplained: tuple[EventId, ...]
+    carried: voids.Carried
+    gaps: tuple[Gap, ...]
+    lost_journal: str | None
+
+    @property
+    def lacks_until(self) -> int | None:
+        """The latest event time of a record that cannot be counted."""
+        return max((gap.until for gap in self.gaps), default=None)
+
+    @property
+    def moved_topics(self) -> dict[str, str]:
+        """The new topic for each that other programs read."""
+        moved = dict(zip(self.old.topics.all, self.pipeline.topics.all, strict=True))
+        if self.old.has_running and self.pipeline.has_running:
+            moved[self.old.running_topic] = self.pipeline.running_topic
+        return moved
+
+    def doubts(self) -> Iterator[tuple[str, str, str]]:
+        """The code, the problem and the fix of each refusal that can be overridden."""
+        if self.lacks_until is not None:
+            problem = (
+                f"{first_few([gap.why for gap in self.gaps])}: the windows that start until "
+                f"{to_rfc3339(self.lacks_until)} cannot be rebuilt whole, and answers would mark them as incomplete"
+            )
+            yield RECORDS_GONE, problem, "restore or list these records; `surecount recover` needs no history"
+        if self.lost_journal is not None:
+            problem = f"{self.lost_journal}: closed periods and voids by origin would be lost"
+            yield RECORDS_GONE, problem, "run `surecount journal PIPELINE --restore BACKUP` first"
+        if self.carried.not_found:
+            problem = f"void records cannot be found again, and may count: {first_few(self.carried.not_found)}"
+            yield NOT_FOUND, problem, "`surecount explain` shows their present origins, to void them after the rebuild"
+
+    def check(self, accept: Collection[str]) -> None:
+        """Raise SurecountError unless all doubts are accepted."""
+        if refused := [doubt for doubt in self.doubts() if doubt[0] not in accept]:
+            codes, problems, fixes = zip(*refused, strict=True)
+            options = " ".join(f"--accept {code}" for code in dict.fromkeys(codes))
+            raise SurecountError("\n".join(problems), f"{'; '.join(fixes)}; or rebuild with {options}", exit_code=1)
+
+    def to_dict(self) -> dict[str, Any]:
+        """As JSON."""
+        return {
+            "generation": self.pipeline.generation,
+            "replaces": self.old.generation,
+            "begun": self.is_begun,
+            "offsets": self.offsets,
+            "jobs": [job.name for job in self.pipeline.jobs],
+            "old_jobs": [*self.old_jobs],
+            "topics": self.moved_topics,
+            "periods": [*self.periods],
+            "void_ids": len(self.void_ids),
+            "void_origins": len(self.carried.origins),
+            "not_found": [*self.carried.not_found],
+            "incomplete_until": None if self.lacks_until is None else to_rfc3339(self.lacks_until),
+            "doubts": [{"code": code, "problem": problem, "fix": fix} for code, problem, fix in self.doubts()],
+        }
+
+
+def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
+    """Ask Kafka and the run ledger. ``pipeline`` has the topics of its pattern. Raises SurecountError."""
+    old = of_generation(pipeline, journal.of_generation(journal.current), flink)
+    own = [run for job in pipeline.jobs for run in runs_of(pipeline.name, pipeline.generation, flink, str(job))[:1]]
+    _check_own_topics(pipeline, old, is_begun=bool(own))
+    unexplained = voids.unexplained_ids(pipeline, journal)
+    lost = lost_journal(old, journal)
+    if unexplained and lost is None:
+        lost = f"{pipeline.topics.replay} voids {len(unexplained):,} ids that the journal does not have"
+    ranges = [both for kafka, names in raw_topics(pipeline) if names for both in topics.offsets(kafka, names).values()]
+    fitting = [event_id for event_id in journal.void_ids if len(event_id) == len(pipeline.source.id_fields)]
+    return Plan(
+        pipeline=pipeline,
+        old=old,
+        is_begun=bool(own),
+        offsets=sum(end - low for low, end in ranges),
+        old_jobs=tuple(job.name for job in jobs.earlier_jobs(pipeline, flink)),
+        periods=tuple(journal.periods),
+        void_ids=(*fitting, *unexplained),
+        unexplained=tuple(unexplained),
+        carried=voids.carried(pipeline, journal),
+        gaps=tuple(raw_gaps(pipeline, journal, runs_of(pipeline.name, old.generation, flink), own)),
+        lost_journal=lost,
+    )
+
+
+def _check_own_topics(pipeline: Pipeline, old: Pipeline, *, is_begun: bool) -> None:
+    """Refuse output topics of another generation, and a generation whose own state is lost."""
+    settings = {topic: kind for kind, topic in pipeline.topics.model_dump().items()}
+    if shared := sorted(pipeline.written & old.written):
+        lines = ", ".join(f"topics.{settings[topic]}" for topic in shared)
+        raise SurecountError(
+            f"{', '.join(shared)}: generation {pipeline.generation} needs topics of its own",
+            f"give {lines} new names, or remove these lines",
+            exit_code=1,
+        )
+    names = [] if is_begun else topics.existing(pipeline.kafka, sorted(pipeline.written))
+    if written := sorted({topic for (topic, _), (_, end) in topics.offsets(pipeline.kafka, names).items() if end}):
+        raise SurecountError(
+            f"{', '.join(written)}: there are outputs, but generation {pipeline.generation} is not in the run ledger",
+            f"set `generation = {pipeline.generation + 1}`, and run the command again",
+            exit_code=1,
+        )
