@@ -53,7 +53,8 @@ class IdState(BucketState):
         if (void := void_markers.ids_in(piece)) is not None:
             self._log(bucket).void(void)
         elif (counted := void_markers.timed_in(piece)) is not None:
-            self._log(bucket).admit(*counted, watermark, np.zeros(len(counted[0]), bool))
+            # As if replayed: an event that is too old itself may have a copy that is not.
+            self._log(bucket).admit(*counted, watermark, np.ones(len(counted[0]), bool))
         else:
             return False
         return True

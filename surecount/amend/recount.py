@@ -304,6 +304,7 @@ class _Attempt:
         """Ingest does not know the events that it has filtered or rejected by earlier rules, and would pass a copy."""
         pipeline, source = self._pipeline, self._pipeline.source
         oldest = min(plan.cut.closed_until, clock.now_ms()) - (source.remember or source.horizon)
+        oldest -= source.horizon  # a copy may be so much later than its event
         spans = [span._replace(begin=max(span.begin, oldest)) for span in plan.spans if span.end > oldest]
         is_marked = False
         if spans and source.id_fields and self._runs.had_other_rules(pipeline, spans):

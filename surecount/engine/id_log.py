@@ -3,14 +3,21 @@
 An id is a 128-bit hash (:mod:`surecount.engine.ids`). Event time is cut into *slices*, each an eighth of the horizon
 long. An id is *within the horizon* until the watermark has passed the end of its slice by the horizon.
 
+Records with one id whose event times are at most the horizon apart are one event, at every age
+(:mod:`surecount.engine.id_matching`). So an id is kept for one horizon longer than records of its time are accepted.
+
 | ids | are found by | are in |
 |---|---|---|
 | within the horizon | their hash | :mod:`surecount.engine.id_sheets`, with the prefix ``i`` |
-| beyond it, within ``remember`` | event time and hash | :mod:`surecount.engine.id_archive`, once their sheet is due |
+| of copies that are far from these | their hash | sheets with the prefix ``c`` |
+| beyond the horizon | event time and hash | :mod:`surecount.engine.id_archive`, once their sheet is due |
 | void, forever | their hash | sheets with the prefix ``v`` |
 
-The manifest is JSON: ``"v":4``, the fields of :class:`_Limits`, and the states of these three. The limits are stored
-because Flink's watermark starts again after a restore, and because the settings may change.
+A far copy is dropped because its id is held. Its own time is kept, or it would count if it were sent again later.
+
+The manifest is JSON: ``"v":5``, the fields of :class:`_Limits`, and the states of these four. The limits are stored
+because Flink's watermark starts again after a restore, and because the settings may change. Version 4 lacks the far
+copies, and the archive's index.
 """
 
 from __future__ import annotations
@@ -27,6 +34,7 @@ from surecount import _released
 from surecount.engine import id_migration
 from surecount.engine.arrow_columns import distinct
 from surecount.engine.id_archive import IdArchive
+from surecount.engine.id_matching import FAR, NEW, Matches, are_near_first, match
 from surecount.engine.id_rows import IdRows
 from surecount.engine.id_sheets import SHEET_IDS, IdSheets
 from surecount.engine.store import Store, UnknownVersionError
@@ -39,11 +47,12 @@ Digests = npt.NDArray[np.uint32]
 Int64s = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
 
-PAGED_VERSION = 4
+PAGED_VERSION = 5
 UNKNOWN = np.uint32(0)
 """In place of a digest."""
 NO_WATERMARK = -(1 << 63)
 
+_PAGED_VERSIONS = (4, PAGED_VERSION)
 _NEVER = 1 << 62
 _SLICES = 8
 _LISTED_ENDS = 256
@@ -68,8 +77,9 @@ class _Limits:
     """What a log still knows, in ms of event time.
 
     - ``forgotten``: slices that end by then are beyond the horizon.
-    - ``lost``: ids from before then may be deleted. Without ``remember``, it follows ``forgotten``.
-    - ``earliest``: no id from before then is held.
+    - ``lost``: earlier records are too old, and ids from over a horizon before then may be deleted. Without
+      ``remember``, it follows ``forgotten``.
+    - ``earliest``: ``lost`` need not move until ``remember`` has passed this time.
     - ``ends``: the next ends of slices that have ids, in order. Further ones may lie anywhere up to ``unlisted``.
     """
 
@@ -102,23 +112,24 @@ class PagedIdLog:
         self._width = max(1, horizon_ms // _SLICES)
         self._manifest = store.read_manifest()
         content: dict[str, Any] = {"v": PAGED_VERSION} if self._manifest is None else orjson.loads(self._manifest)
-        if (version := content["v"]) not in (*id_migration.OLD_VERSIONS, PAGED_VERSION):
+        if (version := content["v"]) not in (*id_migration.OLD_VERSIONS, *_PAGED_VERSIONS):
             raise UnknownVersionError(
                 f"the id log has version {version}; this code reads versions 1 to {PAGED_VERSION}"
             )
-        state = content if version == PAGED_VERSION else {}
+        state = content if version in _PAGED_VERSIONS else {}
         self._limits = _Limits(**state.get("limits", {}))
         self._ids = IdSheets(store, "i", state.get("ids"))
+        self._far_copies = IdSheets(store, "c", state.get("far_copies"))
         self._void = IdSheets(store, "v", state.get("void"))
-        self._archive = IdArchive(store, state.get("archive"))
-        if version != PAGED_VERSION:
+        self._archive = IdArchive(store, horizon_ms, state.get("archive"))
+        if version in id_migration.OLD_VERSIONS:
             self._migrate(content)
 
     def void(self, ids: Ids) -> None:
         """Make every later record with one of these ids a duplicate, forever."""
         rows = IdRows.of(ids, 0, _NEVER, UNKNOWN)
-        is_known, _ = _compare(self._void.find(rows.first), rows, by_time=False)
-        self._void.add(rows[~is_known])
+        known = self._void.find(rows.first)
+        self._void.add(rows[_earliest(known, rows) == len(known) + np.arange(len(rows))])
         self._write_manifest()
 
     def admit(
@@ -126,9 +137,8 @@ class PagedIdLog:
     ) -> Admitted:
         """Check records in order of arrival, and remember the ids of new ones, with the ``digests`` of their values.
 
-        Of several records with one id in a batch, the first is new. Beyond the horizon and within ``remember``, only
-        records with the same event time are copies. ``replayed`` records are never too old, nor are those with a void
-        id.
+        Of several records with one id in a batch, the first is new. ``replayed`` records are never too old, nor are
+        those with a void id.
         """
         horizon, oldest = self._advance(watermark, len(ids))
         ends = (time_ms // self._width + 1) * self._width
@@ -137,14 +147,19 @@ class PagedIdLog:
         if self._void:
             duplicate = _is_among(self._void.find(rows.first), rows)
         too_old = (time_ms < oldest) & ~replayed & ~duplicate
-        is_open, is_old = ~(too_old | duplicate), (oldest <= time_ms) & (time_ms < horizon)
-        for chosen, check in ((is_open & ~is_old, self._check_recent), (is_open & is_old, self._check_old)):
-            if chosen.any():
-                arrived = rows if chosen.all() else rows[chosen]
-                is_copy, expected = check(arrived)
-                duplicate[chosen] = is_copy
-                differs[chosen] = (arrived.digests != expected) & (expected != UNKNOWN) & (arrived.digests != UNKNOWN)
-                self._add(arrived[~is_copy], horizon)
+        is_open = ~(too_old | duplicate)
+        if is_open.any():
+            arrived = rows if is_open.all() else rows[is_open]
+            # Only a replay brings a record from before the oldest time. A held id is all that may tell its copy.
+            matches = self._match(arrived, is_recent=(arrived.time >= horizon) | (arrived.time < oldest))
+            expected = matches.digests
+            duplicate[is_open] = matches.kinds != NEW
+            differs[is_open] = (arrived.digests != expected) & (expected != UNKNOWN) & (arrived.digests != UNKNOWN)
+            self._add(arrived[matches.kinds == NEW], horizon)
+            if (is_far := matches.kinds == FAR).any():
+                far_copies = arrived[is_far]
+                far_copies.digests[:] = expected[is_far]
+                self._far_copies.add(far_copies)
         self._write_manifest()
         return Admitted(duplicate, too_old, differs, oldest)
 
@@ -163,25 +178,28 @@ class PagedIdLog:
             if limits.earliest < passed:
                 limits.lost = limits.earliest = max(limits.lost, passed)
             oldest = max(watermark - self._remember_ms, limits.lost)
-        for rows in self._ids.retire(limits.forgotten, sheets, is_wanted=limits.lost < limits.forgotten):
-            self._archive.add(rows, limits.lost)
-        self._archive.delete_before(limits.lost)
+        for held in (self._ids, self._far_copies):
+            for rows in held.retire(limits.forgotten, sheets, self._kept_from):
+                self._archive.add(rows, self._kept_from)
+        self._archive.delete_before(self._kept_from)
         return horizon, oldest
 
-    def _check_recent(self, rows: IdRows) -> tuple[Bools, Ids]:
-        known = self._ids.find(rows.first)
-        return _compare(known[known.end > self._limits.forgotten], rows, by_time=False)
+    @property
+    def _kept_from(self) -> int:
+        """The earliest event time that is near a record which is not too old."""
+        return self._limits.lost - self._horizon_ms
 
-    def _check_old(self, rows: IdRows) -> tuple[Bools, Ids]:
-        known = IdRows.joined([self._ids.find(rows.first), self._archive.find(rows)])
-        is_copy, expected = _compare(known, rows, by_time=True)
-        for start, end in known.untimed_slices():
-            of_slice = known[(known.time == ~start) & (known.end == end)]
-            inside = np.flatnonzero((start <= rows.time) & (rows.time < end))
-            earliest = _earliest(of_slice, rows[inside], by_time=False)
-            is_known = earliest < len(of_slice)
-            is_copy[inside[is_known]], expected[inside[is_known]] = True, of_slice.digests[earliest[is_known]]
-        return is_copy, expected
+    def _match(self, rows: IdRows, is_recent: Bools) -> Matches:
+        """Compare records with the sheets. Only late ones that these do not decide read the archive."""
+        counted = self._ids.find(rows.first)
+        known = IdRows.joined([counted, self._far_copies.find(rows.first)]) if self._far_copies else counted
+        if (is_late := rows.time <= self._archive.reach).any():
+            late = rows[is_late]
+            undecided = late[~are_near_first(known, late, self._horizon_ms)]
+            known = IdRows.joined([known, self._archive.find(undecided)])
+        is_held = np.zeros(len(known), bool)
+        is_held[: len(counted)] = counted.end > self._limits.forgotten
+        return match(known, is_held, rows, is_recent, self._horizon_ms)
 
     def _add(self, rows: IdRows, horizon: int) -> None:
         if not len(rows):
@@ -194,7 +212,7 @@ class PagedIdLog:
             limits.forgotten = max(limits.forgotten, int(beyond.end.max()))
             if self._remember_ms is None:
                 limits.lost = max(limits.lost, limits.forgotten)
-            self._archive.add(beyond, limits.lost)
+            self._archive.add(beyond, self._kept_from)
         limits.note(distinct(rows.end))
         self._ids.add(rows)
 
@@ -209,23 +227,22 @@ class PagedIdLog:
         self._write_manifest()
 
     def _write_manifest(self) -> None:
-        states = {"ids": self._ids.state(), "void": self._void.state(), "archive": self._archive.state()}
+        states = {
+            "ids": self._ids.state(),
+            "far_copies": self._far_copies.state(),
+            "void": self._void.state(),
+            "archive": self._archive.state(),
+        }
         manifest = orjson.dumps({"v": PAGED_VERSION, "limits": self._limits} | states)
         if manifest != self._manifest:
             self._store.write_manifest(manifest)
             self._manifest = manifest
 
 
-def _earliest(known: IdRows, rows: IdRows, *, by_time: bool) -> Int64s:
-    """Return for each of ``rows`` the first equal row, counting the ``known`` ones first."""
-    return IdRows.joined([known, rows]).earliest_equal(by_time=by_time)[len(known) :]
+def _earliest(known: IdRows, rows: IdRows) -> Int64s:
+    """Return for each of ``rows`` the first row with its id, counting the ``known`` ones first."""
+    return IdRows.joined([known, rows]).earliest_equal()[len(known) :]
 
 
 def _is_among(known: IdRows, rows: IdRows) -> Bools:
-    return _earliest(known, rows, by_time=False) < len(known) if len(known) else np.zeros(len(rows), bool)
-
-
-def _compare(known: IdRows, rows: IdRows, *, by_time: bool) -> tuple[Bools, Ids]:
-    """Return which rows are copies of a known or an earlier one, and for each row the digest of its first."""
-    earliest = _earliest(known, rows, by_time=by_time)
-    return earliest != np.arange(len(rows)) + len(known), np.concatenate([known.digests, rows.digests])[earliest]
+    return _earliest(known, rows) < len(known) if len(known) else np.zeros(len(rows), bool)

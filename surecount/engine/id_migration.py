@@ -1,4 +1,4 @@
-"""Read the id logs of versions 1 to 3, so that their ids move to version 4.
+"""Read the id logs of versions 1 to 3, so that their ids move into pages.
 
 Their manifest is ``{"v":2,"forgotten":ms,"slices":[[start,end,[[number,ids],…]],…]}``. The segment ``start|end|number``
 has sorted ids, each as two words, and since version 2 their digests after them. Version 3 adds ``"void"``: the number

@@ -68,9 +68,23 @@ class IdRows:
         return self._column(_END).view(np.int64)
 
     @property
+    def earliest_ms(self) -> Int64s:
+        """Event times; for an untimed row, the first millisecond of its slice."""
+        return np.where(self.time < 0, ~self.time, self.time)
+
+    @property
+    def latest_ms(self) -> Int64s:
+        """Event times; for an untimed row, the last millisecond of its slice."""
+        return np.where(self.time < 0, self.end - 1, self.time)
+
+    @property
     def digests(self) -> Words:
         """The digests of the records' values; 0 is unknown."""
         return self._column(_DIGEST)
+
+    def are_near(self, times: Int64s, horizon_ms: int) -> Bools:
+        """Return whether each row may be at most the horizon from the time at its position."""
+        return (self.earliest_ms - horizon_ms <= times) & (times <= self.latest_ms + horizon_ms)
 
     def sorted(self) -> IdRows:
         """Sort by the first word."""
@@ -99,8 +113,8 @@ class IdRows:
         counts = np.searchsorted(self.first, wanted[is_here], "right") - starts
         return self[np.repeat(starts - np.cumsum(counts) + counts, counts) + np.arange(counts.sum())]
 
-    def earliest_equal(self, *, by_time: bool) -> Int64s:
-        """Return for each row the first row with its id, and ``by_time`` also with its event time."""
+    def earliest_equal(self) -> Int64s:
+        """Return for each row the first row with its id."""
         earliest, order = np.arange(len(self)), _order(self.first)
         first = self.first[order]
         shared = np.flatnonzero(first[1:] == first[:-1])
@@ -109,7 +123,7 @@ class IdRows:
             is_tied = np.zeros(len(self), bool)
             is_tied[order[shared]] = is_tied[order[shared + 1]] = True
             tied = np.flatnonzero(is_tied)
-            keys = self.words[: _END if by_time else _TIME].take(tied, axis=1)
+            keys = self.words[:_TIME].take(tied, axis=1)
             order = np.lexsort(keys)
             tied, keys = tied[order], keys.take(order, axis=1)
             begins = np.append(True, (keys[:, 1:] != keys[:, :-1]).any(axis=0))
@@ -118,7 +132,7 @@ class IdRows:
 
     def encode(self) -> bytes:
         """Encode as a page."""
-        (least_time, time_bytes, times), (least_end, end_bytes, ends) = _narrowed(self.time), _narrowed(self.end)
+        (least_time, time_bytes, times), (least_end, end_bytes, ends) = narrowed(self.time), narrowed(self.end)
         header = _HEADER.pack(len(self), least_time, least_end, time_bytes, end_bytes)
         return b"".join([header, self.words[:_TIME].tobytes(), self.digests.astype("<u4").tobytes(), times, ends])
 
@@ -151,7 +165,7 @@ def _order(words: Words) -> Int64s:
     return np.argsort(words) if (ordered[1:] < ordered[:-1]).any() else order
 
 
-def _narrowed(values: Int64s) -> tuple[int, int, bytes]:
+def narrowed(values: Int64s) -> tuple[int, int, bytes]:
     """Return the least value, the bytes that a difference from it needs, and these differences."""
     least, most = (int(values.min()), int(values.max())) if len(values) else (0, 0)
     if least == most:

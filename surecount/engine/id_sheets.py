@@ -120,10 +120,10 @@ class IdSheets:
             self._tail[number := self._number()] = rows
             self._write(f"t{number}", rows.encode())
 
-    def retire(self, through: int, most: int, *, is_wanted: bool) -> Iterator[IdRows]:
+    def retire(self, through: int, most: int, wanted_from: int) -> Iterator[IdRows]:
         """Remove rows whose slices end by ``through``, from up to ``most`` sheets. Others may stay for a while.
 
-        Yields the removed rows. Unless they are wanted, it leaves out those that it need not read.
+        Yields the removed rows. It may leave out those with event times before ``wanted_from``.
         """
         if through == self._retired_through:
             return
@@ -135,7 +135,7 @@ class IdSheets:
                 self._retired_through = through
                 break
             number, pages = int(sheet["number"]), range(1 << _PAGE_BITS)
-            is_read = is_wanted or sheet["end"] > through
+            is_read = sheet["end"] > min(through, wanted_from)
             rows = IdRows.joined([self._read_page(number, page) for page in pages if is_read])
             for page in pages:
                 self._remove(f"p{number}.{page}")

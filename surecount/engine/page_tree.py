@@ -14,6 +14,7 @@ stores its :class:`Root`.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -128,11 +129,15 @@ class Root:
 class PageTree(Generic[P]):
     """A tree whose segments are in ``store``. Its methods change ``root`` in place.
 
+    A look-up merges a leaf of which it would read over ``most_read`` segments.
     The private methods that change a node return the nodes that take its place: none, itself, or several.
     """
 
-    def __init__(self, store: Store, name: str, root: Root, page_format: PageFormat[P]) -> None:
+    def __init__(
+        self, store: Store, name: str, root: Root, page_format: PageFormat[P], most_read: int = sys.maxsize
+    ) -> None:
         self._store, self._name, self._root, self._format = store, name, root, page_format
+        self._most_read = most_read
 
     @property
     def first(self) -> int:
@@ -338,7 +343,7 @@ class PageTree(Generic[P]):
             children = self._look_in(self._pass_on(children, self._take(node, probes.concern)), probes, visit)
             return [node] if [child.to_json() for child in children] == before else self._parents(node, children)
         segments = [*filter(probes.concern, node.segments)]
-        if may_split and sum(segment.size for segment in segments) > SMALL_BYTES:
+        if may_split and (sum(segment.size for segment in segments) > SMALL_BYTES or len(segments) > self._most_read):
             page = self._format.merged(self._format.joined(self._take(node)))
             return self._look_in(self._leaves(node.start, page, SMALL_BYTES // 2), probes, visit, may_split=False)
         added = visit(probes.rows, self._format.joined([*map(self._read, segments)]) if segments else None)

@@ -173,8 +173,8 @@ def test_known_ids_are_kept_when_the_horizon_changes() -> None:
 
 def test_a_log_of_another_version_is_refused() -> None:
     store = MemoryStore()
-    store.manifest = b'{"v":5}'
-    with pytest.raises(UnknownVersionError, match="version 5; this code reads versions 1 to 4"):
+    store.manifest = b'{"v":6}'
+    with pytest.raises(UnknownVersionError, match="version 6; this code reads versions 1 to 5"):
         PagedIdLog(store, HORIZON)
 
 

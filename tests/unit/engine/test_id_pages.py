@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import tracemalloc
+from collections import defaultdict
 
 import numpy as np
 import pytest
@@ -42,11 +43,11 @@ def verdicts(admitted):
 
 @pytest.mark.usefixtures("small_pages")
 @pytest.mark.parametrize("seed", range(examples(16)))
-def test_without_remember_every_verdict_is_that_of_the_released_log(seed):
+def test_without_remember_events_that_keep_their_times_get_the_verdicts_of_the_released_log(seed):
     rng, horizon, now = np.random.default_rng(seed), HORIZON, 2_000
     oracle_store, store = MeteredStore(), MeteredStore()
     oracle, log = IdLog(oracle_store, horizon), IdLog(store, horizon)
-    migrates = rng.choice([0, 20, 40])
+    migrates, time_of = rng.choice([0, 20, 40]), {}
     for step in range(100):
         watermark = now = now + int(rng.choice([0, 10, 60, 1_500], p=[0.3, 0.4, 0.28, 0.02]))
         if step == migrates or rng.random() < 0.1:
@@ -59,8 +60,10 @@ def test_without_remember_every_verdict_is_that_of_the_released_log(seed):
             log.void(void)
         count = rng.integers(0, 90)
         times = now + np.where(rng.random(count) < 0.03, 50_000, rng.integers(-1_200, 200, count))
-        ids = colliding_ids(rng.integers(max(0, 25 * step - 600), 25 * step + 50, count))
-        batch = ids, times, watermark, rng.random(count) < 0.1, rng.integers(0, 3, count, np.uint32)
+        numbers = rng.integers(max(0, 25 * step - 600), 25 * step + 50, count)
+        replayed = (rng.random(count) < 0.1) & ~np.isin(numbers, [*time_of])
+        times = np.array([*map(time_of.setdefault, numbers.tolist(), times.tolist())], np.int64)
+        batch = colliding_ids(numbers), times, watermark, replayed, rng.integers(0, 3, count, np.uint32)
         assert verdicts(log.admit(*batch)) == verdicts(oracle.admit(*batch)), f"step {step}"
     assert not any(name[0].isdigit() or name == "void" for name in store.segments), "old segments are removed"
 
@@ -99,17 +102,90 @@ def test_with_remember_an_event_that_keeps_its_time_counts_once_whatever_changes
             assert (admitted.duplicate[row], admitted.too_old[row], admitted.differs[row]) == expected, f"step {step}"
 
 
+@pytest.mark.usefixtures("small_pages")
+@pytest.mark.parametrize("remember", [None, REMEMBER])
+@pytest.mark.parametrize("seed", range(examples(12)))
+def test_no_two_near_records_count_and_no_part_of_a_log_counts_again(seed, remember):
+    rng, store, now = np.random.default_rng(seed), MeteredStore(), 10_000
+    log, lines, sent, counted = PagedIdLog(store, HORIZON, remember), [], set(), defaultdict(list)
+    for step in range(100):
+        watermark = now = now + int(rng.choice([0, 30, 100, 1_500], p=[0.2, 0.4, 0.38, 0.02]))
+        if rng.random() < 0.1:
+            log, watermark = PagedIdLog(store, HORIZON, remember), NO_WATERMARK if rng.random() < 0.5 else now
+        batch = [(20 * step + number, now + int(rng.integers(-300, 100))) for number in range(20)]
+        for number, time in (lines[at] for at in rng.integers(0, len(lines), 20)) if lines else ():
+            shift = rng.choice([1, HORIZON, HORIZON + 1, rng.integers(3 * HORIZON)]) * rng.choice([-1, 1])
+            batch.append((number, time + int(shift)))
+        first = rng.integers(len(lines) + 1)
+        batch += lines[first : first + 30]
+        rng.shuffle(batch)
+        numbers, times = np.array(batch).T
+        admitted = log.admit(colliding_ids(numbers), times, watermark, np.zeros(len(batch), bool))
+        assert admitted.oldest <= now - (remember or HORIZON)
+        for (number, time), is_copy, is_too_old in zip(batch, admitted.duplicate, admitted.too_old, strict=True):
+            assert is_too_old == (time < admitted.oldest)
+            if is_too_old:
+                continue
+            if (number, time) in sent or any(abs(time - other) <= HORIZON for other in counted[number]):
+                assert is_copy, f"step {step}"
+            elif is_copy and not any(other > now - 2 * HORIZON for other in counted[number]):
+                assert watermark < now or any(n == number and abs(time - other) <= HORIZON for n, other in sent)
+            if not is_copy:
+                counted[number].append(time)
+            sent.add((number, time))
+            lines.append((number, time))
+    assert any(len(times) > 1 for times in counted.values()), "some ids were used again"
+
+
 @pytest.mark.parametrize("replayed", [False, True])
-def test_beyond_the_horizon_a_copy_needs_the_same_event_time(replayed):
+def test_an_old_copy_may_be_a_horizon_from_its_event_and_no_further(replayed):
     store = MeteredStore()
     log = PagedIdLog(store, HORIZON, REMEMBER)
-    send(log, [1, 2], 1_000, 900)
-    assert send(log, [1], 1_001, 900).duplicate.all(), "within the horizon, any time is a copy"
-    admitted = send(log, [1, 2, 2, 3, 3], [1_000, 1_001, 1_001, 1_000, 999], 4_000, replayed=replayed)
-    assert admitted.duplicate.tolist() == [True, False, True, False, False]
+    send(log, [1, 2, 3, 4], 1_000, 900)
+    numbers, times = [1, 2, 3, 4, 5, 5, 5], [200, 1_800, 199, 1_801, 1_000, 1_800, 1_801]
+    admitted = send(log, numbers, times, 4_000, replayed=replayed)
+    assert admitted.duplicate.tolist() == [True, True, False, False, False, True, False]
     assert not admitted.too_old.any()
     restored = PagedIdLog(store, 100 * HORIZON, 100 * REMEMBER)
-    assert send(restored, [1, 2, 2, 3, 3], [1_000, 1_000, 1_001, 1_000, 999], NO_WATERMARK).duplicate.all()
+    assert send(restored, numbers, times, NO_WATERMARK).duplicate.all()
+
+
+@pytest.mark.parametrize("remember", [None, REMEMBER])
+def test_a_copy_is_found_although_its_event_has_become_too_old(remember):
+    log = PagedIdLog(MeteredStore(), HORIZON, remember)
+    send(log, [1], 1_000, 900)
+    admitted = send(log, [1, 1], [1_000, 1_800], 1_800 + (remember or HORIZON))
+    assert (admitted.too_old.tolist(), admitted.duplicate.tolist()) == ([True, False], [False, True])
+
+
+def test_a_far_copy_is_dropped_again_later_and_does_not_hold_its_id():
+    log = PagedIdLog(MeteredStore(), HORIZON, REMEMBER)
+    assert send(log, [1, 1], [1_000, 2_000], 900).duplicate.tolist() == [False, True]
+    assert not send(log, [1], 2_801, 2_000).duplicate.any()
+    assert send(log, [1], 2_000, 5_000).duplicate.all()
+
+
+def as_version_4(store):
+    """Take out of a store what 0.3.0 did not write."""
+    manifest = json.loads(store.manifest) | {"v": 4}
+    del manifest["far_copies"], manifest["archive"]["indexes"], manifest["archive"]["unindexed"]
+    store.manifest = json.dumps(manifest).encode()
+    store.segments = {name: data for name, data in store.segments.items() if not name.startswith("x")}
+
+
+@pytest.mark.usefixtures("small_pages")
+def test_an_archive_of_version_4_is_indexed_only_where_records_need_it():
+    store, numbers = MeteredStore(), np.arange(4_000)
+    for part in np.split(numbers, 20):
+        send(PagedIdLog(store, HORIZON, DAY), part, 1_000 + 10 * part, 50_000)
+    as_version_4(store)
+    assert send(PagedIdLog(store, HORIZON, DAY), numbers, 1_000 + 10 * numbers, 50_000).duplicate.all()
+    assert store.size("x") == 0
+    assert send(PagedIdLog(store, HORIZON, DAY), [2_000], 21_000 + HORIZON, 50_000).duplicate.all()
+    assert 0 < store.size("x") < store.size("a") / 20
+    for shift in (HORIZON, -HORIZON):
+        assert send(PagedIdLog(store, HORIZON, DAY), numbers, 1_000 + 10 * numbers + shift, 50_000).duplicate.all()
+    assert json.loads(store.manifest)["archive"]["unindexed"] == []
 
 
 def test_ids_that_were_deleted_stay_too_old_when_remember_is_set_or_raised():
@@ -124,11 +200,12 @@ def test_ids_that_were_deleted_stay_too_old_when_remember_is_set_or_raised():
     assert not send(PagedIdLog(store, HORIZON, REMEMBER), [2], 2_000, 7_000, replayed=True).too_old.any()
 
 
-def test_migrated_ids_match_any_time_of_their_slice_until_all_of_it_is_deleted():
+def test_migrated_ids_match_any_time_near_their_slice_until_all_of_it_is_deleted():
     store = MeteredStore()
     send(IdLog(store, HORIZON), [1], 1_050, 900)
     log = PagedIdLog(store, HORIZON // 10, REMEMBER)
-    assert send(log, [1] * 4, [999, 1_000, 1_099, 1_100], 4_000).duplicate.tolist() == [False, True, True, False]
+    assert send(log, [1] * 3, [920, 1_050, 1_179], 4_000).duplicate.all()
+    assert not send(log, [1] * 2, [919, 1_180], 4_000).duplicate.any()
     assert send(log, [1], 1_050, 1_050 + REMEMBER).duplicate.all()
     assert send(log, [1], 1_050, 2_000 + REMEMBER).too_old.all()
     assert store.segments == {}
@@ -173,17 +250,18 @@ def test_a_merged_filter_finds_exactly_the_fingerprints_of_the_sheets_that_stay(
     assert {*zip(*(column.tolist() for column in merged.find(prints)), strict=True)} == expected
 
 
-def test_the_state_of_version_4_does_not_change():
+def test_the_state_of_version_5_does_not_change():
     """Savepoints contain these bytes."""
     store = MeteredStore()
     ids = np.array([[1, 2], [3, 4]], np.uint64)
     PagedIdLog(store, HORIZON).admit(ids, np.array([1_000, 1_001]), 0, np.zeros(2, bool), np.array([5, 6], np.uint32))
     assert json.loads(store.manifest) == {
-        "v": 4,
+        "v": 5,
         "limits": {"forgotten": 0, "lost": 0, "earliest": 1000, "ends": [1100], "unlisted": 0},
         "ids": {"next": 1, "tail": [0], "filters": []},
+        "far_copies": {"next": 0, "tail": [], "filters": []},
         "void": {"next": 0, "tail": [], "filters": []},
-        "archive": {"root": [[[0, 0], [], None], 0], "untimed": []},
+        "archive": {"root": [[[0, 0], [], None], 0], "untimed": [], "indexes": [], "unindexed": []},
     }
     header = "02000000 e803000000000000 4c04000000000000 01 00 0000"
     words = "0100000000000000 0300000000000000 0200000000000000 0400000000000000"
@@ -192,6 +270,9 @@ def test_the_state_of_version_4_does_not_change():
     data = IdFilter.of_sheet(np.array([0x0000_0ABC_DEF0_0000], np.uint64)).data
     directory = bytes(2) + b"\x01\x00" * 2_047 + bytes(2)
     assert data == bytes.fromhex("01000000 01000000 00 02 0000") + directory + b"\x55\x00" + bytes(48) + b"\xe6"
+    old = np.array([[0x0A0B_0C0D << 32, 2], [7 << 32, 4]], np.uint64)
+    PagedIdLog(store, HORIZON, DAY).admit(old, np.array([1_000, 1_001]), 9_000, np.zeros(2, bool))
+    assert store.segments["x800|1"] == bytes.fromhex("02000000 e803000000000000 01 000000 0d0c0b0a 07000000 00 01")
 
 
 def filled(store, count, horizon, remember=None, *, step_ms=16):
@@ -234,13 +315,22 @@ def test_remembered_ids_take_no_memory_and_a_day_that_is_sent_again_reads_only_t
     store, count, a_day = MeteredStore(), 1_000_000, 100_000
     log = filled(store, count, DAY // 2, 400 * DAY, step_ms=DAY // a_day)
     assert store.largest <= 5 << 20
-    assert store.size() < 26 * count
+    assert store.size() < 34 * count
     assert held_bytes(lambda: PagedIdLog(store, DAY // 2, 400 * DAY))[0] < 4 * a_day + 40 * id_sheets.SHEET_IDS
     store.reads = store.read = 0
     for numbers in np.split(np.arange(3 * a_day, 4 * a_day), 20):
         assert send(log, numbers, numbers * (DAY // a_day), 10 * DAY).duplicate.all()
     assert store.reads < a_day / 200
     assert store.read < 150 * a_day
+    store.reads = 0
+    for numbers in np.split(np.arange(5 * a_day, 6 * a_day), 20):
+        assert send(log, numbers, numbers * (DAY // a_day) // 1_000 * 1_000, 10 * DAY).duplicate.all()
+    assert store.reads < a_day / 200, "also in whole seconds"
+    for number, is_copy in ((count, False), (7 * a_day, True)):
+        send(log, [number + 1], 7 * DAY + DAY // 2, 10 * DAY)  # splits the leaves
+        store.reads = store.read = 0
+        assert send(log, [number + 2], 7 * DAY + DAY // 2, 10 * DAY).duplicate.tolist() == [is_copy]
+        assert (store.reads < 20, store.read < 600_000) == (True, True), "any other old record reads a few pages"
 
 
 @full_suite_only
@@ -251,14 +341,15 @@ def test_old_pages_are_deleted_in_steps_even_with_event_times_far_ahead(remember
     for numbers in np.split(np.arange(1_500_000), 150):
         send(log, numbers, np.where(numbers % 1_000, numbers * 16, 400 * DAY), int(numbers[0]) * 16)
         sizes.append(store.size())
-    # With such times, a page needs 36 bytes for an id.
-    assert max(sizes) < 40 * 1.2 * (remember or HOUR) / 16
+    # With such times, a page needs 36 bytes for an id. Ids stay for one horizon more than their records are taken.
+    assert max(sizes) < 40 * 1.2 * ((remember or HOUR) + HOUR) / 16
     assert store.size("if") < 4 * 1.2 * HOUR / 16
     send(log, [], 0, DAY)
     assert store.size("ip") > HOUR / 16 * 20, "one call does a part"
     for _ in range(10):
         send(log, [], 0, DAY)
-    assert store.size() < 40 * 1_500
+    assert store.size("i") < 40 * 1_500
+    assert store.size("a") + store.size("x") <= (0 if remember else 40 * HOUR / 16)
     assert send(log, np.arange(0, 1_500_000, 1_000), 400 * DAY, DAY).duplicate.all()
 
 
