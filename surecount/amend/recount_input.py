@@ -47,7 +47,7 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
     max_ahead = max(source.max_ahead for source in sources)
     gaps, doubts = deleted_input(pipeline, cut, lows, runs, journal)
     # An event is at most max_ahead after its Kafka timestamp, and ingest knows its copies for one horizon: that of
-    # the run which read them. Beyond it, a copy has the event time of its event.
+    # the run which read them.
     horizon = max(source.horizon for source in sources) if pipeline.deduplicates else 0
     earliest = min(span.begin for span in spans) - max_ahead - horizon
     lows = indexed = begins = {at: min(lows[at], end) for at, end in ends.items()}

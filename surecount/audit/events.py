@@ -14,10 +14,11 @@ from xxhash import xxh3_128_digest
 
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Flow, IngestBooks
+from surecount.audit.held_ids import NO_NEAR_RULE, NearRule
 from surecount.audit.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.offsets.matching import U64, Positions, are_repeated
 from surecount.audit.offsets.origins import Origins, PathwayPartitions
-from surecount.audit.records.times import NEVER
+from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.spill import Rows
 from surecount.config import format_duration
@@ -68,7 +69,7 @@ class PathwayAccounts:
 class EventJudge:
     """Judges events, and counts their records by pathway.
 
-    - ``held_from``, ``earlier_horizons``: from :mod:`surecount.audit.held_ids`
+    - ``held_from``, ``earlier_horizons``, ``near_rule``: from :mod:`surecount.audit.held_ids`
     - ``since_ms``: events before this time may have a clean record that was not read
     - ``void``: the ids that need no clean record
     - ``counted_again``: clean records whose event was in clean, and which came beyond the horizon or were replayed
@@ -86,6 +87,7 @@ class EventJudge:
     void: U64 = field(default_factory=lambda: np.zeros(0, np.uint64))
     counted_again: int = 0
     is_inline: bool = False
+    near_rule: NearRule = NO_NEAR_RULE
 
     def notes(self) -> list[str]:
         """Tell of the events that count again."""
@@ -128,10 +130,9 @@ class EventJudge:
         """Judge clean records ``after`` earlier ones of the same events (``before``)."""
         first, second, is_new = events[before], events[after], ~events["is_earlier"]
         is_beyond = self._is_beyond(first, second) | second["replayed"]
-        earlier: dict[int, int] = {}
         if self.held_from is not None:
             is_beyond |= (first["time"] != second["time"]) & self._is_beyond(second, second)
-            earlier = _repeated_times(events, ids, np.union1d(before, after), self.held_from)
+        earlier = self._near_pairs(events, ids, np.union1d(before, after))
         earlier |= dict(zip(after[~is_beyond].tolist(), before[~is_beyond].tolist(), strict=True))
         earlier = {one: other for one, other in earlier.items() if is_new[one] or is_new[other]}
         self.counted_again += int((is_new[before] | is_new[after]).sum()) - len(earlier)
@@ -142,6 +143,31 @@ class EventJudge:
             return Difference("clean_doubled", detail, self._name(events, row))
 
         self.differences.add_all(list(earlier), doubled)
+
+    def _near_pairs(self, events: Rows, ids: U64, clean: Positions) -> dict[int, int]:
+        """The clean records whose event time is within the horizon of an earlier one's, each with that one.
+
+        Only a replay gets past ingest with an event time whose ids are forgotten.
+        """
+        times, watermarks, replayed = (events[name] for name in ("time", "watermark", "replayed"))
+        clean = clean[np.lexsort((replayed[clean], watermarks[clean], times[clean], ids[clean]))]
+        before = clean[:-1]
+        after = clean[1:]
+        # A horizon that was raised does not reach the ids that a shorter one has passed.
+        reach = np.full(len(before), self.horizon_ms)
+        for horizon_ms, until in self.earlier_horizons:
+            reach = np.where(times[before] < until, np.minimum(reach, horizon_ms), reach)
+        gaps = times[after] - times[before]
+        is_new_rule = np.maximum(watermarks[before], watermarks[after]) > self.near_rule.watermark
+        is_near = (gaps <= reach) & is_new_rule & (times[before] >= self.near_rule.since)
+        if self.held_from is not None:
+            is_near |= gaps == 0
+        held_from = FOREVER if self.held_from is None else self.held_from
+        is_unchecked = (replayed[before] | replayed[after]) & (times[before] < held_from)
+        is_doubled = (ids[before] == ids[after]) & is_near & ~is_unchecked
+        later = np.maximum(before, after)[is_doubled]
+        earlier = np.minimum(before, after)[is_doubled]
+        return dict(zip(later.tolist(), earlier.tolist(), strict=True))
 
     def _is_beyond(self, records: Rows, clean: Rows) -> Mask:
         """Whether the event times of ``records`` may have been beyond the horizon when ingest wrote ``clean``."""
@@ -157,17 +183,3 @@ class EventJudge:
 
     def _name(self, events: Rows, row: int) -> str:
         return self.accounts.pathway_partitions.name(int(events["origin"][row]))
-
-
-def _repeated_times(events: Rows, ids: U64, clean: Positions, held_from: int) -> dict[int, int]:
-    """The clean records that repeat the id and the event time of another, each with that one.
-
-    Only a replay gets past ingest with an event time whose ids are forgotten.
-    """
-    times, replayed = events["time"], events["replayed"]
-    clean = clean[np.lexsort((replayed[clean], events["watermark"][clean], times[clean], ids[clean]))]
-    before, after = clean[:-1], clean[1:]
-    is_same = (ids[before] == ids[after]) & (times[before] == times[after])
-    is_unchecked = (replayed[before] | replayed[after]) & (times[after] < held_from)
-    is_doubled = is_same & ~is_unchecked
-    return dict(zip(after[is_doubled].tolist(), before[is_doubled].tolist(), strict=True))

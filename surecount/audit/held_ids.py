@@ -3,10 +3,40 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
-from surecount.audit.records.times import FOREVER
+from surecount.audit.records.times import FOREVER, NEVER
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.versions import ConfigVersion
+
+
+class NearRule(NamedTuple):
+    """Where ingest must have found an old copy with another event time. Releases up to 0.3.0 did not.
+
+    That is at a watermark after ``watermark``, and if both event times are from ``since`` on.
+    """
+
+    watermark: int
+    since: int
+
+
+NO_NEAR_RULE = NearRule(FOREVER, FOREVER)
+
+
+def near_rule(versions: Sequence[ConfigVersion], now_ms: int) -> NearRule:
+    """What earlier releases cannot have written, and which ids they cannot have deleted. Unknown runs are such."""
+    first = versions[0]
+    if not first.is_recorded:
+        return NO_NEAR_RULE
+    rule = NearRule(NEVER, NEVER)
+    if any(first.begin.values()):
+        unknown_until = (first.began_ms or now_ms) + MAX_CLOCK_SKEW_MS + first.pipeline.source.max_ahead
+        rule = NearRule(unknown_until, unknown_until)
+    for version, watermark in zip(versions, latest_watermarks(versions, now_ms), strict=True):
+        if version.has_earlier_ids:
+            source = version.pipeline.source
+            rule = NearRule(watermark, max(rule.since, watermark - (source.remember or source.horizon)))
+    return rule
 
 
 def held_from(versions: Sequence[ConfigVersion], now_ms: int) -> int | None:

@@ -13,8 +13,9 @@ An event with a void id needs no clean record: all its records that came after t
 A record came beyond the horizon if its watermark is later than the previous clean record's event time plus the horizon.
 Clean records of an event are ordered by watermark (none comes first), then by event time.
 
-With ``source.remember``, a record that is itself older than the horizon is compared by id and event time. So it may
-follow a clean record with another time, but none with the same. Ingest may not reject a record whose id it must hold.
+With ``source.remember``, a record that is itself older than the horizon may follow a clean record, too. But at no age
+may the event times of two clean records be within the horizon of each other. Up to 0.3.0, they only had to differ.
+Ingest may not reject a record whose id it must hold.
 
 Outputs keep the key, the value, the Kafka timestamp and the producer's headers of the raw record.
 """

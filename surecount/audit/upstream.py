@@ -15,7 +15,7 @@ from surecount import clock
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
 from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts
-from surecount.audit.held_ids import earlier_horizons, held_from
+from surecount.audit.held_ids import earlier_horizons, held_from, near_rule
 from surecount.audit.ingest import RAW, OriginJudge, RawVerdicts
 from surecount.audit.intake import CopyIntake, RawIntake
 from surecount.audit.markers import Markers
@@ -129,7 +129,7 @@ class Upstream:
                 accounts, differences, self._versions[-1].pipeline.source.horizon,
                 pipeline.topics.duplicates is not None, earlier.deleted(self._deleted(cut, clean_read, beginnings)),
                 held_from(self._versions, cut.at_ms), earlier_horizons(self._versions, cut.at_ms), since_ms,
-                np.fromiter(markers.void_ids(), np.uint64),
+                np.fromiter(markers.void_ids(), np.uint64), near_rule=near_rule(self._versions, cut.at_ms),
             )  # fmt: skip
             copies = CopyIntake(pipeline, intake, earlier.reached, remembers=events.held_from is not None)
             self._read(pipeline.kafka, cut, copies.take, outputs=True)
@@ -179,8 +179,7 @@ class Upstream:
     def _deleted(self, cut: Cut, clean_read: Mapping[TopicPartition, ReadTime], raw: Beginnings) -> Deleted:
         """Find out which raw records and outputs may be deleted.
 
-        Copies of an event may be later than its clean record by up to the horizon, in event time. Those that
-        ``source.remember`` finds beyond it have the same time.
+        Copies of an event may be later than its clean record by up to the horizon, in event time.
         """
         topics, kafka = self._pipeline.topics, self._pipeline.kafka
         since = first_appended(cut, lambda ranges: self._open_reader(kafka, ranges))

@@ -67,6 +67,9 @@ class ColumnRules:
                 self._require(field, wanted[aggregate.name], may_be_absent=field.optional)
         for field in spec.event_id:
             self._require(field, is_wanted, may_be_absent=False)
+        if spec.id_texts:
+            lengths = [pc.binary_length(self.column(field).values).fill_null(0).to_numpy() for field in spec.id_texts]
+            self._is_decided &= ~is_wanted | np.any(lengths, axis=0)
         is_checked = self._meeting(spec.checks, is_wanted)
         time_ms, has_time = self.times()
         is_accepted = self._is_decided & is_checked & has_time

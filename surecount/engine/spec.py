@@ -385,6 +385,7 @@ class Spec:
     - ``schemas``: the format, if it is one with schemas. To read values, ask :attr:`format`.
     - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
     - ``transform``: makes events of records. All rules about fields then apply to these events.
+    - ``takes_empty_ids``: whether an empty event id is valid, as in the releases up to 0.3.0. It is no setting.
     """
 
     aggregates: tuple[Aggregate, ...]
@@ -402,6 +403,7 @@ class Spec:
     schemas: Format | None = None
     horizon_ms: int = 3_600_000
     transform: Transform | None = None
+    takes_empty_ids: bool = dataclass_field(default=False, repr=False, compare=False)
 
     @property
     def format(self) -> Format:
@@ -463,6 +465,17 @@ class Spec:
         """Each field that the pipeline names, once."""
         inputs = [one.found for one in self.transform.inputs] if self.transform else []
         return tuple(dict.fromkeys((*self.fields, *self.optional, *(one.field for one in self.filters), *inputs)))
+
+    @cached_property
+    def id_texts(self) -> tuple[Field, ...]:
+        """If there are such fields, and all are empty, a record lacks its event id.
+
+        Beside a field that is named as a CloudEvent's id, the others only qualify it, and may be empty.
+        """
+        deciding = tuple(field for field in self.event_id if field.name in ("id", "ce_id")) or self.event_id
+        if self.takes_empty_ids or any(field.type != "string" for field in deciding):
+            return ()
+        return deciding
 
     @cached_property
     def narrow(self) -> frozenset[str]:

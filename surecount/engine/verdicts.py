@@ -58,6 +58,8 @@ def verdict(record: Record, spec: Spec) -> Verdict:
     is_needed.update(spec.event_id, (check.field for check in spec.checks))
     read = {field: reader.required(field) for field in required if field in is_needed}
     read |= {field: reader.optional(field) for field in optional}
+    if spec.id_texts and not any(read[field] for field in spec.id_texts):
+        raise RejectedError(reasons.MISSING_FIELD, f"{values.label(spec.id_texts[0])} is empty, and so is no event id")
     for check in spec.checks:
         checks.refuse(check, read[check.field])
     return Verdict(aggregates, reader.time_ms(time), read)

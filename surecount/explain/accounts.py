@@ -69,10 +69,10 @@ class Accountant:
         self._recount_of = lru_cache(maxsize=None)(journal.recount_of)
         self._taken = {taken.origin: void for void in journal.voids for taken in void.taken}
         self._replayed = {entry.number: {*entry.replayed} for entry in recounts}
-        self._clean: dict[EventId, Origin] = {}
-        for origin in sorted((origin for origin, story in stories.items() if story.inputs), reverse=True):
+        self._clean: dict[EventId, list[Origin]] = {}
+        for origin in sorted(origin for origin, story in stories.items() if story.inputs):
             if (event_id := stories[origin].first.verdict.event_id) is not None:
-                self._clean[event_id] = origin
+                self._clean.setdefault(event_id, []).append(origin)
         self._chosen = {entry.number: self._chosen_by(entry) for entry in recounts}
         self._names_pathways = len(topics.pipeline.pathways) > 1
 
@@ -129,12 +129,17 @@ class Accountant:
         if story.first.fate in _FATES:
             return _FATES[story.first.fate]
         if event_id is not None and event_id in self._clean:
-            return "duplicate", f"of {self._named(self._clean[event_id])}"
+            return "duplicate", f"of {self._named(self._nearest(self._clean[event_id], story))}"
         if story.copies:
             return _UNNAMED
         if offset >= self._ingested.get((topic, partition), 0):
             return "pending", "ingest has not committed it yet"
         return _NOT_CLEAN
+
+    def _nearest(self, clean: Sequence[Origin], copy: Story) -> Origin:
+        """An id that is used again beyond the horizon has several clean records."""
+        time = _event_time(copy)
+        return min(clean, key=lambda origin: abs(_event_time(self._stories[origin]) - time))
 
     def _is_read(self, entry: Recount, story: Story) -> bool:
         cut, position = entry.cut, self._raw_position(story)
@@ -241,6 +246,11 @@ def is_untraced(event: Event) -> bool:
 
 def _lacks_original(event: Event) -> bool:
     return (event.account, event.detail) in (_NOT_CLEAN, _UNNAMED)
+
+
+def _event_time(story: Story) -> int:
+    verdict = story.first.verdict
+    return max((event.time for event in (*verdict.events, *verdict.near)), default=0)
 
 
 def _window(event: Event) -> tuple[object, ...]:

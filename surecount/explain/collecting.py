@@ -16,13 +16,13 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.rules import Envelope
 from surecount.config import Pipeline
-from surecount.config.stored import pipeline_of
 from surecount.engine.spec import MAIN_PATHWAY
 from surecount.errors import SurecountError
 from surecount.explain import prefilter
 from surecount.explain.judging import Batch, Judge
 from surecount.explain.records import Position, Question, Seen, Story
 from surecount.history.dropped import KEPT, UNKNOWN, UNREAD
+from surecount.history.earlier_ids import pipeline_of_recount
 from surecount.history.kept import CommittedFates, read_at, without_markers
 from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.journal.entries import EventId, Origin, Recount
@@ -101,12 +101,13 @@ class Judges:
             ingest = history.get("ingest", NO_PAST).versions or [ConfigVersion(pipeline)]
             self.first = [judge(one.pipeline, one.pipeline.spec()) for one in ingest]
             self.first_at = ConfigVersions(ingest)
+        self._reading = history.get(pipeline.reading_job.short_name, NO_PAST).versions
         self._recounts: dict[int, Judge] = {}
 
     def of_recount(self, entry: Recount) -> Judge:
         """The configuration by which a recount has counted."""
         if entry.number not in self._recounts:
-            pipeline = pipeline_of(entry.config, entry.zones, self._pipeline, entry.id)
+            pipeline = pipeline_of_recount(entry, self._pipeline, self._reading)
             self._recounts[entry.number] = self._judge(pipeline, pipeline.spec())
         return self._recounts[entry.number]
 

@@ -14,6 +14,7 @@ from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
+from surecount.history import earlier_ids
 from surecount.history.versions import ConfigVersion, History, LostAtStart, Moment, Past
 from surecount.kafka import consumer_groups
 from surecount.kafka.markers import may_be_markers
@@ -93,13 +94,17 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         pipeline = run.pipeline()
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
         remember = pipeline.source.remember if job.kind == pipeline.reading_job.kind else None
-        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember
+        has_earlier_ids = bool(spec.event_id) and run.versions.get("surecount", "").startswith(earlier_ids.RELEASES)
+        if has_earlier_ids:
+            pipeline = earlier_ids.taking_empty_ids(pipeline)
+        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember, has_earlier_ids
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.
             is_copied = run.recovery_number != runs[-1].recovery_number or runs[-1].moved is not None
             started_ms = None if is_copied else run.started_ms
-            found.append(ConfigVersion(pipeline, begin, run.limits, started_ms=started_ms, began_ms=run.started_ms))
+            version = ConfigVersion(pipeline, begin, run.limits, started_ms=started_ms, began_ms=run.started_ms)
+            found.append(replace(version, has_earlier_ids=has_earlier_ids))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules

@@ -21,6 +21,7 @@ class ConfigVersion:
     ``started_ms`` is when its first run was started, if that can be compared with the append times of outputs.
     Outputs that are appended from ``exact_from_ms`` on have the remainders of their float sums, if that is known.
     ``began_ms`` is when its first run was started, also before a recovery.
+    With ``has_earlier_ids``, the job had the rules of :mod:`surecount.history.earlier_ids`.
     """
 
     pipeline: Pipeline
@@ -32,6 +33,7 @@ class ConfigVersion:
     began_ms: int | None = field(default=None, compare=False)
     has_mixed_rules: bool = False
     """In the newest version: whether an upgrade has changed which records count. That makes open windows partial."""
+    has_earlier_ids: bool = False
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""

@@ -2,7 +2,7 @@
 
 Ingest takes a replayed record of any age, also if it has forgotten the ids of that time. So the replay itself looks for
 each event in the clean topic, among the records of earlier replays, and among the other rejects. It does so with
-``source.remember``, too: a reject's ids may have been forgotten before that was set, or its event time may differ.
+``source.remember``, too: a reject's ids may have been forgotten before that was set, or its event time may be far off.
 With inline deduplication, the counted records of the job's input take the place of the clean topic.
 
 The ids of the rejects are in a temporary SQLite database on disk. The topics are read once, from the horizon
@@ -188,7 +188,7 @@ class Duplicates:
             is_known = cut <= first_ms.keys() and times.is_time(since_ms)
             which = f"its records before about {times.to_rfc3339(since_ms)}" if is_known else "its older records"
             job = pipeline.reading_job.short_name
-            remembered = f"; {job} still drops a copy with the same event time, if source.remember has kept its id"
+            remembered = f"; {job} still drops a copy if source.remember has kept its id"
             self.gaps.append(f"{topic} no longer has {which}{remembered if self._pipeline.source.remember else ''}")
 
     def _settled_ranges(self) -> Ranges:

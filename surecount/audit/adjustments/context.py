@@ -28,10 +28,10 @@ from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.truth import Truth
 from surecount.audit.windows import windows_of
-from surecount.config.stored import pipeline_of
 from surecount.engine.spec import DAY_MS
 from surecount.history.deletions.outputs import voided_times
 from surecount.history.deletions.retention import Reach, trimmed
+from surecount.history.earlier_ids import pipeline_of_recount
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Close, Entry, Positions, Rebuild, Recount, Span, offsets
@@ -84,7 +84,8 @@ class Context:
     @cached_property
     def configs(self) -> dict[str, Pipeline]:
         """The pipeline of each recount."""
-        return {one.id: pipeline_of(one.config, one.zones, self.pipeline, one.id) for one in self.journal.recounts}
+        versions = self.versions_of(self.pipeline.reading_job.short_name)
+        return {one.id: pipeline_of_recount(one, self.pipeline, versions) for one in self.journal.recounts}
 
     @cached_property
     def shapes(self) -> Shapes:

@@ -19,9 +19,11 @@ from surecount.audit.inline.listed import FORGOTTEN, Listed
 from surecount.audit.inline.proof import ListProof
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
+from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import NEVER
+from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows
 from surecount.audit.upstream import Earlier, Upstream
 from surecount.garbage import rare_garbage_collection
@@ -119,7 +121,7 @@ class IngestFollower:
             else:
                 upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
                 read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
-                report = upstream.ingest(cut, read_by_now, self.head.dropped, step)
+                report = upstream.ingest(cut, read_by_now, step.proven_from, step)
             if not self._is_lasting(report, is_quiet=cut.quiet):
                 self._database.connection.rollback()
                 return
@@ -145,7 +147,7 @@ class IngestFollower:
             for message in log.messages(cut.outputs):
                 proof.take_reject(message)
             deleted_ms = self._evidence.latest(cut.at_ms) if cut.sources.keys() - cut.skipped else NEVER
-            return proof.report(deleted_ms, self.head.dropped, self._timeout_s)
+            return proof.report(deleted_ms, step.proven_from, self._timeout_s)
 
     def _is_lasting(self, report: Report, *, is_quiet: bool) -> bool:
         """A cut may fall between the commits of a checkpoint. What differs then is gone at the next cut."""
@@ -171,9 +173,12 @@ class _Step(Earlier):
         self._sql, self._head, self._slices = database.connection, head, {*head.slices}
         sources = [version.pipeline.source for version in versions]
         horizon = max(source.horizon for source in sources)
-        # Ingest holds an id for a little more than the horizon.
+        # Ingest holds an id for a horizon longer than it takes its records, and a little more.
         self._kept_ms = 2 * horizon + max(source.remember or horizon for source in sources)
         self._recent = (max(self.reached.values(), default=NEVER) - 2 * horizon) // head.width
+        self._neighbours = -(-horizon // head.width)
+        self.proven_from: int = head.dropped + horizon
+        """An earlier duplicate may be of a record whose id is no longer kept here."""
 
     def deleted(self, since_then: Deleted) -> Deleted:
         self._head.deleted = max(self._head.deleted, since_then.clean, since_then.rejects)
@@ -181,10 +186,11 @@ class _Step(Earlier):
 
     def joined(self, events: Rows, markers: Markers) -> Rows:
         slices, is_known = events["time"] // self._head.width, np.isin(events["found"], (CLEAN, MARKED))
-        known = [self._find(events["id"], slices, [one for one in self._head.slices if one >= self._recent])]
-        with_clean = np.concatenate([events["id"][is_known], known[0]["id"]])
+        recent = [one for one in self._head.slices if one >= self._recent]
+        known = [self._find(events["id"], recent), self._find_old(events["id"], slices)]
+        with_clean = np.concatenate([events["id"][is_known], *(rows["id"] for rows in known)])
         if len(lacking := np.setdiff1d(events["id"][~is_known], with_clean)[:_SOUGHT_EVERYWHERE]):
-            known.append(self._find(lacking, np.full(len(lacking), self._recent), self._head.slices))
+            known.append(self._find(lacking, self._head.slices))
         is_kept = is_known & (events["time"] >= self._dropped)
         self._add(events[is_kept], slices[is_kept])
         passed = events[markers.are_void(events["id"]) & (events["found"] == CLEAN)]
@@ -214,16 +220,26 @@ class _Step(Earlier):
     def _taken(self, void: Void) -> set[int]:
         return {self.pathway_partitions.first(*one.origin[:3]) + one.origin.offset for one in void.taken}
 
-    def _find(self, ids: Iterable[int], own: Iterable[int], slices: Sequence[int]) -> Rows:
-        """The earlier records with some ids: in ``slices``, and in the own slice of each if that is old."""
-        if not self._head.slices:
-            return np.zeros(0, EVENTS)
+    def _find(self, ids: U64, slices: Sequence[int]) -> Rows:
+        """The earlier records with some ids in some slices."""
+        if slices:
+            self._want(ids, np.zeros(len(ids), np.int64))
+        return _rows([row for one in slices for (row,) in self._sql.execute(f"{_FIND}?", (one,))])
+
+    def _find_old(self, ids: U64, own: Ints) -> Rows:
+        """The earlier records with some ids in those slices that are within the horizon of their own, and old."""
+        is_old = own - self._neighbours < self._recent
+        self._want(ids[is_old], own[is_old])
+        query = f"{_FIND}wanted.slice + :step WHERE wanted.slice + :step < :recent"
+        found = set[bytes]()
+        for step in range(-self._neighbours, self._neighbours + 1) if is_old.any() else ():
+            found.update(row for (row,) in self._sql.execute(query, {"step": step, "recent": self._recent}))
+        return _rows(found)
+
+    def _want(self, ids: U64, slices: Ints) -> None:
         self._sql.execute("DELETE FROM wanted")
-        pairs = zip(np.array(ids).view(np.int64).tolist(), np.array(own).tolist(), strict=True)
+        pairs = zip(np.array(ids).view(np.int64).tolist(), slices.tolist(), strict=True)
         self._sql.executemany("INSERT OR IGNORE INTO wanted VALUES (?, ?)", sorted(pairs))
-        rows = {*self._sql.execute(f"{_FIND}wanted.slice WHERE wanted.slice < ?", (self._recent,))}
-        rows.update(row for one in slices for row in self._sql.execute(f"{_FIND}?", (one,)))
-        return np.frombuffer(b"".join(sorted(row for (row,) in rows)), EVENTS)
 
     def _add(self, events: Rows, slices: np.ndarray) -> None:  # type: ignore[type-arg]
         events["is_earlier"] = True
@@ -231,3 +247,7 @@ class _Step(Earlier):
         keyed = zip(slices.tolist(), events["id"].astype(np.int64).tolist(), rows, strict=True)
         self._sql.executemany("INSERT OR IGNORE INTO ids VALUES (?, ?, ?)", sorted(keyed))
         self._slices.update(np.unique(slices).tolist())
+
+
+def _rows(stored: Iterable[bytes]) -> Rows:
+    return np.frombuffer(b"".join(sorted(stored)), EVENTS)

@@ -20,7 +20,7 @@ from confluent_kafka import Message
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Report
 from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge, PathwayAccounts
-from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks
+from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks, near_rule
 from surecount.audit.inline.arrivals import Arrivals
 from surecount.audit.intake import ids_of
 from surecount.audit.markers import Markers
@@ -150,6 +150,7 @@ class ListProof:
             self._accounts, self._differences, self._sources[-1].horizon, False,
             self._earlier.deleted(Deleted(clean=deleted_ms)), held_from(versions, cut.at_ms),
             earlier_horizons(versions, cut.at_ms), since_ms, np.fromiter(markers.void_ids(), np.uint64), is_inline=True,
+            near_rule=near_rule(versions, cut.at_ms),
         )  # fmt: skip
         too_late = np.fromiter(markers.too_late(version.begin for version in versions), np.uint64)
         failed = np.array(self._failed, np.uint64)

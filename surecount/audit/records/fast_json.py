@@ -60,6 +60,9 @@ def judge(
             column = batch.column(slot)
             doubtful |= wanted & (column.empty if is_required else column.failed)
             needed[field] = wanted | needed.get(field, wanted)
+    id_texts = [batch.column(reader.slots[field]).values for field in spec.id_texts]
+    if id_texts and not any(map(all, id_texts)):
+        doubtful |= counts & ~np.array([*map(any, zip(*id_texts, strict=True))], bool)
     doubtful |= counts & ~meet(spec.checks, counts)
     written_times = batch.column(reader.time_slot).values if reader.time_slot else []
     judged.times, is_valid = reader.event_times.read_all(written_times, timestamps_ms)

@@ -184,6 +184,8 @@ class Reader:
             return FILTERED
         written_time = self.time_slot and exact(self.time_slot, required=True)
         values = {field: exact(slot, required=required) for field, slot, required in self.needs(wanted)}
+        if {values[field] for field in spec.id_texts} == {""}:
+            raise RejectedError(reasons.MISSING_FIELD)
         for check in spec.checks:
             if reason := failure(check, values[check.field]):
                 raise RejectedError(reason)

@@ -1,0 +1,40 @@
+"""The rules for event ids of the releases up to 0.3.0, by which tools check what these have counted.
+
+They took an empty id like any other. Beyond the horizon, they found only copies with the same event time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from surecount.config import Pipeline
+from surecount.config.stored import pipeline_of
+from surecount.engine.spec import Spec
+from surecount.history.versions import ConfigVersion
+from surecount.journal.entries import Recount
+
+RELEASES = ("0.1.", "0.2.", "0.3.")
+"""How their versions begin."""
+
+
+class _TakingEmptyIds(Pipeline):
+    def spec(self) -> Spec:
+        return replace(super().spec(), takes_empty_ids=True)
+
+
+def taking_empty_ids(stored: Pipeline) -> Pipeline:
+    """Return a stored configuration as those releases have read it."""
+    return _TakingEmptyIds.model_construct(stored.model_fields_set, **dict(stored))
+
+
+def pipeline_of_recount(entry: Recount, present: Pipeline, versions: Sequence[ConfigVersion]) -> Pipeline:
+    """Return the pipeline by which a recount has counted. ``versions`` are those of the job that reads the raw topics.
+
+    An entry does not name its release, so it is taken for that of the job at its time.
+    """
+    stored = pipeline_of(entry.config, entry.zones, present, entry.id)
+    begun = [version for version in versions if (version.began_ms or 0) <= entry.at]
+    if begun and begun[-1].has_earlier_ids:
+        return taking_empty_ids(stored)
+    return stored
