@@ -18,6 +18,7 @@ from surecount.amend.void import settle
 from surecount.amend.weights import Weights
 from surecount.audit import audit
 from surecount.audit.adjustments.log import Log
+from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.follow.proven import ALIVE_MS, SUFFIX, Proven, check, digests_of
 from surecount.audit.view.tables import Contents, Open
 from surecount.config import Pipeline
@@ -179,23 +180,25 @@ class Closer:
     def _audited(
         self, entry: Close, period: Period, draft: Draft, view: FromView | None, journal: Journal, obstacle: Obstacle
     ) -> Close:
-        """Add the verdict, and the code of differences outside the period if there are any."""
+        """Add the verdict, and the codes of the audit's doubts if there are any."""
         self.on_step("auditing")
         pipeline, between = self.pipeline, (period.begin, period.end)
         views = [_without_gaps(pipeline, view, Scope(*between))] if view else []
         # A bounded run may have read more than its group has committed.
         job, flink = pipeline.aggregate_job, self.flink
         bounded = flink is not None and flink.running(job.name) is None and finished_run(job, flink) is not None
+        question = CopyQuestion(tuple(one.name for one in period.aggregates), *between)
         report = audit(
             pipeline, history=self.history, bounded=bounded, timeout_s=self.timeout_s, on_progress=self.on_progress,
-            views=views, between=between,
+            views=views, between=between, copies=question if pipeline.source.id_fields else None,
         )  # fmt: skip
         if not report.balanced and report.differences_in(*between):
             is_of_view = any(books.differences for books in report.views)
             fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
             raise RefusedError(f"the audit finds a difference: {report.summary()}", f"see `surecount audit`; {fix}")
         outside = f"the audit finds a difference outside the period: {report.summary()}", "see `surecount audit`"
-        accepted = self._accepted({} if report.balanced else {OTHER_WINDOWS: outside})
+        doubts = {} if report.balanced else {OTHER_WINDOWS: outside}
+        accepted = self._accepted(doubts | dict(close_doubts.of_copies(period, report.copies, obstacle)))
 
         proven = self._followed(entry, draft) if view or report.unproven_in(*between) else Proven()
         if proven.differences:
@@ -219,6 +222,9 @@ class Closer:
             *[f"`audit --follow` has proven {', '.join(sorted(proven.judged))}"] * bool(proven.judged),
         ]
         verdict = {"balanced": report.balanced, "verdict": report.verdict(), "unproven": unproven, "notes": notes}
+        if report.copies is not None:
+            notes += close_doubts.notes_of_copies(report.copies)
+            verdict["copies"] = report.copies.to_dict()
         return replace(entry, audit=verdict, accepted=(*entry.accepted, *accepted))
 
     def _followed(self, entry: Close, draft: Draft) -> Proven:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from surecount.amend.period_rows import FromView
 from surecount.config.generations import REBUILD
+from surecount.audit.books.copy_books import Cases, CopyBooks
 from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.history.other_rules import OtherRules
@@ -16,8 +17,8 @@ from surecount.periods.bounds import Period, shown
 from surecount.periods.statement import Draft
 from surecount.rejects.of_period import Outstanding
 
-CODES = UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_RULES = (
-    "unsettled", "left_open", "view_gaps", "other_windows", BEYOND_HORIZON, "partial", "mixed_rules",
+CODES = UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_RULES, COPIES = (
+    "unsettled", "left_open", "view_gaps", "other_windows", BEYOND_HORIZON, "partial", "mixed_rules", "copies",
 )  # fmt: skip
 
 Doubt = tuple[str, tuple[str, str]]
@@ -95,6 +96,40 @@ def of_rules(period: Period, others: Sequence[OtherRules] | None, draft: Draft, 
         else:
             until = shown(max(one.until_ms or 0 for one in found) // 1000 * 1000, period.zone)
             yield code, (f"until the upgrade at {until}, {names} {what}", recount_fix(spans, obstacle))
+
+
+def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> Iterator[Doubt]:
+    """The ids that count twice, and the dropped copies that would have given other numbers."""
+    if copies is None or not (problems := [*_copy_problems(copies)]):
+        return
+    fixes = []
+    if copies.counted_twice.count:
+        fixes.append(f"to count each id once, {recount_fix(period.spans, obstacle)}")
+    if copies.other_values.count or copies.other_window.count:
+        fixes.append(
+            "if the records of an id are different events, or the wrong one counts, run `surecount void PIPELINE --id "
+            "ID`, and send the right ones with new ids; if source.event_id is not unique, count in a new pipeline"
+        )
+    told = (f"{problem}: {'; '.join(cases.examples)}" for problem, cases in problems)
+    yield COPIES, ("; ".join(told), "; ".join(fixes))
+
+
+def notes_of_copies(copies: CopyBooks) -> list[str]:
+    """The numbers in words, for the statement."""
+    notes = [problem for problem, _ in _copy_problems(copies)]
+    if not copies.is_complete:
+        notes.append("not all copies were compared with the records that count, as Kafka may have deleted some")
+    return notes
+
+
+def _copy_problems(copies: CopyBooks) -> Iterator[tuple[str, Cases]]:
+    for cases, what in (
+        (copies.counted_twice, "ids count twice in the period"),
+        (copies.other_values, "dropped copies differ in a key or an amount from the record that counts"),
+        (copies.other_window, "dropped copies differ in their window from the record that counts"),
+    ):
+        if cases.count:
+            yield f"{cases.count:,} {what}", cases
 
 
 def _within(span: Span, period: Period) -> Span:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
+from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Amount, Difference
 from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
 from surecount.audit.records.times import NEVER, format_rfc3339
@@ -60,6 +61,7 @@ def audit(
     on_progress: Callable[[int, int], None] | None = None,
     views: Iterable[Open] = (),
     between: tuple[int, int] | None = None,
+    copies: CopyQuestion | None = None,
 ) -> Report:
     """Count a pipeline's input, and compare it with results, corrections and rejects.
 
@@ -72,10 +74,11 @@ def audit(
     - ``on_progress``: called with the number of offsets read and their total. It starts at 0 again for each reading.
     - ``views``: databases of a view, to be compared with results and corrections.
     - ``between``: prove only the windows that start from one time to before another, in ms since 1970.
+    - ``copies``: also compare the records that share an event id in these windows, as ``close`` does.
 
     Raises SurecountError if Kafka does not answer, topics are missing, or a job's offsets keep moving.
     """
-    run = partial(_audit, pipeline, history or {}, bounded, timeout_s, on_progress, [*views])
+    run = partial(_audit, pipeline, history or {}, bounded, timeout_s, on_progress, [*views], copies)
     if between is None:
         return run(None)[0]
     earlier = (version.pipeline for past in (history or {}).values() for version in past.versions)
@@ -94,6 +97,7 @@ def _audit(
     timeout_s: float,
     on_progress: Callable[[int, int], None] | None,
     views: Iterable[Open],
+    copies: CopyQuestion | None,
     scope: Scope | None,
 ) -> tuple[Report, bool]:
     """Returns the report, and whether the beginning of a topic was skipped."""
@@ -138,8 +142,12 @@ def _audit(
     past = known.get("aggregate", NO_PAST)
     evidence = Evidence(cache(partial(max_ahead_of_append_ms, pipeline, past.versions)), past.moments)
     upstream_versions = known.get("ingest", NO_PAST).versions
-    upstream = Upstream(pipeline, upstream_versions, evidence, timeout_s=timeout_s, on_progress=on_progress)
-    recount = Recount(pipeline, past.versions, evidence, timeout_s=timeout_s, on_progress=on_progress, scope=scope)
+    upstream = Upstream(
+        pipeline, upstream_versions, evidence, timeout_s=timeout_s, on_progress=on_progress, copies=copies
+    )
+    recount = Recount(
+        pipeline, past.versions, evidence, timeout_s=timeout_s, on_progress=on_progress, scope=scope, copies=copies
+    )
     versions = {job: one.versions for job, one in known.items() if one.versions}
     log = Log(pipeline, timeout_s, on_progress)
     stage = aggregate_stage(pipeline, has_finished=past.has_finished)

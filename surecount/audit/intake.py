@@ -13,6 +13,7 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
+from surecount.audit.copies.check import CopyCheck
 from surecount.audit.events import CLEAN, DUPLICATES, ID, REJECTS, id_digests
 from surecount.audit.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
 from surecount.audit.markers import Markers
@@ -57,7 +58,9 @@ class RawIntake:
         beginnings: Beginnings,
         differences: Differences,
         markers: Markers,
+        copies: CopyCheck | None = None,
     ) -> None:
+        self._copies = copies
         self.records: Counter[str] = Counter()
         self.raw, self.spill, self.beginnings, self.differences = raw, spill, beginnings, differences
         self._markers, self._versions = markers, ConfigVersions(versions)
@@ -113,6 +116,8 @@ class RawIntake:
         self._note_too_large(run, origins, headers, self._limits[version])
         accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)
         self._markers.note_ids(run, origins, ids["id"])
+        if self._copies is not None:
+            self._copies.take(version, [run], judged, ids, origins)
         # Only a relay topic's headers are trusted. Elsewhere any producer may set ``surecount.omitted``.
         contents = contents_of(messages, timestamps, headers, are_copies=topic in self._relayed)
         columns = {"id": ids["id"], "check": ids["check"], "time": np.where(accepted, judged.times, timestamps)}

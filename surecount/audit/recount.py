@@ -18,6 +18,7 @@ from surecount import clock
 from surecount.audit.adjustments.context import between
 from surecount.audit.adjustments.records import within
 from surecount.audit.books.accounts import Accounts
+from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import NAMED
 from surecount.audit.books.report import Books, Report, joined
 from surecount.audit.follow.reading import OpenReader, read, read_given_up
@@ -99,7 +100,9 @@ class Recount:
         on_progress: OnProgress | None = None,
         open_reader: OpenReader | None = None,
         scope: Scope | None = None,
+        copies: CopyQuestion | None = None,
     ) -> None:
+        self._copies = copies
         self.scope = scope
         self.read_times: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES
         """When the job had read the deleted records of its source partitions, from the last report."""
@@ -125,7 +128,10 @@ class Recount:
         """
         if self._listed is None:
             return self._report(cut, bounded, put_right)
-        with self._listed.opened(self._versions), closing(ListProof(self._pipeline, self._versions, cut)) as proof:
+        with (
+            self._listed.opened(self._versions),
+            closing(ListProof(self._pipeline, self._versions, cut, copies=self._copies)) as proof,
+        ):
             of_windows = self._report(cut, bounded, put_right, proof)
             since_ms = self.scope.begin if self.scope and cut.skipped else NEVER
             return joined([proof.report(self.reach.input, since_ms, self._timeout_s), of_windows])

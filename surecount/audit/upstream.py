@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from surecount import clock
+from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
+from surecount.audit.copies.check import CopyCheck
 from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, near_rule
 from surecount.audit.ingest import RAW, OriginJudge, RawVerdicts
@@ -90,7 +92,9 @@ class Upstream:
         on_progress: OnProgress | None = None,
         open_reader: OpenReader | None = None,
         journal: Journal | None = None,
+        copies: CopyQuestion | None = None,
     ) -> None:
+        self._copies = copies
         self._journal = journal
         self._has_kafka = open_reader is None
         self._pipeline = pipeline
@@ -119,8 +123,10 @@ class Upstream:
         id_fields = (version.pipeline.source.id_fields for version in self._versions)
         with closing(Spill("origin")) as by_origin, closing(Spill("id")) as by_id:
             add_events = partial(by_id.add, "events")
-            markers = Markers(self._journal_after_cut(), pipeline.topics.replay, id_fields, add_events)
-            intake = RawIntake(pipeline, self._versions, raw, by_origin, beginnings, differences, markers)
+            journal = self._journal_after_cut()
+            markers = Markers(journal, pipeline.topics.replay, id_fields, add_events)
+            check = CopyCheck(self._copies, pipeline, self._versions, journal, by_id) if self._copies else None
+            intake = RawIntake(pipeline, self._versions, raw, by_origin, beginnings, differences, markers, check)
             self._read(pipeline.kafka, cut, intake.take)
             log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s) if self._has_kafka else None
             for difference in markers.checked(cut.sources, log):
@@ -140,9 +146,12 @@ class Upstream:
                 add_events(_match(judge, part, [*copies.reasons], too_late))
             by_origin.close()
             for part in by_id.parts():
-                if part:
+                if "events" in part:
                     events.judge(earlier.joined(part["events"], markers))
+                if check is not None:
+                    check.compare(part, part.get("events"), events.void)
 
+        books = accounts.books(pathway.name for pathway in pipeline.pathways)
         own = [*pipeline.copies, pipeline.topics.replay]
         unread, notes = judge_unread(cut.unread, cut.sources, intake.records, own)
         notes = [*cut.notes, *notes, *events.notes()]
@@ -154,7 +163,8 @@ class Upstream:
             rejected_by_reason=+raw.by_reason,
             notes=(*notes, *given_up_notes(raw.given_up)),
             seconds=clock.monotonic() - began,
-            ingest=accounts.books(pathway.name for pathway in pipeline.pathways),
+            ingest=books,
+            copies=check.books(cut, books.total, self._timeout_s) if check else None,
         )
 
     def _journal_after_cut(self) -> Journal:

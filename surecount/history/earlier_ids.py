@@ -28,13 +28,16 @@ def taking_empty_ids(stored: Pipeline) -> Pipeline:
     return _TakingEmptyIds.model_construct(stored.model_fields_set, **dict(stored))
 
 
-def pipeline_of_recount(entry: Recount, present: Pipeline, versions: Sequence[ConfigVersion]) -> Pipeline:
-    """Return the pipeline by which a recount has counted. ``versions`` are those of the job that reads the raw topics.
+def is_of_earlier_release(entry: Recount, versions: Sequence[ConfigVersion]) -> bool:
+    """Whether a recount had those rules. ``versions`` are those of the job that reads the raw topics.
 
     An entry does not name its release, so it is taken for that of the job at its time.
     """
-    stored = pipeline_of(entry.config, entry.zones, present, entry.id)
     begun = [version for version in versions if (version.began_ms or 0) <= entry.at]
-    if begun and begun[-1].has_earlier_ids:
-        return taking_empty_ids(stored)
-    return stored
+    return bool(begun) and begun[-1].has_earlier_ids
+
+
+def pipeline_of_recount(entry: Recount, present: Pipeline, versions: Sequence[ConfigVersion]) -> Pipeline:
+    """Return the pipeline by which a recount has counted."""
+    stored = pipeline_of(entry.config, entry.zones, present, entry.id)
+    return taking_empty_ids(stored) if is_of_earlier_release(entry, versions) else stored

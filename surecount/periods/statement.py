@@ -24,8 +24,8 @@ from surecount.periods.rows import Row, Totals, dumps, fitted, has_float_sum, lo
 from surecount.periods.shapes import aggregate_of, has_key_of
 from surecount.versions import version_of
 
-VERSION = 2
-"""2 adds the remainders of float sums. A statement without such sums keeps version 1, which all releases read."""
+VERSION = 3
+"""2 adds the remainders of float sums, and 3 the numbers of copies. A statement has the least version that it needs."""
 _KIND = "surecount statement"
 
 
@@ -80,8 +80,7 @@ class Draft:
     @contextmanager
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
         """The statement as a temporary file, and its digest."""
-        version = VERSION if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
-        head = dumps({"kind": _KIND, "version": version, "pipeline": pipeline, **described(close)}) + b"\n"
+        head = dumps({"kind": _KIND, "version": self._version(close), "pipeline": pipeline, **described(close)}) + b"\n"
         digest = sha256()
         with tempfile.TemporaryFile() as file:
             with _on_disk():
@@ -91,6 +90,11 @@ class Draft:
                     file.write(line)
                 file.seek(0)
             yield file, digest.hexdigest()
+
+    def _version(self, close: Close) -> int:
+        if "copies" in close.audit:
+            return VERSION
+        return 2 if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
 
     def _counted(self, rows: Iterable[Row]) -> Iterator[tuple[Any, ...]]:
         for row in rows:

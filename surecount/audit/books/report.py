@@ -11,6 +11,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from surecount.audit.books.copy_books import CopyBooks
 from surecount.audit.books.differences import Difference, Sums
 from surecount.audit.books.journal_books import JournalBooks
 from surecount.audit.books.spool_books import SpoolBooks
@@ -226,6 +227,7 @@ class Report:
     - ``spools``: the books of spools that have sent to the raw topics
     - ``journal``: None if the pipeline has no entries and no adjustments
     - ``scope``: from when to when the compared windows start (RFC 3339), if these are not all
+    - ``copies``: the comparison of the records that share an id, if it was asked for
     """
 
     pipeline: str
@@ -240,6 +242,7 @@ class Report:
     spools: tuple[SpoolBooks, ...] = ()
     journal: JournalBooks | None = None
     scope: tuple[str, str] | None = None
+    copies: CopyBooks | None = None
 
     @property
     def balanced(self) -> bool:
@@ -381,4 +384,5 @@ def joined(reports: Sequence[Report], more: Sequence[Difference] = (), notes: Se
         views=tuple(one for report in reports for one in report.views),
         spools=tuple(books for report in reports for books in report.spools),
         journal=next((report.journal for report in reports if report.journal), None),
+        copies=next((report.copies for report in reports if report.copies), None),
     )

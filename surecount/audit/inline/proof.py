@@ -17,8 +17,10 @@ from typing import TYPE_CHECKING
 import numpy as np
 from confluent_kafka import Message
 
+from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Report
+from surecount.audit.copies.check import CopyCheck
 from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks, near_rule
 from surecount.audit.inline.arrivals import Arrivals
@@ -54,7 +56,12 @@ class ListProof:
     """Takes the input and the rejects of a cut, in any order. Its methods raise SurecountError."""
 
     def __init__(
-        self, pipeline: Pipeline, versions: Sequence[ConfigVersion], cut: Cut, earlier: Earlier | None = None
+        self,
+        pipeline: Pipeline,
+        versions: Sequence[ConfigVersion],
+        cut: Cut,
+        earlier: Earlier | None = None,
+        copies: CopyQuestion | None = None,
     ) -> None:
         self._pipeline, self._cut, self._earlier = pipeline, cut, earlier or Earlier()
         self._versions = versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
@@ -65,6 +72,7 @@ class ListProof:
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "events"))
+        self._copies = CopyCheck(copies, pipeline, versions, journal, self._by_id) if copies else None
         self._accounts = PathwayAccounts(self._numbers)
         self._failed: list[int] = []
         self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER
@@ -91,6 +99,8 @@ class ListProof:
             rows, end = slice(end, end + len(run.messages)), end + len(run.messages)
             replayed[rows] = run.topic_partition[0] == self._pipeline.topics.replay
             self._markers.note_ids(run, origins[rows], ids["id"][rows])
+        if self._copies is not None:
+            self._copies.take(version, runs, judged, ids, origins)
         listed, reached = (self._pipeline.dropped_topic, 0), self._earlier.reached
         reached[listed] = max(reached.get(listed, NEVER), int(watermarks.max()))
         self._newest_ms = max(self._newest_ms, max(timestamps), int(times[accepted].max(initial=NEVER)))
@@ -165,6 +175,8 @@ class ListProof:
                 passed = events["origin"][np.isin(events["origin"], too_late) & (events["found"] == CLEAN)]
                 self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
                 judge.judge(self._earlier.joined(events, markers))
+            if self._copies is not None:
+                self._copies.compare(part, events, judge.void)
         books = self._accounts.books((pathway.name for pathway in pipeline.pathways), is_inline=True)
         notes = judge.notes()
         if uncovered:
@@ -173,7 +185,9 @@ class ListProof:
             )
         if number := books.total.outputs_deleted - uncovered:
             notes.append(f"{number:,} duplicates are not proven, as the first records of their events may be deleted")
-        return Report(pipeline.name, (), self._differences.named, self._differences.count, {}, (*notes,), 0.0, books)
+        copies = self._copies.books(cut, books.total, timeout_s) if self._copies else None
+        differences = self._differences
+        return Report(pipeline.name, (), differences.named, differences.count, {}, (*notes,), 0.0, books, copies=copies)
 
     def _without(self, failed: Origins, events: Rows) -> Rows:
         """Move the records that the job has failed on to the account of rejects."""

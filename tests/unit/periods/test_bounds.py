@@ -93,7 +93,7 @@ def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatc
 
 
 def test_a_difference_outside_the_period_needs_its_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    shop, report = pipeline(hourly={"window": "1 h"}), Mock(balanced=False, differences_in=lambda *_: [])
+    shop, report = pipeline(hourly={"window": "1 h"}), Mock(balanced=False, copies=None, differences_in=lambda *_: [])
     monkeypatch.setattr("surecount.amend.close.audit", lambda *_, **__: report)
     period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
     with pytest.raises(bounds.RefusedError, match=r"--accept other_windows$"):

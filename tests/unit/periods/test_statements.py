@@ -151,7 +151,7 @@ def test_a_changed_statement_is_told_what_is_wrong() -> None:
         assert problem in check(lines, "it").problems[0]
     assert not check([], "it").is_valid
     with pytest.raises(NewerFormatError):
-        check([head.replace(b'"version":2', b'"version":3')], "it")
+        check([head.replace(b'"version":2', b'"version":4')], "it")
 
 
 def test_every_changed_byte_fails_verify_without_kafka(tmp_path: Path) -> None:
