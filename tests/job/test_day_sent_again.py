@@ -77,5 +77,5 @@ def test_a_day_that_is_sent_again_adds_only_its_missed_events(make):
         os.kill(worker.pid, signal.SIGKILL)
     assert workers
     send_and_wait([*day, other_time], second_end := ("second end", NOW))
-    assert sorted(clean()) == sorted([*day, *beats, other_time, first_end, second_end])
+    assert sorted(clean()) == sorted([*day, *beats, first_end, second_end])
     assert len(run.read(outputs.rejects)) == 1

@@ -27,6 +27,7 @@ def _plan(seed: int, rules: Rules, *steps: str | int | Step) -> Plan:
 FINDERS = {
     "ingest_passes_copies": _plan(1, _IDS, 2, "copies", "query"),
     "ingest_ignores_voids": plain_plan_of(11),
+    "old_copies_need_their_time": _plan(0, replace(_IDS, remembers=True), 2, 20, "old", "old", "query"),
     "late_batch_loses_open_rows": _plan(0, _NO_IDS, 2, "late", "late", 1, "query"),
     "added_aggregate_is_not_partial": _plan(0, _NO_IDS, 2, "late", _ADDS_AN_AGGREGATE, "late", "late", 1, "query"),
     "remainders_are_dropped": _plan(2, _NO_IDS, 3, *["late"] * 5, "query"),

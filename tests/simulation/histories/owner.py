@@ -38,6 +38,8 @@ class Owner:
         self._may_lack_watermark, self._part = False, 0
         self._old_records = OldRecords(desk)
         self._deletions = desk.deletions
+        self._settled: set[str] = set()
+        """The events that had passed deduplication before this day."""
 
     def take(self, step: Step) -> None:
         self._old_records.before(step)
@@ -80,6 +82,7 @@ class Owner:
     def _live(self, days: int) -> None:
         if days:
             self._stage.settle()
+            self._settled = {*self._model.passed}
         self._stage.advance_to((self._stage.now_ms // DAY + days) * DAY + 9 * HOUR)
         now = self._stage.now_ms
         self._desk.days_ms.append(now)
@@ -101,13 +104,23 @@ class Owner:
         """The events by their age."""
         return [event for event in self._model.events.values() if is_wanted(self._stage.now_ms - event["ts"])]
 
+    def _as_copies(self, events: list[Event]) -> list[Event]:
+        """Give most copies another time of their day, as a retry or an export has it, if they cannot be the first."""
+        random, copies = Random(self._step.seed), []
+        for event in events:
+            start, end = self._model.rules.window("daily", event["ts"])
+            ms = event["ts"] + random.choice([0, -(event["ts"] % 1_000), 2_000, random.randint(-2 * HOUR, 2 * HOUR)])
+            may_differ = event["id"] in self._settled and start <= ms < min(end, self._stage.now_ms)
+            copies.append(event | {"ts": ms} if may_differ else event)
+        return copies
+
     def late(self) -> None:
         self._send(self._new(self._random.randint(1, 4), self._stage.now_ms - 40 * HOUR, self._stage.now_ms))
         self._stage.work_a_little()
 
     def copies(self) -> None:
         if self._model.rules.has_ids:
-            self._send(self._random.choices(self._sent(lambda age: age < 2 * DAY), k=4))
+            self._send(self._as_copies(self._random.choices(self._sent(lambda age: age < 2 * DAY), k=4)))
         self.late()
 
     def old(self) -> int | None:
@@ -119,7 +132,7 @@ class Owner:
             if self._may_lack_watermark:  # a restored ingest job would count what it still can tell from a copy
                 self._stage.settle()
                 self._send_with_ticks([])
-            sent = self._producer.send(self._random, [*again, *self._new(2, day, day + DAY)])
+            sent = self._producer.send(self._random, [*self._as_copies(again), *self._new(2, day, day + DAY)])
             if self._step.kind == "old":  # a backfill waits for the jobs
                 self._old_records.note(sent)
             self._stage.work_a_little()
@@ -285,6 +298,7 @@ class Owner:
             "left_open": any(begin <= start < end for _, start in model.left_open),
             "unsettled": any(begin <= start < end for _, start in model.amended),
             "other_windows": any(not begin <= start < end for _, start in model.warned),
+            "copies": bool(model.warned),
             "view_gaps": self._desk.is_view_new and self._deletions.is_doubted(OUTPUTS, begin),
         }
         if needless := [code for code in codes if not causes[code]]:

@@ -22,6 +22,7 @@ FAULTS = {
         "surecount.udfs.deduplicate", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old"
     ),
     "ingest_ignores_voids": Planted("surecount.udfs.deduplicate", "self._log(bucket).void(void)", "pass"),
+    "old_copies_need_their_time": Planted("surecount.engine.id_log", "is_recent, self._horizon_ms)", "is_recent, 0)"),
     "late_batch_loses_open_rows": Planted("surecount.engine.bucket_windows", "if not is_late.all():", "if False:"),
     "added_aggregate_is_not_partial": Planted(
         "surecount.engine.bucket_windows", "or start <= state.started", "or False and start <= state.started"

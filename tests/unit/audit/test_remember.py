@@ -36,12 +36,14 @@ class Ingest:
     def __init__(self, pipeline):
         self.clusters = Clusters(pipeline, versions=[ConfigVersion(pipeline, started_ms=T0)])
         self.clock, self.watermark = 0, None
+        self.is_earlier_release, self._horizons = False, []
         self._admitted, self._recent_from, self._held_from = set(), -999, -999
 
     def advance(self, hour):
         source = self.clusters.pipeline.source
         self.clock = self.watermark = hour
         self._recent_from = max(self._recent_from, hour - source.horizon // HOUR)
+        self._horizons.append((self._recent_from, source.horizon // HOUR))
         self._held_from = max(self._held_from, hour - (source.remember or source.horizon) // HOUR)
         self.send(f"clock {hour}", hour)
 
@@ -50,12 +52,19 @@ class Ingest:
         self.clusters.pipeline, self.watermark = pipeline, None
         self.clusters.versions.append(ConfigVersion(pipeline, begin, started_ms=T0 + self.clock * HOUR))
 
+    def _reach(self, hour):
+        """The shorter of the present horizon, and the one that has passed this hour."""
+        horizon = self.clusters.pipeline.source.horizon // HOUR
+        passing = next((its for until, its in self._horizons if hour < until), horizon)
+        return 0 if self.is_earlier_release else min(horizon, passing)
+
     def _topic_for(self, event_id, hour, *, is_replayed):
         if hour < self._held_from:
             return CLEAN if is_replayed else REJECTS
         times = {time for known, time in self._admitted if known == event_id}
-        is_known = any(time >= self._recent_from for time in times) if hour >= self._recent_from else hour in times
-        return DUPLICATE if is_known else CLEAN
+        is_near = any(abs(time - hour) <= self._reach(time) for time in times)
+        is_held = any(min(time, hour) >= self._recent_from for time in times)
+        return DUPLICATE if is_near or is_held else CLEAN
 
     def send(self, event_id, hour, *, to=None, is_replayed=False):
         """Return the topic of the record. A job with a fault writes it `to` another one."""
@@ -132,10 +141,40 @@ def test_a_fault_beyond_the_horizon_is_found(event_id, right, wrong, is_replayed
 
 def test_a_double_is_found_behind_a_copy_with_another_time():
     ingest = aged()
-    assert ingest.send("sent", 1) == CLEAN
+    assert ingest.send("sent", 3) == CLEAN
     assert "1 events count again: they were sent again with another event time" in ingest.audit().notes[0]
     ingest.advance(60)
     ingest.send("sent", 0, to=CLEAN)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+@pytest.mark.parametrize("is_replayed", [False, True])
+@pytest.mark.parametrize("hour", [-2, 1, 2])
+def test_an_old_copy_within_the_horizon_of_its_event_is_a_double(hour, is_replayed):
+    ingest = aged()
+    ingest.send("sent", hour, to=CLEAN, is_replayed=is_replayed)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+def test_without_remember_a_copy_is_a_double_although_its_event_has_become_too_old():
+    ingest = Ingest(shop(remember=None))
+    ingest.send("sent", 0)
+    ingest.advance(3)
+    ingest.send("sent", 2, to=CLEAN)
+    assert ingest.kinds() == ["clean_doubled"]
+
+
+def test_what_an_earlier_release_has_passed_is_a_note_and_later_doubles_are_differences():
+    ingest = aged()
+    ingest.is_earlier_release = True
+    ingest.clusters.versions[0] = replace(ingest.clusters.versions[0], has_earlier_ids=True)
+    ingest.send("other", 0)
+    assert ingest.send("sent", 1) == CLEAN
+    ingest.upgrade(shop())
+    ingest.advance(60)
+    assert ingest.kinds() == []
+    assert "1 events count again" in ingest.audit().notes[0]
+    ingest.send("other", 1, to=CLEAN)
     assert ingest.kinds() == ["clean_doubled"]
 
 

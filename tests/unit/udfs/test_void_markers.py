@@ -94,7 +94,7 @@ def test_void_ids_outlive_the_horizon_and_restores_and_change_nothing_else(seed:
         others = iter(admit(without_voids, [record for record in records if record[0] not in void], watermark))
         expected = ["duplicate" if record[0] in void else next(others) for record in records]
         assert admit(log, records, watermark) == expected
-        assert json.loads(store.manifest)["v"] == 4, "releases that would forget void ids must refuse the log"
+        assert json.loads(store.manifest)["v"] == 5, "releases that would forget void ids must refuse the log"
 
 
 def test_the_stored_form_of_void_ids() -> None:
