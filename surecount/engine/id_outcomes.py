@@ -101,24 +101,26 @@ def whole_records(frame: Frame, chosen: Int64s, pathways: dict[str, str]) -> Rec
         rejected.READ_AT: rejected.read_at(frame.places, rows["place"], rows["offset"]),
     }
     values: list[bytes | None] = [None] * count
+    are_lost = [True] * count
     if (parts := frame.spare_parts()) is not None:
         values_at, stated_topics, spare = parts
         table |= {name: spare[name].take(pa.array(chosen)) for name in spare.schema.names}
         if "topic" in spare.schema.names:
             read_topics = [(pathway, topic) for pathway, topic in stated_topics]
         for row, (where, start, size) in enumerate(values_at[chosen].tolist()):
+            are_lost[row] = where not in (id_pieces.IN_VALUES, id_pieces.IN_SPARE)
             if where == id_pieces.IN_VALUES:
                 values[row] = bytes(frame.values[start : start + size])
             elif where == id_pieces.IN_SPARE:
                 values[row] = table["value"][row].as_py()
     table["value"] = pa.array(values, pa.binary())
-    if None in values or WITHHELD_HEADER in table["headers"].keys.unique().to_pylist():
-        table["headers"] = pa.array(map(_telling_omissions, table["headers"].to_pylist(), values), HEADERS_TYPE)
+    if any(are_lost) or WITHHELD_HEADER in table["headers"].keys.unique().to_pylist():
+        table["headers"] = pa.array(map(_telling_omissions, table["headers"].to_pylist(), are_lost), HEADERS_TYPE)
     return Records(pa.record_batch(table), tuple(read_topics))
 
 
-def _telling_omissions(headers: list[tuple[str, bytes]], value: bytes | None) -> list[tuple[str, bytes]]:
+def _telling_omissions(headers: list[tuple[str, bytes]], is_lost: bool) -> list[tuple[str, bytes]]:
     kept = [header for header in headers if header[0] != WITHHELD_HEADER]
-    if value is None:
+    if is_lost:
         return [*kept, (OMITTED_HEADER, b"key, value, headers")]
     return kept if len(kept) == len(headers) else [*kept, (OMITTED_HEADER, b"key, headers")]

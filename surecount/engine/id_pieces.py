@@ -105,9 +105,9 @@ def _spare(arrived: Arrived, read: ReadAt, chosen: Int64s, rows: Any) -> tuple[n
     values_at["record_batch"], values_at["start"] = read.record_batch[chosen], read.start[chosen]
     values_at["size"] = read.size[chosen]
     table = {"kafka_ms": arrived.kafka_ms[chosen]}
-    if (is_here := read.size == np.diff(offsets(arrived.values))).any():
+    if (is_here := np.maximum(read.size, 0) == np.diff(offsets(arrived.values))).any():
         table["value"], is_here = arrived.values.take(indices), is_here[chosen]
-        here = to_list(pc.filter(table["value"], pa.array(is_here)))
+        here = to_list(pc.filter(table["value"], pa.array(is_here)).fill_null(b""))
         rows["digest"][is_here] = np.maximum(np.fromiter(map(zlib.crc32, here), np.uint32), 1)
         values_at["record_batch"][is_here] = IN_SPARE
     if arrived.keys.null_count < len(arrived.keys):
