@@ -15,7 +15,7 @@ from typing import Any, Protocol
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import reasons, transform_inputs, user_tables, verdicts
+from surecount.engine import decimal_room, reasons, transform_inputs, user_tables, verdicts
 from surecount.engine.column_rules import Bools, ColumnSource
 from surecount.engine.formats import Part
 from surecount.engine.numbers import Int64s
@@ -66,7 +66,7 @@ class Function:
         rows = records.column(RECORD_COLUMN).to_numpy()
         try:
             with rejecting(reasons.TRANSFORM_FAILED):
-                made = self._events(self._function(records), rows)
+                made = self._events(decimal_room.call(self._function, records), rows)
         except RejectedError as error:
             if len(rows) == 1:
                 failed[int(rows[0])] = RejectedError(error.reason, error.detail)  # without the function's frames

@@ -7,7 +7,7 @@ the cost of a record depends neither on its layout nor on its neighbours.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import numpy as np
 
@@ -27,6 +27,16 @@ class Parser(Protocol):
 
     def read(self, values: Sequence[Any], /) -> tuple[dict[Parts, list[Any]], Mask]:
         """Returns a column for each path, and whether each record is doubtful."""
+
+
+class Parsed(NamedTuple):
+    """A parser that has its columns already."""
+
+    at_path: dict[Parts, list[Any]]
+    doubtful: Mask
+
+    def read(self, _values: Sequence[Any], /) -> tuple[dict[Parts, list[Any]], Mask]:
+        return self
 
 
 def judge(

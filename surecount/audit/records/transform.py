@@ -27,6 +27,8 @@ from surecount.engine.spec import RECORD_COLUMN
 if TYPE_CHECKING:
     from surecount.engine.spec import Transform
 
+_DECIMAL_DIGITS = (38, 37, 24, 18, 12, 9)
+
 
 @dataclass(frozen=True)
 class Records:
@@ -51,16 +53,6 @@ class _Made(NamedTuple):
 
     records: Ints
     columns: dict[str, list[Any]]
-
-
-class _Parsed(NamedTuple):
-    """A parser that has its columns already."""
-
-    at_path: dict[Parts, list[Any]]
-    doubtful: Mask
-
-    def read(self, _values: Sequence[Any], /) -> tuple[dict[Parts, list[Any]], Mask]:
-        return self
 
 
 class Transformer:
@@ -129,8 +121,21 @@ class Transformer:
         yield from self._events(table[: table.num_rows // 2], rejected)
         yield from self._events(table[table.num_rows // 2 :], rejected)
 
+    def _returned(self, records: pa.Table) -> object:
+        """Call the function, and again with fewer digits for as long as its arithmetic has no type in Arrow."""
+        table = records
+        for digits in _DECIMAL_DIGITS if any(column.has_decimals for column in self._columns) else ():
+            try:
+                return self._function(table)
+            except pa.ArrowInvalid as error:
+                if "precision out of range" not in str(error):
+                    raise
+            types = [*((one.field.name, one.with_digits(digits)) for one in self._columns), (RECORD_COLUMN, pa.int64())]
+            table = records.take([*range(records.num_rows)]).cast(pa.schema(types))
+        return self._function(table)
+
     def _call(self, records: pa.Table) -> _Made:
-        given, table = records[RECORD_COLUMN].to_numpy().tolist(), self._function(records)
+        given, table = records[RECORD_COLUMN].to_numpy().tolist(), self._returned(records)
         if not isinstance(table, pa.Table | pa.RecordBatch):
             raise TypeError
         columns: dict[str, list[Any]] = {}
@@ -161,7 +166,7 @@ class Transformer:
             else:
                 at_path[parts] = [*map(records.at_path[parts].__getitem__, numbers)]
         timestamps_ms, envelopes = records.timestamps_ms[made.records], [records.envelopes[one] for one in numbers]
-        parsed = _Parsed(at_path, records.doubtful[made.records])
+        parsed = fast_json.Parsed(at_path, records.doubtful[made.records])
         judged, rest = fast_json.judge(self._reader, parsed, numbers, timestamps_ms, envelopes)
         document = lru_cache(maxsize=16)(records.document)
         for row in sorted(rest, key=numbers.__getitem__):

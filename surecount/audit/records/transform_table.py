@@ -35,6 +35,17 @@ class InputColumn:
         item = _ARROW.get(self.field.type) or pa.decimal128(exact.MAX_DIGITS, self.field.scale)
         item = pa.struct([(one.field.name, one.arrow) for one in self._members]) if self._members else item
         self.arrow: pa.DataType = pa.list_(item) if self._is_array else item
+        self.has_decimals: bool = self.field.type == "decimal" or any(one.has_decimals for one in self._members)
+
+    def with_digits(self, digits: int) -> pa.DataType:
+        """Its type if decimals are ``decimal256`` with this many digits, or as many as their scale needs."""
+        if not self.has_decimals:
+            return self.arrow
+        if self._members:
+            item = pa.struct([(one.field.name, one.with_digits(digits)) for one in self._members])
+        else:
+            item = pa.decimal256(max(digits, self.field.scale), self.field.scale)
+        return pa.list_(item) if self._is_array else item
 
     def names(self) -> Iterator[str]:
         """The names of all members that it reads."""
