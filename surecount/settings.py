@@ -329,7 +329,7 @@ class Source(TypedDict, total=False):
     pathway: Array[Pathway]
     """Pathways: ways by which events arrive, possibly the same events by several. One table each."""
     format: Literal["json", "cloudevents", "avro", "protobuf", "json-schema"]
-    """Format of the records; `cloudevents` means CloudEvents in structured mode. The last three need `registry` or
+    """Format of the records; `cloudevents` reads both structured and binary mode. The last three need `registry` or
     `schema_file`."""
     registry: Registry | None
     """The schema registry, for values in Confluent's wire format."""

@@ -7,10 +7,11 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 
 from surecount.config.base import Model
+from surecount.config.cloudevents import with_cloudevents
 from surecount.config.conditions import Bound, Check, Choice, Condition
 from surecount.config.fields import EventTimeField, KeyField, key_field
 from surecount.config.names import FieldPath, ImportPath, PathwayName, RelativePath, TopicName
-from surecount.config.schemas import Registry, with_content
+from surecount.config.schemas import Registry, with_content, with_fitted_format
 from surecount.config.security import Clients
 from surecount.config.topic_patterns import TopicPattern
 from surecount.config.transform import InputField, inputs
@@ -63,7 +64,7 @@ class Source(Model):
     pathway: list[Pathway] = Field(default_factory=list)
     """Pathways: ways by which events arrive, possibly the same events by several. One table each."""
     format: Literal["json", "cloudevents", "avro", "protobuf", "json-schema"] = "json"
-    """Format of the records; `cloudevents` means CloudEvents in structured mode. The last three need `registry` or
+    """Format of the records; `cloudevents` reads both structured and binary mode. The last three need `registry` or
     `schema_file`."""
     registry: Registry | None = None
     """The schema registry, for values in Confluent's wire format."""
@@ -188,6 +189,10 @@ class Source(Model):
             return specs.Format(self.format, registry=self.registry.spec())
         schema = Schema(self.format, self.schema_text or "", tuple(self.schema_imports.items()))
         return specs.Format(self.format, schema=schema, message=self.schema_message)
+
+    def fitted(self, spec: specs.Spec) -> specs.Spec:
+        """Tell the format of a spec which fields the whole pipeline names."""
+        return with_cloudevents(spec) if self.format == "cloudevents" else with_fitted_format(spec)
 
     @model_validator(mode="after")
     def _transform_has_fields(self) -> Self:

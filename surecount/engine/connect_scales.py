@@ -21,7 +21,7 @@ _SCALE = re.compile(r"-?[0-9]{1,9}")
 
 def payload_decimals(spec: Spec) -> list[Field]:
     """The decimals in base64 whose scale the member ``schema`` of a record may state."""
-    if spec.format.kind != "json":
+    if spec.format.kind not in ("json", "cloudevents"):
         return []
     in_value = (field for field in spec.used if field.is_base64 and field.place.kind == "value")
     return [field for field in in_value if field.place.parts[0] == "payload"]

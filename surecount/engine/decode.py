@@ -20,7 +20,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine import arrow_columns, formats, reasons, sizes, transform, verdicts
+from surecount.engine import arrow_columns, cloudevents, formats, reasons, sizes, transform, verdicts
 from surecount.engine.arrow_columns import WIDE, decimal128_words, to_mask
 from surecount.engine.column_rules import ColumnRules, ColumnSource
 from surecount.engine.columns import Columns, concat
@@ -94,13 +94,14 @@ class _Decoding:
             self._envelope = {place: envelopes.at(place) for place in places}
             if any(map(_may_be_withheld, places)):
                 self._is_withheld = ~envelopes.at(Place("header", (WITHHELD_HEADER,))).is_missing
+        self._is_tombstone = _tombstones(spec, batch)
         self._pieces: list[Columns] = []
         self._events: transform.Events | None = None
 
     def run(self, function: transform.Function | None) -> tuple[Columns, list[Rejected]]:
         batch = self._batch
         is_left = np.ones(len(batch.values), bool)
-        rows = to_mask(batch.values.is_valid()) & (self._sizes <= self._spec.max_value_bytes) & ~self._is_withheld
+        rows = ~self._is_tombstone & (self._sizes <= self._spec.max_value_bytes) & ~self._is_withheld
         parts = self._format.parts(batch, rows)
         if function is not None:
             self._events = transform.Events(function, self._spec, self, [*parts], rows)
@@ -192,8 +193,8 @@ class _Decoding:
 
     def _verdicts(self, row: int) -> list[Verdict]:
         batch, spec = self._batch, self._spec
-        value, size = batch.values[row].as_py(), int(self._sizes[row])
-        if value is None:
+        value, size = batch.values[row].as_py() or b"", int(self._sizes[row])
+        if self._is_tombstone[row]:
             if spec.where:
                 return [verdicts.filtered(self.record({}, row), spec)]
             raise RejectedError(reasons.TOMBSTONE, "no value")
@@ -207,11 +208,11 @@ class _Decoding:
         return [self._format.verdict(batch, row, value, lambda document: self.record(document, row))]
 
     @cached_property
-    def _values(self) -> list[bytes]:
+    def _values(self) -> list[bytes | None]:
         return arrow_columns.to_list(self._batch.values)
 
     def document(self, row: int) -> Mapping[str, Any]:
-        return self._format.document(self._batch, row, self._values[row])
+        return self._format.document(self._batch, row, self._values[row] or b"")
 
     def record(self, document: Mapping[str, Any], row: int) -> Record:
         envelope = {place: at.contents[row].as_py() for place, at in self._envelope.items() if not at.is_missing[row]}
@@ -237,6 +238,14 @@ class _Decoding:
             np.array([row for row, _ in filtered], np.int64),
             np.array([-1 if time_ms is None else time_ms for _, time_ms in filtered], np.int64),
         )
+
+
+def _tombstones(spec: Spec, batch: Batch) -> Bools:
+    """Return which records have no value, except for CloudEvents that are whole in their headers."""
+    are_tombstones = to_mask(batch.values.is_null()).copy()
+    if spec.cloudevents is not None and batch.envelopes is not None and batch.values.null_count:
+        are_tombstones &= ~cloudevents.may_lack_value(batch.envelopes)
+    return are_tombstones
 
 
 def _may_be_withheld(place: Place) -> bool:

@@ -35,14 +35,20 @@ _DECODER, _ENCODER = msgspec.json.Decoder(float_hook=Decimal), msgspec.json.Enco
 
 def parse_scanned(value: bytes, spec: Spec) -> dict[str, Any]:
     """Parse all of a JSON object that the scanner has accepted. It is a plain dict if no object has a name twice."""
+    document = parse_valid(value, spec)
+    return document if type(document) is dict else strict_json.as_record(document, spec)
+
+
+def parse_valid(value: bytes, spec: Spec) -> Any:
+    """As :func:`strict_json.parse_any`, and faster, for a value that the scanner has accepted."""
     try:
-        document: dict[str, Any] = _DECODER.decode(value)
+        document = _DECODER.decode(value)
         # Each member has a colon, and a dict keeps one member of a name. Only an escape could add a colon.
         if b"\\u003" not in value and _ENCODER.encode(document).count(b":") == value.count(b":"):
             return document
     except (msgspec.MsgspecError, ArithmeticError, ValueError):
         pass  # such as a byte order mark, or a number with thousands of digits
-    return strict_json.parse(value, spec)
+    return strict_json.parse_any(value, spec)
 
 
 def at(documents: Sequence[Any], parts: Parts) -> Sequence[Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 import numpy as np
 import numpy.typing as npt
@@ -84,6 +85,16 @@ class Envelopes:
     def rare_header(self, name: str) -> pa.Array | None:
         """Return each record's value of a header; None if no record has it."""
         return self._header(name).contents if pc.any(pc.equal(self.headers.keys, name)).as_py() else None
+
+    def headers_of(self, row: int) -> dict[str, bytes | None]:
+        """Return the last header of each name in one record."""
+        names, contents, bounds = self._header_columns
+        own = slice(bounds[row], bounds[row + 1])
+        return dict(zip(to_list(names[own]), to_list(contents[own]), strict=True)) if own.stop > own.start else {}
+
+    @cached_property
+    def _header_columns(self) -> tuple[pa.Array, pa.Array, list[int]]:
+        return self.headers.keys, self.headers.items, self.headers.offsets.to_numpy().tolist()
 
     def with_decoded_keys(self) -> Envelopes:
         """Replace the keys in Confluent's wire format, or with a schema's id in a header, by their texts."""

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import connect_scales, document_columns, strict_json, tokens, verdicts
+from surecount.engine import cloudevents, connect_scales, document_columns, strict_json, tokens, verdicts
 from surecount.engine.arrow_columns import to_mask
 from surecount.engine.column_rules import ColumnSource
 from surecount.engine.encodings import logical
@@ -83,14 +83,30 @@ class _Json:
         return connect_scales.add_scales(self._parsed(batch, row, value), self._decimals)
 
     def _parsed(self, batch: Values, row: int, value: bytes) -> dict[str, Any]:
-        if batch.tokens is not None and batch.tokens.kinds[0, row] == tokens.OBJECT:
-            if self._needs_whole:
-                return document_columns.parse_scanned(value, self._spec)
-            return batch.tokens.document(self._nodes, row)
-        return strict_json.parse(value, self._spec)
+        if batch.tokens is None or batch.tokens.kinds[0, row] != tokens.OBJECT:
+            return self._whole(batch, row, value, is_scanned=False)
+        if self._needs_whole:
+            return self._whole(batch, row, value, is_scanned=True)
+        return batch.tokens.document(self._nodes, row)
+
+    def _whole(self, _batch: Values, _row: int, value: bytes, /, *, is_scanned: bool) -> dict[str, Any]:
+        return (document_columns.parse_scanned if is_scanned else strict_json.parse)(value, self._spec)
 
     def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:
         return verdicts.verdict(to_record(self.document(batch, row, value)), self._spec)
+
+
+class _CloudEvents(_Json):
+    """CloudEvents. The JVM gives each the tokens of its structured form."""
+
+    def __init__(self, spec: Spec) -> None:
+        super().__init__(spec)
+        self._events = cloudevents.EventReader(spec)
+
+    def _whole(self, batch: Values, row: int, value: bytes, /, *, is_scanned: bool) -> dict[str, Any]:
+        headers = {} if batch.envelopes is None else batch.envelopes.headers_of(row)
+        parse = document_columns.parse_valid if is_scanned else strict_json.parse_any
+        return self._events.document(value, headers, parse)
 
 
 class _Function:
@@ -164,7 +180,7 @@ class _WithSchemas:
         return verdicts.verdict(to_record(self.document(batch, row, value)), self._spec)
 
 
-_KINDS: dict[str, Callable[[Spec], Format]] = {"json": _Json, "function": _Function}
+_KINDS: dict[str, Callable[[Spec], Format]] = {"json": _Json, "cloudevents": _CloudEvents, "function": _Function}
 _KINDS |= dict.fromkeys(TYPES, _WithSchemas)
 
 

@@ -263,8 +263,8 @@ PathUses = frozenset[tuple[tuple[str | int, ...], str]]
 
 @dataclass(frozen=True)
 class Format:
-    """How the values of records are read: as JSON, by the user's ``function`` at ``package.module:name``, or with
-    schemas (docs/formats.md).
+    """How the values of records are read: as JSON, as CloudEvents, by the user's ``function`` at
+    ``package.module:name``, or with schemas (docs/formats.md).
 
     With a ``registry``, each value begins with the id of its schema. Otherwise all have the one ``schema``; for
     Protobuf, ``message`` names one of its messages, or is None for the first.
@@ -278,7 +278,7 @@ class Format:
     - ``reads_keys``: whether Kafka keys in the wire format are decoded.
     """
 
-    kind: Literal["json", "function", "avro", "protobuf", "json-schema"]
+    kind: Literal["json", "cloudevents", "function", "avro", "protobuf", "json-schema"]
     function: str = ""
     registry: Registry | None = None
     schema: Schema | None = None
@@ -288,6 +288,21 @@ class Format:
     topic_at: Place = dataclass_field(default=Place("topic"), compare=False)
     reads_keys: bool = dataclass_field(default=False, compare=False)
     uses: PathUses = dataclass_field(default=frozenset(), compare=False)
+
+
+@dataclass(frozen=True)
+class CloudEvents:
+    """How CloudEvents are read. It follows from the whole pipeline, so that a part of its fields is read alike.
+
+    - ``numbers``, ``booleans``: the attributes that it reads as such. In a header, their texts stand for these types.
+    - ``names_base64``: whether it reads ``data_base64`` itself, which then does not stand for ``data``.
+    - ``names_headers``: whether it reads ``ce_`` headers itself. Any value with a ``specversion`` is then an event.
+    """
+
+    numbers: frozenset[str] = dataclass_field(default=frozenset(), compare=False)
+    booleans: frozenset[str] = dataclass_field(default=frozenset(), compare=False)
+    names_base64: bool = False
+    names_headers: bool = dataclass_field(default=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -386,6 +401,7 @@ class Spec:
     - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
     - ``transform``: makes events of records. All rules about fields then apply to these events.
     - ``takes_empty_ids``: whether an empty event id is valid, as in the releases up to 0.3.0. It is no setting.
+    - ``cloudevents``: set if records are CloudEvents, and no function of the user decodes them.
     """
 
     aggregates: tuple[Aggregate, ...]
@@ -404,16 +420,21 @@ class Spec:
     horizon_ms: int = 3_600_000
     transform: Transform | None = None
     takes_empty_ids: bool = dataclass_field(default=False, repr=False, compare=False)
+    cloudevents: CloudEvents | None = None
 
     @property
     def format(self) -> Format:
         """How values are read."""
+        if self.cloudevents is not None:
+            return Format("cloudevents")
         return self.schemas or (Format("function", self.decode) if self.decode else Format("json"))
 
     @property
     def reads_envelopes(self) -> bool:
         """Whether verdicts depend on the key, the headers, the topic or the partition."""
-        return self.format.registry is not None or any(field.place.kind != "value" for field in self.used)
+        if self.cloudevents is not None or self.format.registry is not None:
+            return True
+        return any(field.place.kind != "value" for field in self.used)
 
     @property
     def may_wait(self) -> bool:

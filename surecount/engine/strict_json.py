@@ -16,7 +16,7 @@ from surecount.engine.spec import Place, Spec
 from surecount.engine.values import has_surrogate, json_type, parse_decimal, parse_integer, read_field
 from surecount.registry.schemas import IDS, PREFIX_BYTES
 
-__all__ = ["MAX_DEPTH", "parse", "read_field", "reject_duplicates"]
+__all__ = ["MAX_DEPTH", "as_record", "parse", "parse_any", "read_field", "reject_duplicates"]
 
 MAX_DEPTH = 200
 _WHITE_SPACE = b" \t\r\n"
@@ -24,6 +24,11 @@ _WHITE_SPACE = b" \t\r\n"
 
 def parse(value: bytes, spec: Spec) -> dict[str, Any]:
     """Parse a JSON object; raises RejectedError. Numbers become int, or Decimal with a fraction or an exponent."""
+    return as_record(parse_any(value, spec), spec)
+
+
+def parse_any(value: bytes, spec: Spec) -> Any:
+    """Parse any JSON value, as :func:`parse` does."""
     if spec.lenient:
         value = value.removeprefix(codecs.BOM_UTF8)
     if not value.strip(_WHITE_SPACE):
@@ -50,7 +55,12 @@ def parse(value: bytes, spec: Spec) -> dict[str, Any]:
     _reject_surrogates(document)
     if constants:
         raise RejectedError(reasons.NOT_FINITE, f"{constants[0]} is not a JSON number")
-    if not isinstance(document, _Pairs):
+    return document
+
+
+def as_record(document: object, spec: Spec) -> dict[str, Any]:
+    """Return a parsed value if it is an object that has no used field twice; raises RejectedError."""
+    if not isinstance(document, dict):
         raise RejectedError(reasons.NOT_AN_OBJECT, f"the value is {json_type(document)}")
     for field in spec.used:
         if field.place.kind == "value":

@@ -44,7 +44,7 @@ def needs_whole(spec: Spec) -> bool:
 
 def scanner_properties(spec: Spec, *, sends_values: bool) -> dict[str, str]:
     """Return the properties of a consumer that make the JVM scan values for a spec; none if they are not JSON."""
-    if spec.format.kind not in ("json", "json-schema"):
+    if spec.format.kind not in ("json", "cloudevents", "json-schema"):
         return {}
     has_id = spec.format.registry is not None
     nodes, sends_values = nodes_of(spec), sends_values or has_id
@@ -53,10 +53,29 @@ def scanner_properties(spec: Spec, *, sends_values: bool) -> dict[str, str]:
         f"{parent}#{part}" if isinstance(part, int) else f"{parent}.{part.encode().hex()}" for parent, part in steps
     ]
     prefix = {"surecount.record.batch.prefix": str(PREFIX_BYTES)} if has_id else {}
-    return prefix | {
+    return {
+        **prefix,
+        **_of_cloudevents(spec, nodes),
         "surecount.record.batch.paths": ",".join(["root", *paths]),
         "surecount.record.batch.lenient": str(spec.lenient).lower(),
         "surecount.record.batch.values": str(sends_values or needs_whole(spec)).lower(),
+    }
+
+
+def _of_cloudevents(spec: Spec, nodes: Nodes) -> dict[str, str]:
+    """Return the properties that ``CloudEventScanner.java`` reads."""
+    if (how := spec.cloudevents) is None:
+        return {}
+
+    def listed(attributes: frozenset[str]) -> str:
+        return ",".join(str(nodes[name,]) for name in sorted(attributes) if (name,) in nodes)
+
+    return {
+        "surecount.record.batch.cloudevents": "true",
+        "surecount.record.batch.cloudevents.numbers": listed(how.numbers),
+        "surecount.record.batch.cloudevents.booleans": listed(how.booleans),
+        "surecount.record.batch.cloudevents.names.base64": str(how.names_base64).lower(),
+        "surecount.record.batch.cloudevents.names.headers": str(how.names_headers).lower(),
     }
 
 

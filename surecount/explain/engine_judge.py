@@ -36,12 +36,12 @@ class EngineJudge(Judge):
         spec = self._ids.spec
         if ids is not self._sought[0]:
             self._sought = ids, prefilter.values_of_ids(spec, ids)
-        rows = prefilter.candidates(spec, spec.event_id, self._sought[1], batch.values)
+        rows = prefilter.candidates(spec, spec.event_id, self._sought[1], batch.values, batch.envelopes)
         return {rows[row] for row in super().with_ids(batch.only(rows), ids)} if rows else set()
 
     def asked(self, batch: Batch, question: Question) -> set[int]:
         keys = plan.keys if (plan := self.plans.get(question.aggregate)) else ()
-        rows = prefilter.candidates(self.spec, keys, question.allowed, batch.values)
+        rows = prefilter.candidates(self.spec, keys, question.allowed, batch.values, batch.envelopes)
         return {rows[row] for row in super().asked(batch.only(rows), question)} if rows else set()
 
     def _reader(self, spec: Spec) -> EngineReader:

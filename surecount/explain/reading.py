@@ -20,7 +20,7 @@ from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_journal
 from surecount.kafka.alignment import Run
-from surecount.kafka.needles import Needles, sift
+from surecount.kafka.needles import Needle, Needles, sift
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of
 from surecount.kafka.sifter import Sifter
@@ -161,7 +161,7 @@ class Reading:
         if self._sifter is None and needles is not None and size(wanted) >= _WORTH_A_PROCESS:
             self._sifter = self.log.sifter()
 
-    def _shared(self, wanted: Intervals, needles: frozenset[bytes]) -> Iterator[Run]:
+    def _shared(self, wanted: Intervals, needles: frozenset[Needle]) -> Iterator[Run]:
         """Sift every other part in the second process. The records of a partition stay in order."""
         self.expect(wanted, needles)
         if (sifter := self._sifter) is None or size(wanted) < _WORTH_SHARING:

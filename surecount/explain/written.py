@@ -92,7 +92,9 @@ class Outputs:
         question, needles = self._question, self._needles
         prefix = b'{"aggregate":"%b",' % question.aggregate.encode()
         for line in lines:
-            if line.startswith(prefix) and (needles is None or any(needle in line for needle in needles)):
+            if line.startswith(prefix) and (
+                needles is None or any(needle in line for needle in needles if isinstance(needle, bytes))
+            ):
                 row = parse(line)
                 start, key = parse_rfc3339(row["start"]) or 0, tuple(row["key"].values())
                 if question.begin <= start < question.end and question.has_key([*row["key"]], key):

@@ -1,4 +1,4 @@
-"""Keep the records whose value contains one of some bytes. Pure."""
+"""Keep the records whose value contains one of some bytes, or that have one of some headers. Pure."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from typing import Any
 
 from confluent_kafka import Message
 
-Needles = frozenset[bytes] | None
-"""A record may be wanted only if its value has one of these. None if every record may be."""
+Needle = bytes | tuple[str, bytes]
+"""A part of a value, or the name and the whole value of a header."""
+Needles = frozenset[Needle] | None
+"""A record may be wanted only if it has one of these. None if every record may be."""
 
 
 def sift(messages: list[Message], needles: Needles) -> list[Message]:
-    """The records whose value has a needle."""
+    """The records that have a needle."""
     if needles is None:
         return messages
     values: list[Any] = [*map(Message.value, messages)]
@@ -21,9 +23,9 @@ def sift(messages: list[Message], needles: Needles) -> list[Message]:
         text = b"".join(values)
     except TypeError:  # a tombstone
         text = b"".join(values := [value or b"" for value in values])
-    rows: set[int] = set()
+    rows = _with_header(messages, {needle for needle in needles if isinstance(needle, tuple)})
     ends: list[int] = []
-    for needle in needles:
+    for needle in (needle for needle in needles if isinstance(needle, bytes)):
         # To find one byte is many times faster, and most texts have no backslash.
         at = text.find(needle) if needle[:1] in text else -1
         while at >= 0:
@@ -33,3 +35,10 @@ def sift(messages: list[Message], needles: Needles) -> list[Message]:
                 rows.add(row)
             at = text.find(needle, ends[row])
     return [messages[row] for row in sorted(rows)]
+
+
+def _with_header(messages: list[Message], wanted: set[tuple[str, bytes]]) -> set[int]:
+    lists: list[Any] = [*map(Message.headers, messages)] if wanted else []
+    if not any(lists):
+        return set()
+    return {row for row, headers in enumerate(lists) if headers and not wanted.isdisjoint(headers)}

@@ -22,7 +22,7 @@ from surecount import clock
 from surecount.kafka import clients
 from surecount.kafka.alignment import Run
 from surecount.kafka.clients import Consumer
-from surecount.kafka.needles import sift
+from surecount.kafka.needles import Needle, sift
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.ranges import read_ranges
 
@@ -49,7 +49,7 @@ class Sifter:
             )  # fmt: skip
         self._send(properties)
 
-    def ask(self, turns: Turns, needles: frozenset[bytes]) -> None:
+    def ask(self, turns: Turns, needles: frozenset[Needle]) -> None:
         """Begin to sift some ranges."""
         if self._is_asked:  # the caller has failed meanwhile, and would get the answer to its earlier question
             self.close()
@@ -133,7 +133,7 @@ def _check_caller(_silent_s: float, _left: Collection[TopicPartition]) -> None:
         _give_up()
 
 
-def _sifted(consumer: Consumer, turns: Turns, needles: frozenset[bytes]) -> list[tuple[TopicPartition, list[Any]]]:
+def _sifted(consumer: Consumer, turns: Turns, needles: frozenset[Needle]) -> list[tuple[TopicPartition, list[Any]]]:
     found: dict[TopicPartition, list[Any]] = {}
     size = 0
     for ranges in turns:

@@ -13,7 +13,7 @@ import pyarrow as pa
 from confluent_kafka import Message
 
 from surecount import clock
-from surecount.engine import arrow_columns, failures, reasons
+from surecount.engine import arrow_columns, cloudevents, failures, reasons
 from surecount.engine.decode import Batch, Columns, Decoder
 from surecount.engine.envelopes import Envelopes
 from surecount.engine.headers import PREFIX
@@ -34,7 +34,8 @@ class EventIds:
     def __init__(self, spec: Spec) -> None:
         self._fields, self._has_events = spec.event_id, spec.transform is not None
         self._reach_ms = spec.max_ahead_ms + spec.horizon_ms
-        is_plain = spec.format.kind == "json" and not spec.transform
+        is_plain = spec.format.kind in ("json", "cloudevents") and not spec.transform
+        self._are_cloudevents = spec.cloudevents is not None
         self._is_json = is_plain and all(field.place.kind == "value" for field in spec.event_id)
         if not self._fields:
             return  # the id is the origin, so nothing is decoded
@@ -77,23 +78,30 @@ class EventIds:
 
     def of_clean(self, messages: Sequence[Message]) -> tuple[Ids, int]:
         """Return the ids of clean records, in any order, and the number of records without a readable one."""
-        if self._fields and self._is_json and (columns := _plain_columns(messages, self._fields)) is not None:
+        if self._fields and self._is_json and (columns := self._plain(messages)) is not None:
             return of_fields(columns), 0
         ids = [found for found in self.of([*map(Reject.of, messages)]) if found is not None]
         return words(ids), len(messages) - len(ids)
 
     def of_raw(self, messages: Sequence[Message], as_record: Callable[[Message], Reject]) -> list[bytes | None]:
         """Return the id of each raw record, or None. A record that ingest would reject may have one."""
-        if self._fields and self._is_json and (columns := _plain_columns(messages, self._fields)) is not None:
+        if self._fields and self._is_json and (columns := self._plain(messages)) is not None:
             return [*_split(of_fields(columns))]
         if not (self._fields and self._is_json) or len(messages) <= _FEW:
             return self.of([*map(as_record, messages)]) if messages else []
         # A bad record sends only its neighbours to the decoder.
         parts = [messages[at : at + _FEW] for at in range(0, len(messages), _FEW)]
-        plain = [(part, _plain_columns(part, self._fields)) for part in parts]
+        plain = [(part, self._plain(part)) for part in parts]
         of_plain = iter(self.of_raw([one for part, found in plain if found for one in part], as_record))
         of_others = iter(self.of([as_record(one) for part, found in plain if not found for one in part]))
         return [next(of_plain if found else of_others) for part, found in plain for _ in part]
+
+    def _plain(self, messages: Sequence[Message]) -> list[pa.Array] | None:
+        """As :func:`_plain_columns`. The value of a CloudEvent in binary mode may have an id that is not its own."""
+        lists: list[Any] = [message.headers() for message in messages] if self._are_cloudevents else []
+        if any(cloudevents.may_be_binary(dict(headers)) for headers in lists if headers):
+            return None
+        return _plain_columns(messages, self._fields)
 
     def _decoded(self, decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
         ids: list[bytes | None] = [None] * len(records)

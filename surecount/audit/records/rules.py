@@ -133,6 +133,12 @@ class Reader:
 
     def parse(self, value: bytes) -> Object:
         """Parse a JSON object. Raises RejectedError if it is invalid, nests too deeply, or holds NaN or an infinity."""
+        if not isinstance(record := self.parse_any(value), Object):
+            raise RejectedError(reasons.NOT_AN_OBJECT)
+        return record
+
+    def parse_any(self, value: bytes) -> object:
+        """As :meth:`parse`, for any JSON value."""
         if self.spec.lenient:
             value = value.removeprefix(BYTE_ORDER_MARK)
         if not value.strip(WHITE_SPACE.encode()):
@@ -145,8 +151,6 @@ class Reader:
             raise RejectedError(reasons.NOT_JSON)
         if not document.finite:
             raise RejectedError(reasons.NOT_FINITE)
-        if not isinstance(document.value, Object):
-            raise RejectedError(reasons.NOT_AN_OBJECT)
         return document.value
 
     def find_all(self, record: Mapping[str, object]) -> dict[Parts, object]:

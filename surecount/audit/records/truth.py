@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import pyarrow as pa
 
-from surecount.audit.records import fast_json, reasons, sizes, stated_scales
+from surecount.audit.records import cloudevents, fast_json, reasons, sizes, stated_scales
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged, Verdict
 from surecount.audit.records.plans import AggregatePlan, Key, plan  # noqa: F401  # programs import them from here
@@ -25,6 +26,8 @@ from surecount.audit.records.wanted import Wanted
 from surecount.audit.records.wide_ints import int64
 
 if TYPE_CHECKING:
+    from confluent_kafka import Message
+
     from surecount.config import Pipeline
     from surecount.engine.spec import Spec
 
@@ -48,19 +51,33 @@ class Truth:
         transform = spec.transform
         wanted = Wanted.of(spec, spec.used, whole=transform is not None and transform.reads_arrays)
         in_base64 = [field for field in spec.used if field.is_base64 and field.place.kind == "value"]
-        self._in_payload = [one for one in in_base64 if one.place.parts[0] == "payload" and spec.format.kind == "json"]
+        is_json = spec.format.kind in ("json", "cloudevents")
+        self._in_payload = [one for one in in_base64 if one.place.parts[0] == "payload" and is_json]
         self._schemas = None if spec.schemas is None else SchemaFormat(spec.schemas, wanted, in_base64)
         self._transformer = Transformer(transform, self._reader, dotted=self._by_batch) if transform else None
         self._parser: fast_json.Parser = DocumentPaths(self._reader.paths)
+        self._events: cloudevents.Events | None = None
         if self._schemas is None or self._schemas.is_json:
             members = self._transformer.members if self._transformer else ()
             paths = {*self._reader.paths, stated_scales.SCHEMA} if self._in_payload else self._reader.paths
-            parser = JsonPaths(paths, spec.max_value_bytes, lenient=spec.lenient, members=members)
-            self._parser = stated_scales.WithScales(parser, self._in_payload) if self._in_payload else parser
+            if spec.cloudevents is None:
+                self._parser = JsonPaths(paths, spec.max_value_bytes, lenient=spec.lenient, members=members)
+            else:
+                self._events = cloudevents.Events(spec.cloudevents, self._reader, paths, members)
         self.fields = self._reader.kept
         """The fields whose values a verdict has."""
         self.reads_envelopes = spec.reads_envelopes
         """Whether verdicts depend on the key, the headers, the topic or the partition."""
+
+    def needs_envelopes(self, messages: Sequence[Message]) -> bool:
+        """Whether the verdicts on these records depend on their envelopes. Those of structured CloudEvents do not."""
+        if self._events is None or self._reader.envelope_places:
+            return self.reads_envelopes
+        return cloudevents.need_envelopes(messages)
+
+    def _parser_for(self, values: Sequence[Any], envelopes: Sequence[Envelope]) -> fast_json.Parser:
+        parser = self._parser if self._events is None else fast_json.Parsed(*self._events.read(values, envelopes))
+        return stated_scales.WithScales(parser, self._in_payload) if self._in_payload else parser
 
     def judge(self, value: bytes | None, timestamp_ms: int, envelope: Envelope = NO_ENVELOPE) -> Verdict:
         """Judge one record."""
@@ -90,7 +107,8 @@ class Truth:
         if self._transformer is not None:
             return self._judge_events(self._transformer, values, timestamps_ms, envelopes)
         if self._decode is None and self._schemas is None:
-            judged, rest = fast_json.judge(self._reader, self._parser, values, int64(timestamps_ms), envelopes)
+            parser = self._parser_for(values, envelopes)
+            judged, rest = fast_json.judge(self._reader, parser, values, int64(timestamps_ms), envelopes)
             for row in rest:
                 judged.put(row, self.judge_strictly(values[row], timestamps_ms[row], envelopes[row]))
             return judged
@@ -116,12 +134,13 @@ class Truth:
         by_size = list(map(self._judge_size, values, envelopes))
         contents = self._contents_of(values, envelopes, by_size)
         if self._decode is None:
-            at_path, doubtful = self._parser.read([None if isinstance(one, str) else one for one in contents])
+            readable = [None if isinstance(one, str) else one for one in contents]
+            at_path, doubtful = self._parser_for(readable, envelopes).read(readable)
         else:
             at_path, doubtful = {path: [None] * len(values) for path in self._reader.paths}, np.ones(len(values), bool)
 
         def document(row: int) -> Mapping[str, object]:
-            if isinstance(found := self._document(contents[row]), str):
+            if isinstance(found := self._document(contents[row], envelopes[row]), str):
                 raise RejectedError(found)
             return found
 
@@ -147,7 +166,7 @@ class Truth:
 
     def documents(self, values: Sequence[bytes], envelopes: Sequence[Envelope] = ()) -> list[Document]:
         """Read values that pass the rules about size. Avro and Protobuf documents lack parts that no field needs."""
-        return list(map(self._document, self._contents(values, envelopes)))
+        return list(map(self._document, self._contents(values, envelopes), envelopes or repeat(NO_ENVELOPE)))
 
     def _contents(self, values: Sequence[bytes], envelopes: Sequence[Envelope] = ()) -> Sequence[Document | bytes]:
         """The document of each value, or its JSON text."""
@@ -157,17 +176,20 @@ class Truth:
             return values
         return self._decode_batch([*values]) if self._by_batch else list(map(self._decode_one, values))
 
-    def _document(self, content: Any) -> Document:
+    def _document(self, content: Any, envelope: Envelope = NO_ENVELOPE) -> Document:
+        if not isinstance(content, bytes):
+            document: Document = content
+            return document
         try:
-            is_json = isinstance(content, bytes)
-            return stated_scales.with_scales(self._reader.parse(content), self._in_payload) if is_json else content
+            record = self._reader.parse(content) if self._events is None else self._events.document(content, envelope)
+            return stated_scales.with_scales(record, self._in_payload)
         except RejectedError as rejected:
             return rejected.reason
 
     def _judge_size(self, value: bytes | None, envelope: Envelope) -> Verdict | None:
-        if value is None:
+        if value is None and not (self._events and cloudevents.is_event_without_value(envelope)):
             return FILTERED if self.spec.where else reasons.TOMBSTONE
-        if len(value) > self.spec.max_value_bytes:
+        if len(value or b"") > self.spec.max_value_bytes:
             return reasons.VALUE_TOO_LARGE
         return reasons.RECORD_TOO_LARGE if self._reader.is_unreadable(envelope) else None
 

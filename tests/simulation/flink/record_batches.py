@@ -12,7 +12,7 @@ from confluent_kafka import Message
 
 from surecount.engine.record_batches import LAYOUT
 from tests.simulation.flink.operators import Operator
-from tests.simulation.flink.scanner import Scanner
+from tests.simulation.flink.scanner import CloudEventScanner, Scanner
 
 _SETTING = "surecount.record.batch."
 _RESERVED = re.compile(r"(producer\.)*surecount\.")
@@ -37,6 +37,8 @@ class Encoder:
         self._most_records, self._most_bytes = int(settings["records"]), int(settings["most"])
         self._sends_values = settings.get("values") == "true"
         self._scanner = Scanner(settings["paths"], int(settings.get("prefix", 0))) if "paths" in settings else None
+        if "cloudevents" in settings:
+            self._scanner = CloudEventScanner(settings)
 
     def encode(self, topic: str, partition: int, messages: Sequence[Message]) -> list[RecordBatch]:
         """Without messages, a record batch announces the partition, or stands for transaction markers."""
@@ -52,8 +54,9 @@ class Encoder:
     def _row(self, message: Message, *, is_foreign: bool) -> tuple[bytes, ...]:
         key, value = message.key(), message.value()
         fits = _length(value) <= self._most_bytes
-        is_scanned, *tokens = self._scanner.scan(value if fits else None) if self._scanner else (False, b"", b"")
-        sent = value if fits and (self._sends_values or not is_scanned) else b""
+        scanned = self._scanner and self._scanner.scan(value if fits else None, dict(message.headers() or ()))
+        is_scanned, *tokens = scanned or (False, b"", b"")
+        sent = value if fits and (self._sends_values or not is_scanned or value is None) else b""
         headers = [
             ((f"producer.{name}" if is_foreign and _RESERVED.match(name) else name).encode(), text)
             for name, text in message.headers() or ()

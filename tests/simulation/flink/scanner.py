@@ -1,14 +1,19 @@
-"""``JsonScanner.java``: the tokens of the fields that a pipeline uses."""
+"""``JsonScanner.java`` and ``CloudEventScanner.java``: the tokens of the fields that a pipeline uses."""
 
 from __future__ import annotations
 
+import base64
 import json
 import struct
+from collections.abc import Mapping
 from typing import Any, NamedTuple, NoReturn
 
 from surecount.engine import tokens
 
+Headers = Mapping[str, bytes | None]
+
 _MAX_DEPTH = 200
+_JSON_TYPES = (None, "application/json")
 
 
 class _Token(NamedTuple):
@@ -49,15 +54,56 @@ class Scanner:
             parent, _, index = parent.partition("#")
             self._steps.append((int(parent), bytes.fromhex(name).decode() if is_member else int(index)))
 
-    def scan(self, value: bytes | None) -> tuple[bool, bytes, bytes]:
-        """Return whether a value was read, and the entries and the texts of its tokens."""
-        document = None if value is None else _document(value[self._prefix_bytes :])
+    def document(self, value: bytes | None, _headers: Headers) -> object:
+        return None if value is None else _document(value[self._prefix_bytes :])
+
+    def scan(self, value: bytes | None, headers: Headers) -> tuple[bool, bytes, bytes]:
+        """Return whether a record was read, and the entries and the texts of its tokens."""
+        document = self.document(value, headers)
         nodes = [document if isinstance(document, dict) else _Token(tokens.UNREAD)]
         for parent, step in self._steps:
             nodes.append(_child(nodes[parent], step))
         found = [*map(_token, nodes)]
         entries = struct.pack(f"<{len(found)}i", *(len(text) << tokens.KIND_BITS | kind for kind, text in found))
         return isinstance(document, dict), entries, b"".join(text for _, text in found)
+
+
+class CloudEventScanner(Scanner):
+    """Also leaves to Python: other types than ``application/json``, typed attributes, and events in both places."""
+
+    def __init__(self, settings: Mapping[str, str]) -> None:
+        super().__init__(settings["paths"], 0)
+        self._has_types = bool(settings["cloudevents.numbers"] or settings["cloudevents.booleans"])
+        self._names_base64 = settings["cloudevents.names.base64"] == "true"
+
+    def document(self, value: bytes | None, headers: Headers) -> object:
+        parsed = super().document(value, headers)
+        is_declared = (headers.get("content-type") or b"").lower().startswith(b"application/cloudevents")
+        try:
+            if is_declared or headers.keys().isdisjoint(("ce_id", "ce_specversion")):
+                return self._structured(parsed)
+            return self._binary(value, parsed, headers)
+        except (ValueError, TypeError):
+            return None
+
+    def _structured(self, event: object) -> object:
+        if not isinstance(event, dict) or "data_base64" not in event or self._names_base64:
+            return event
+        data = _document(base64.b64decode(event["data_base64"], validate=True))
+        is_usual = "data" not in event and event.get("datacontenttype") in _JSON_TYPES and isinstance(data, dict)
+        return event | {"data": data} if is_usual else None
+
+    def _binary(self, value: bytes | None, data: object, headers: Headers) -> object:
+        texts = {name: None if text is None else text.decode() for name, text in headers.items()}
+        event: dict[str, object] = {name[3:]: text for name, text in texts.items() if name.startswith("ce_")}
+        if "content-type" in texts:
+            event["datacontenttype"] = texts["content-type"]
+        if self._has_types or "data" in event or "data_base64" in event:
+            return None
+        if not value:
+            return event
+        is_usual = isinstance(data, dict) and "specversion" not in data and event.get("datacontenttype") in _JSON_TYPES
+        return event | {"data": data} if is_usual else None
 
 
 def _document(value: bytes) -> object:

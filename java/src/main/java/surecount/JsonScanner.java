@@ -1,6 +1,7 @@
 package surecount;
 
 import java.util.Arrays;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 
 /**
  * Validates a JSON object and finds the members that the pipeline uses, in one pass.
@@ -14,7 +15,7 @@ import java.util.Arrays;
  *
  * <p>Methods that read take a position, and return the position after what they read, or {@link #INVALID}.
  */
-final class JsonScanner {
+final class JsonScanner implements RecordScanner {
 
     static final int MISSING = 0;
     static final int NULL = 1;
@@ -33,7 +34,7 @@ final class JsonScanner {
     private static final int MAX_DEPTH = 200;
     private static final byte[] BYTE_ORDER_MARK = {(byte) 0xEF, (byte) 0xBB, (byte) 0xBF};
 
-    private final UsedPaths root;
+    private final UsedPaths[] nodes;
     private final boolean skipsByteOrderMark;
     private final int prefixBytes;
     private final JsonStrings strings = new JsonStrings();
@@ -55,8 +56,7 @@ final class JsonScanner {
     /** {@code paths} is the text that {@link UsedPaths#parse} reads. The JSON begins after {@code prefixBytes}. */
     JsonScanner(String paths, boolean skipsByteOrderMark, int prefixBytes) {
         this.prefixBytes = prefixBytes;
-        UsedPaths[] nodes = UsedPaths.parse(paths);
-        root = nodes[0];
+        nodes = UsedPaths.parse(paths);
         kinds = new int[nodes.length];
         firsts = new int[nodes.length];
         lasts = new int[nodes.length];
@@ -64,28 +64,57 @@ final class JsonScanner {
         this.skipsByteOrderMark = skipsByteOrderMark;
     }
 
-    /** Appends the tokens of a value, which may be null. Returns false if it is {@link #UNREAD}. */
-    boolean scan(byte[] value, Bytes entries, Bytes texts) {
-        Arrays.fill(kinds, MISSING);
-        boolean isRead = value != null && isObject(value);
+    @Override
+    public boolean scan(byte[] value, Header[] headers, Bytes entries, Bytes texts) {
+        boolean isRead = value != null && read(value, 0);
         if (!isRead) {
             Arrays.fill(kinds, MISSING);
             kinds[0] = UNREAD;
         }
         for (int node = 0; node < kinds.length; node++) {
-            int kind = kinds[node];
-            int before = texts.length();
-            if (kind == STRING && areEscaped[node]) {
-                JsonStrings.unescape(value, firsts[node], lasts[node], texts);
-            } else if (kind >= INTEGER && kind <= STRING) {
-                texts.put(value, firsts[node], lasts[node] - firsts[node]);
-            }
-            entries.putInt((texts.length() - before) << KIND_BITS | kind);
+            put(node, value, entries, texts);
         }
         return isRead;
     }
 
-    private boolean isObject(byte[] json) {
+    /** Returns the kind of a node's token after {@link #read}. */
+    int kind(int node) {
+        return kinds[node];
+    }
+
+    /** Appends the token of a node, given the bytes that were read last. */
+    void put(int node, byte[] json, Bytes entries, Bytes texts) {
+        int kind = kinds[node];
+        int before = texts.length();
+        if (kind == STRING && areEscaped[node]) {
+            JsonStrings.unescape(json, firsts[node], lasts[node], texts);
+        } else if (kind >= INTEGER && kind <= STRING) {
+            texts.put(json, firsts[node], lasts[node] - firsts[node]);
+        }
+        entries.putInt((texts.length() - before) << KIND_BITS | kind);
+    }
+
+    /** Returns the content of a node that is a string, given the bytes that were read last. */
+    byte[] text(int node, byte[] json) {
+        if (!areEscaped[node]) {
+            return Arrays.copyOfRange(json, firsts[node], lasts[node]);
+        }
+        name.clear();
+        JsonStrings.unescape(json, firsts[node], lasts[node], name);
+        return Arrays.copyOf(name.room(0), name.length());
+    }
+
+    /** Returns the kind of a text without quotes: that of a number if it is one in JSON, else {@link #STRING}. */
+    int kindOfBare(byte[] text) {
+        if (number(text, 0) != text.length) {
+            return STRING;
+        }
+        return isInteger ? INTEGER : NUMBER;
+    }
+
+    /** Notes the tokens of a JSON object that stands for the node {@code root}. Returns false if it is not accepted. */
+    boolean read(byte[] json, int root) {
+        Arrays.fill(kinds, MISSING);
         int marked = prefixBytes + BYTE_ORDER_MARK.length;
         boolean isMarked = skipsByteOrderMark
                 && json.length >= marked
@@ -94,8 +123,8 @@ final class JsonScanner {
         if (peek(json, at) != '{') {
             return false;
         }
-        kinds[0] = OBJECT;
-        at = items(json, at, root, 1);
+        kinds[root] = OBJECT;
+        at = items(json, at, nodes[root], 1);
         return at != INVALID && blanks(json, at) == json.length;
     }
 

@@ -13,7 +13,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampTyp
 /** Encodes consecutive records of a partition as a record batch ({@link RecordBatchLayout}). Its buffers are reused. */
 final class RecordBatchEncoder {
 
-    private final JsonScanner scanner;
+    private final RecordScanner scanner;
     private final boolean sendsScannedValues;
     private final int maxValueBytes;
 
@@ -34,7 +34,7 @@ final class RecordBatchEncoder {
      * Without a {@code scanner}, records have no tokens. Python gets the values that have tokens only with {@code
      * sendsScannedValues}, and never those of more than {@code maxValueBytes}.
      */
-    RecordBatchEncoder(JsonScanner scanner, boolean sendsScannedValues, int maxValueBytes) {
+    RecordBatchEncoder(RecordScanner scanner, boolean sendsScannedValues, int maxValueBytes) {
         this.scanner = scanner;
         this.sendsScannedValues = sendsScannedValues;
         this.maxValueBytes = maxValueBytes;
@@ -132,13 +132,16 @@ final class RecordBatchEncoder {
     private boolean add(ConsumerRecord<byte[], byte[]> record, boolean renamesHeaders) {
         int size = length(record.value());
         boolean fits = size <= maxValueBytes;
-        boolean isScanned = scanner != null && scanner.scan(fits ? record.value() : null, tokenEntries, tokenTexts);
-        boolean isSent = fits && (sendsScannedValues || !isScanned);
+        Header[] headers = record.headers().toArray();
+        byte[] value = fits ? record.value() : null;
+        boolean isScanned = scanner != null && scanner.scan(value, headers, tokenEntries, tokenTexts);
+        // A CloudEvent may have tokens and no value. Its copies must stay null.
+        boolean isSent = fits && (sendsScannedValues || !isScanned || value == null);
         index.putLong(record.offset());
         index.putLong(record.timestamp());
         index.putInt(length(record.key()));
         index.putInt(isSent ? size : 0);
-        index.putInt(putHeaders(record.headers().toArray(), renamesHeaders));
+        index.putInt(putHeaders(headers, renamesHeaders));
         index.putInt(size);
         keyBytes += Math.max(length(record.key()), 0);
         wholeBytes += Math.max(size, 0);

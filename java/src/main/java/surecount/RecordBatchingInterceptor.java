@@ -43,6 +43,9 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     /** The number of bytes before the JSON, which hold the id of a schema. Python checks them. */
     static final String PREFIX_CONFIG = "surecount.record.batch.prefix";
 
+    /** "true" if records are CloudEvents. {@link CloudEventScanner} has further properties. */
+    static final String CLOUDEVENTS_CONFIG = "surecount.record.batch.cloudevents";
+
     /** "true" if Python gets values besides their tokens. */
     static final String VALUES_CONFIG = "surecount.record.batch.values";
 
@@ -87,11 +90,20 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
 
     /** Returns the encoder for a consumer's properties. */
     static RecordBatchEncoder encoder(Map<String, ?> configs) {
+        boolean sendsValues = "true".equals(configs.get(VALUES_CONFIG));
+        return new RecordBatchEncoder(scanner(configs), sendsValues, limit(configs, MOST_CONFIG));
+    }
+
+    private static RecordScanner scanner(Map<String, ?> configs) {
+        if (!(configs.get(PATHS_CONFIG) instanceof String paths)) {
+            return null;
+        }
+        boolean isLenient = "true".equals(configs.get(LENIENT_CONFIG));
+        if ("true".equals(configs.get(CLOUDEVENTS_CONFIG))) {
+            return new CloudEventScanner(paths, isLenient, configs);
+        }
         int prefixBytes = configs.get(PREFIX_CONFIG) instanceof String bytes ? Integer.parseInt(bytes) : 0;
-        JsonScanner scanner = configs.get(PATHS_CONFIG) instanceof String paths
-                ? new JsonScanner(paths, "true".equals(configs.get(LENIENT_CONFIG)), prefixBytes)
-                : null;
-        return new RecordBatchEncoder(scanner, "true".equals(configs.get(VALUES_CONFIG)), limit(configs, MOST_CONFIG));
+        return new JsonScanner(paths, isLenient, prefixBytes);
     }
 
     private static int limit(Map<String, ?> configs, String name) {
