@@ -15,7 +15,6 @@ from surecount.config.generations import default_topic, in_generation
 from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
 from surecount.config.running import Checkpoint, Performance, State
-from surecount.config.schemas import with_fitted_format
 from surecount.config.sink import LARGEST_RECORD as LARGEST_RECORD  # a released name
 from surecount.config.sink import Sink
 from surecount.config.source import Kafka, Pathway, Source
@@ -451,7 +450,7 @@ class Pipeline(Model):
             horizon_ms=self.source.horizon,
             transform=self.source.transform_spec(),
         )
-        return with_fitted_format(spec)
+        return self.source.fitted(spec)
 
     def aggregate_spec(self) -> specs.Spec:
         """The spec for workers of the aggregate job.
