@@ -111,7 +111,7 @@ class RawIntake:
         (topic, _), messages = run
         truth, headers = self._truths[version], header_columns(messages)
         timestamps = [*map(_replayed_ms, messages)] if topic == self._replay else timestamps_of(messages)
-        envelopes = [*map(self._envelope, origins.tolist(), messages)] if truth.reads_envelopes else []
+        envelopes = [*map(self._envelope, origins.tolist(), messages)] if truth.needs_envelopes(messages) else []
         judged = truth.judge_columns([*map(Message.value, messages)], timestamps, envelopes)
         self._note_too_large(run, origins, headers, self._limits[version])
         accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)

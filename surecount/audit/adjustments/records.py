@@ -179,7 +179,7 @@ class Batch:
 def judge(truth: Truth, numbers: Numbers, runs: Sequence[Run], origins: Origins, clean: str | None) -> Batch:
     """Judge raw records. Those of the topic ``clean`` are taken for the raw records that they are copies of."""
     messages, envelopes = messages_of(runs), []
-    if truth.reads_envelopes:
+    if truth.needs_envelopes(messages):
         for message, origin in zip(messages, origins.tolist(), strict=True):
             size = 0 if message.topic() == clean else envelope_size(message)
             envelopes.append(Envelope(message.key(), headers_of(message), *numbers.partition(origin), size))

@@ -57,7 +57,7 @@ class Inputs:
                 timestamps, judged = self._arrivals[version].judge(truth, several, messages)
             else:
                 timestamps = list(map(itemgetter(1), map(Message.timestamp, messages)))
-                envelopes = list(map(envelope_of, messages)) if truth.reads_envelopes else []
+                envelopes = list(map(envelope_of, messages)) if truth.needs_envelopes(messages) else []
                 judged = truth.judge_columns(list(map(Message.value, messages)), timestamps, envelopes)
             if self._listed is not None:
                 fates = self._listed.fates(several)

@@ -49,7 +49,7 @@ class Arrivals:
     def judge(self, truth: Truth, runs: Sequence[Run], messages: Sequence[Message]) -> tuple[list[int], Judged]:
         """The Kafka timestamps and the verdicts of the ``messages`` of some runs, before deduplication."""
         timestamps, values = self.timestamps(runs), [*map(Message.value, messages)]
-        envelopes = [*map(self._envelope, messages)] if truth.reads_envelopes else []
+        envelopes = [*map(self._envelope, messages)] if truth.needs_envelopes(messages) else []
         judged = truth.judge_columns(values, timestamps, envelopes)
         if self._relayed and None in values:
             emptied = (row for row, value in enumerate(values) if value is None and self._is_emptied(messages[row]))
