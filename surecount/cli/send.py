@@ -95,4 +95,5 @@ def run_send(pipeline: Pipeline, options: sending.Options) -> sending.Summary:
             options,
             lambda done, size: bar(done) if size is None else bar.both(done, size),
             lambda step: err.print(step, style="dim", soft_wrap=True),
+            lambda warning: err.print(f"warning: {warning}", style="yellow", soft_wrap=True),
         )

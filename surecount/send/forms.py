@@ -7,7 +7,7 @@ import re
 import shlex
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -62,7 +62,8 @@ class Form:
     """The form of a file.
 
     ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
-    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind.
+    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``warnings`` name
+    the lines that may be something else.
     """
 
     name: str
@@ -71,6 +72,7 @@ class Form:
     convert: Callable[[], Iterator[bytes]]
     is_plain: bool = False
     tally: Counter[str] | None = None
+    warnings: Sequence[str] = ()
 
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
@@ -226,8 +228,9 @@ class _Detection:
         words = [f"CSV with {table_layout.DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"]
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
         tally = Counter[str]()
-        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally))
-        return replace(form, tally=tally)
+        warnings: list[str] = []
+        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, warnings))
+        return replace(form, tally=tally, warnings=warnings)
 
     def _unknown(self) -> Form:
         # A first line that is longer than the sample tells nothing about the others.

@@ -39,7 +39,7 @@ from surecount.send.stop import Stop
 
 _ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
 _GIVE_UP_MS = range(1_000, 600_001)
-_NOT_FOR_SCRIPTS = ("elapsed_s", "stopped_by", "read_as", "lines")
+_NOT_FOR_SCRIPTS = ("elapsed_s", "stopped_by", "read_as", "lines", "warnings")
 
 OnProgress = Callable[[int, int | None], None]
 """Called with sent bytes and file size, or, for standard input, with sent records and None."""
@@ -74,7 +74,8 @@ class Summary:
     """The committed part of an input: the number of records and ``bytes``, and the ``position`` of its end.
 
     ``read_as`` describes an input that was converted to lines; the bytes are then those of the lines.
-    ``lines`` accounts for all lines of a table, also those that were sent before.
+    ``lines`` accounts for all lines of a table, also those that were sent before. ``warnings`` name those that
+    may be something else than they were taken for.
     """
 
     topic: str
@@ -89,6 +90,7 @@ class Summary:
     stopped_by: int | None = None
     read_as: str = ""
     lines: dict[str, int] | None = None
+    warnings: tuple[str, ...] = ()
 
     @property
     def account(self) -> str:
@@ -108,6 +110,7 @@ class Summary:
         """Convert to the JSON object of ``--json``."""
         content = {name: value for name, value in asdict(self).items() if name not in _NOT_FOR_SCRIPTS}
         content |= {"lines": self.lines} if self.lines else {}
+        content |= {"warnings": [*self.warnings]} if self.warnings else {}
         return {**content, "read_as": self.read_as} if self.read_as else content
 
     def __str__(self) -> str:
@@ -138,6 +141,7 @@ def send(
     options: Options,
     on_progress: OnProgress = lambda _done, _size: None,
     on_step: OnStep = no_step,
+    on_warning: OnStep = no_step,
 ) -> Summary:
     """Send each record of an input: a line, a row or an element of an array.
 
@@ -183,6 +187,9 @@ def send(
         start = _start(known, source, options, run_id)
         resumed_from = known.byte if options.resume and known is not None else None
         summary = Summary(topic.name, run_id, start.byte, resumed_from, read_as=source.description, lines=source.tally)
+        summary.warnings = source.warnings
+        for warning in source.warnings:
+            on_warning(warning)
 
         def sent(chunk: Chunk) -> None:
             summary.add(chunk)

@@ -30,6 +30,8 @@ class Source:
     description: str = ""
     tally: dict[str, int] | None = None
     """The number of a table's lines of each kind."""
+    warnings: tuple[str, ...] = ()
+    """Doubts about lines of a table, each with the option that settles it."""
 
 
 @contextmanager
@@ -64,4 +66,5 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
             on_step(f"checking that all of {raw.name} can be read as {form.description}")
         size = sum(map(len, form.lines()))
         tally = None if form.tally is None else {**form.tally}
-        yield Source(Converted(raw.name, form.lines(), size), form.format, form.description, tally)
+        warnings = tuple(f"{raw.name}: {warning}" for warning in form.warnings)
+        yield Source(Converted(raw.name, form.lines(), size), form.format, form.description, tally, warnings)

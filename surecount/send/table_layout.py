@@ -42,6 +42,7 @@ class Layout:
     - ``has_quotes``: quotes enclose cells; otherwise they are characters like any other
     - ``quotes_texts``: every text has quotes, so that :data:`BARE_NULLS` are no texts
     - ``trims``: blanks around a cell, also outside of its quotes, are no part of it
+    - ``warnings``: doubts about the lines that are skipped
     """
 
     delimiter: str
@@ -52,6 +53,7 @@ class Layout:
     has_quotes: bool = True
     quotes_texts: bool = False
     trims: bool = False
+    warnings: tuple[str, ...] = ()
 
     def reader(self, lines: Iterable[str]) -> Any:
         """Return a ``csv.reader``."""
@@ -153,7 +155,7 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
                 "choose one, such as --delimiter ';' or --delimiter tab",
             )
         layout = (tabs or chosen)[0]
-        _refuse_rows_in_title(layout, rows[layout.delimiter][1])
+        layout = replace(layout, warnings=_warnings_of_title(layout, rows[layout.delimiter][1]))
         return _with_style(layout, lines, rows[layout.delimiter][1])
     for _, found in rows.values():
         filled = [row for row in found if row.width]
@@ -173,13 +175,16 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
             yield row.fits(len(names)) or (reading.short_rows and 1 < row.width < len(names))
 
 
-def _refuse_rows_in_title(layout: Layout, rows: list[_Row]) -> None:
+def _warnings_of_title(layout: Layout, rows: list[_Row]) -> tuple[str, ...]:
     title = [row for row in rows if row.end <= layout.title and row.width > 1]
-    if first := next(_rows_among(title, {*map(str.casefold, layout.names)}), None):
-        raise UnreadableError(
-            f"line {layout.title + 1:,} looks like the header, but line {first.start + 1:,} looks like a row",
-            f"if these are two tables, split the file; --header-line {layout.title + 1} skips all lines before",
-        )
+    first = next(_rows_among(title, {*map(str.casefold, layout.names)}), None)
+    if first is None:
+        return ()
+    header = layout.title + 1
+    return (
+        f"line {first.start + 1:,} looks like a row, but is skipped as a title above the header in line {header:,}\n"
+        f"  → if these are two tables, split the file; --header-line {header} ends this warning",
+    )
 
 
 def _rows_among(title: list[_Row], names: set[str]) -> Iterator[_Row]:

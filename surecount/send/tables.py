@@ -30,8 +30,10 @@ _NO_NAME = re.compile(
     r"(?i)\W*|#?n/?a|na[nt]|null|none|nil|\\N|#.*[!?]|(unknown|undefined|missing|invalid|bad|not)\b.*"
 )
 _RECENT_ROWS = 50
+_MOST_WARNINGS = 10
 _DAY = r"\d{1,4}[-/.]\w{1,3}[-/.]\d{2,4}"
 _TWO_DATES = re.compile(rf"({_DAY}.{{0,30}}?)(?: (?:[-–~]|[a-z]{{1,5}}|as of) |/){_DAY}.{{0,30}}")
+_TIME = re.compile(rf"\s*({_DAY}|\d{{8,}}(\.\d+)?\s*$)")
 _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
@@ -51,11 +53,18 @@ def split(texts: Iterable[str]) -> Iterator[str]:
     yield from io.StringIO(begun, newline="")
 
 
-def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter[str] | None = None) -> Iterator[bytes]:
+def lines(
+    texts: Iterable[str],
+    layout: Layout,
+    reading: Reading,
+    tally: Counter[str] | None = None,
+    warnings: list[str] | None = None,
+) -> Iterator[bytes]:
     """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
 
-    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. Raises UnreadableError
-    for a row that does not fit the header, and for a last row of totals.
+    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``warnings`` gets the
+    doubts about lines that may be something else. Raises UnreadableError for a row that does not fit the header, and
+    for a last row of totals that is no record.
     """
     tally = Counter() if tally is None else tally
     tally.clear()
@@ -68,7 +77,8 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
     last: list[str] = []
     last_number = 0
     kept, sums = LineNumbers(reading.keep_lines), LastRowCheck()
-    other_tables = _OtherTables(layout.delimiter, nulls, kept)
+    doubts = _Doubts([] if warnings is None else warnings, layout.warnings, kept)
+    other_tables = _OtherTables(layout.delimiter, nulls, doubts)
     for number, written, cells in _rows(texts, layout, LineNumbers(reading.skip_lines) if reading.skip_lines else ()):
         if cells is None:
             tally["skipped"] += 1
@@ -76,14 +86,14 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
             continue
         kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
         may_be_header = kind == "record" and not known.isdisjoint(cells) and are_alike(known, names_of(cells))
-        if may_be_header and (changed := _with_header(layout, number, cells, kept)):
+        if may_be_header and (changed := _with_header(layout, number, cells, doubts)):
             kind, layout = "header", changed
             names, known, width = list(layout.names), {*layout.names}, len(layout.names)
         tally[kind] += len(written)
         other_tables.check(kind, number, written[0], cells)
         if kind != "record":
             if kind == "header":
-                _refuse_totals(last_number, last, before, sums, kept)
+                _check_totals(last_number, last, before, sums, doubts)
                 sums = LastRowCheck()
             yield b"\n"
             continue
@@ -103,7 +113,8 @@ def lines(texts: Iterable[str], layout: Layout, reading: Reading, tally: Counter
         line = orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
         sums.add(number, row, len(line))
         yield line
-    _refuse_totals(last_number, last, before, sums, kept)
+    _refuse_totals(last_number, last, before, kept)
+    _check_totals(last_number, last, before, sums, doubts)
     if special is not None and last and special.unseen:
         raise UnreadableError(f"it has no column {min(special.unseen)!r}", f"its columns: {', '.join(names[:40])}")
 
@@ -117,6 +128,25 @@ def first_date(cell: str) -> str:
     return match[1] if (match := _TWO_DATES.fullmatch(cell)) else cell
 
 
+class _Doubts:
+    """Collects the warnings about rows. It leaves out the lines that ``--keep-lines`` names."""
+
+    def __init__(self, warnings: list[str], first: Iterable[str], kept: LineNumbers) -> None:
+        self.kept = kept
+        self._warnings = warnings
+        self._warnings[:] = first
+
+    def add(self, number: int, doubt: str, remedy: str) -> None:
+        if number in self.kept or len(self._warnings) > _MOST_WARNINGS:
+            return
+        if len(self._warnings) == _MOST_WARNINGS:
+            self._warnings.append(f"line {number:,} is in doubt, too; later lines are not listed")
+        else:
+            self._warnings.append(
+                f"line {number:,} is read as a row, but {doubt}\n  → {remedy}; --keep-lines {number} ends this warning"
+            )
+
+
 class _SuspectRow(NamedTuple):
     """A row that has ``names`` in the place of values."""
 
@@ -125,13 +155,13 @@ class _SuspectRow(NamedTuple):
     cells: list[str]
     names: list[str]
 
-    def check(self, following: list[str]) -> None:
+    def check(self, following: list[str], doubts: _Doubts) -> None:
         shares_a_cell = any(cell.strip() and cell == below for cell, below in zip(self.cells, following, strict=False))
         if len(self.names) > 1 or not shares_a_cell:
-            raise UnreadableError(
-                f"line {self.number:,} looks like the header of another table: {self.line.strip()[:80]!r}",
-                f"split the file there, or leave out the rest with --skip-lines {self.number}-; if it is a row, give "
-                f"--keep-lines {self.number}",
+            doubts.add(
+                self.number,
+                f"looks like the header of another table: {self.line.strip()[:80]!r}",
+                f"if it is one, split the file there, or leave out the rest with --skip-lines {self.number}-",
             )
 
 
@@ -142,25 +172,25 @@ class _OtherTables:
     Otherwise only the user knows.
     """
 
-    def __init__(self, delimiter: str, nulls: set[str], kept: LineNumbers) -> None:
+    def __init__(self, delimiter: str, nulls: set[str], doubts: _Doubts) -> None:
         self._begins_with_value, self._has_later_value = (
             re.compile(_DIGITS).match,
             re.compile(re.escape(delimiter) + _DIGITS).search,
         )
-        self._nulls, self._kept = nulls - {""}, kept
+        self._nulls, self._doubts = nulls - {""}, doubts
         self._recent = deque[list[str]](maxlen=_RECENT_ROWS)
         self._suspects = deque[_SuspectRow](maxlen=_RECENT_ROWS)
 
     def check(self, kind: str, number: int, line: str, cells: list[str]) -> None:
-        """Take the next row, with its first line. Raises UnreadableError."""
+        """Take the next row, with its first line."""
         if kind == "header":
             self._suspects.clear()
             self._recent.clear()
         elif self._begins_with_value(line) or self._has_later_value(line):
             self._recent.append(cells)
             while self._suspects:
-                self._suspects.popleft().check(cells)
-        elif self._recent and number not in self._kept and (names := self._names_for_values(cells)):
+                self._suspects.popleft().check(cells, self._doubts)
+        elif self._recent and (names := self._names_for_values(cells)):
             self._suspects.append(_SuspectRow(number, line, cells, names))
 
     def _names_for_values(self, cells: list[str]) -> list[str]:
@@ -211,7 +241,7 @@ class _SpecialColumns:
         return {" ".join(self._join): " ".join(parts) if all(parts) else None, **row}
 
 
-def _with_header(layout: Layout, number: int, cells: list[str], kept: LineNumbers) -> Layout | None:
+def _with_header(layout: Layout, number: int, cells: list[str], doubts: _Doubts) -> Layout | None:
     """The layout after a header in the middle, which may add, drop or reorder columns. None if it is kept as a row."""
     names = names_of(cells)
     if twice := repeated(names):
@@ -220,7 +250,11 @@ def _with_header(layout: Layout, number: int, cells: list[str], kept: LineNumber
         problem = f"is another header, with {min(new)!r} and without {min(gone)!r}"
     else:
         return replace(layout, names=names)
-    if number in kept:
+    # The rows after it fit the old names, unless columns have moved.
+    pairs = zip(names, layout.names, strict=False)
+    is_in_place = len(names) == len(layout.names) and all(new == old or new not in layout.names for new, old in pairs)
+    if is_in_place or number in doubts.kept:
+        doubts.add(number, problem, f"if its columns mean the same as above, leave it out with --skip-lines {number}")
         return None
     raise UnreadableError(
         f"line {number:,} {problem}",
@@ -228,18 +262,31 @@ def _with_header(layout: Layout, number: int, cells: list[str], kept: LineNumber
     )
 
 
-def _refuse_totals(number: int, cells: list[str], before: list[str], sums: LastRowCheck, kept: LineNumbers) -> None:
+def _refuse_totals(number: int, cells: list[str], before: list[str], kept: LineNumbers) -> None:
+    """Refuse the last row of a file if it has only the word Total and plain numbers, and no time."""
+    texts = [cell for cell in map(str.strip, cells) if cell and not _NUMBER.fullmatch(cell)]
+    if len(texts) == 1 and _has_totals(cells, before) and not _has_time(cells, before) and number not in kept:
+        raise UnreadableError(
+            f"line {number:,} has totals, which would be counted twice: {', '.join(cells)[:80]!r}",
+            f"leave it out with --skip-lines {number}; if it is a row, give --keep-lines {number}",
+        )
+
+
+def _check_totals(number: int, cells: list[str], before: list[str], sums: LastRowCheck, doubts: _Doubts) -> None:
+    """Warn of a table's last row that looks like totals. It may have a sum or that word by chance."""
     if _has_totals(cells, before):
         shown = repr(", ".join(cells)[:80])
     elif totals := sums.totals():
         number, shown = totals[0], f"its {totals[1]} is the sum of the rows above"
     else:
         return
-    if number not in kept:
-        raise UnreadableError(
-            f"line {number:,} has totals, which would be counted twice: {shown}",
-            f"leave it out with --skip-lines {number}; if it is a row, give --keep-lines {number}",
-        )
+    doubts.add(number, f"may have totals: {shown}", f"if it has, leave it out with --skip-lines {number}")
+
+
+def _has_time(cells: list[str], before: list[str]) -> bool:
+    """Whether a row has a date or an epoch time in each column in which the row before it has one."""
+    in_their_place = [cell for cell, above in zip_longest(cells, before, fillvalue="") if _TIME.match(above)]
+    return bool(in_their_place) and all(map(_TIME.match, in_their_place))
 
 
 def _has_totals(cells: list[str], before: list[str]) -> bool:

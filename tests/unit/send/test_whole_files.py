@@ -29,6 +29,12 @@ def read(content, name="a.csv", **options):
         return [json.loads(line, parse_float=Decimal) for line in form.lines() if line.strip()], form.tally
 
 
+def warned(content, **options):
+    with detected(io.BytesIO(content.encode()), "a.csv", Reading(**options), Expected()) as form:
+        assert [*form.lines()]
+        return "\n".join(form.warnings)
+
+
 @pytest.mark.parametrize("header", ["day,k,n,tax", "n,k,day", "day,n", '\ufeff"day","tax","k","n"'])
 @pytest.mark.parametrize("before", [1, 300])
 def test_a_joined_export_is_read_by_its_own_header(header, before):
@@ -39,13 +45,13 @@ def test_a_joined_export_is_read_by_its_own_header(header, before):
     assert tally == {"record": before + 2, "header": 2, "title": 1, "blank": 1}
 
 
-def test_another_table_is_no_title_and_a_renamed_column_is_refused():
+def test_a_title_with_rows_and_a_renamed_column_get_warnings():
     two = "day,n\n2024-03-01,1\n2024-03-02,1\nwhen,who,amount\n2024-04-01,a,7\n"
-    with pytest.raises(SurecountError, match=r"(?s)line 2 looks like a row.*--header-line 4"):
-        read(two)
+    assert re.match(r"(?s)line 2 looks like a row.*--header-line 4", warned(two))
     assert read(two, header_line=4)[1] == {"record": 1, "header": 1, "title": 3, "blank": 0}
-    with pytest.raises(SurecountError, match="line 3 is another header, with 'sum' and without 'n'"):
-        read("day,k,n\n2024-03-01,a,1\nday,k,sum\n2024-03-01,a,1\n")
+    renamed = "day,k,n\n2024-03-01,a,1\nday,k,sum\n2024-03-01,a,1\n"
+    assert "line 3 is read as a row, but is another header, with 'sum' and without 'n'" in warned(renamed)
+    assert warned(renamed, skip_lines="3") == warned(two, header_line=4) == ""
 
 
 @pytest.mark.parametrize(("header", "last"), [("k,n,n", "n_3"), ("k,n,", "column_3")])
@@ -154,16 +160,21 @@ ROWS = "day,k,n\n" + "2024-03-01,a,1\n" * 60
     ],
     ids=["as wide", "narrower", "one shared name", "after a blank line", "one numeric column", "one column"],
 )
-def test_the_header_of_another_table_is_refused(content):
-    with pytest.raises(SurecountError, match="looks like the header of another table") as refusal:
-        read(content)
-    rest, row = re.findall(r"-lines ([\d-]+)", refusal.value.hint)
-    assert read(content, keep_lines=row)[0][:-2] == read(content, skip_lines=rest)[0]
+def test_the_header_of_another_table_gets_a_warning(content):
+    assert "looks like the header of another table" in warned(content)
+    rest, row = re.findall(r"-lines ([\d-]+)", warned(content))
+    assert read(content)[0][:-2] == read(content, skip_lines=rest)[0]
+    assert warned(content, keep_lines=row) == warned(content, skip_lines=rest) == ""
+
+
+def test_many_doubts_are_not_all_listed():
+    assert warned(ROWS + "pending,zoe,tbd\n2024-03-01,a,1\n" * 30).count("looks like the header") == 10
 
 
 @pytest.mark.parametrize("row", ["soon,a,many", "n/a,b,none", "soon,b,1", ",b,many", "x,b,x", "not a date,b,oops"])
 def test_a_bad_row_is_no_header(row):
     assert read(f"{ROWS}{row}\n2024-03-01,b,1\n")[1]["record"] == 62
+    assert warned(f"{ROWS}{row}\n2024-03-01,b,1\n") == ""
 
 
 @pytest.mark.parametrize(
@@ -178,6 +189,7 @@ def test_a_bad_row_is_no_header(row):
 )
 def test_a_title_may_have_dated_amounts(title):
     assert [row["n"] for row in read(f"{title}day,k,note,n\n2024-03-02,a,,7\n")[0]] == ["7"]
+    assert warned(f"{title}day,k,note,n\n2024-03-02,a,,7\n") == ""
 
 
 @pytest.mark.parametrize(
@@ -192,21 +204,20 @@ def test_a_title_may_have_dated_amounts(title):
         "when,who\n2024-03-01,a\n2024-03-01,b\n",
     ],
 )
-def test_rows_are_not_skipped_as_a_title(table):
+def test_rows_are_not_skipped_as_a_title_in_silence(table):
     line = table.count("\n") + 1
-    with pytest.raises(SurecountError, match=f"--header-line {line} "):
-        read(table + ROWS)
-    assert read(table + ROWS, header_line=line)[0] == read(ROWS)[0]
+    assert f"--header-line {line} " in warned(table + ROWS)
+    assert read(table + ROWS)[0] == read(table + ROWS, header_line=line)[0] == read(ROWS)[0]
 
 
 def test_a_last_row_of_texts_is_no_header():
     assert read("Account,17\nBalance,2024-03-01,1\n\n" + ROWS + "the,very,end\n")[1]["record"] == 61
 
 
-def test_a_row_with_most_names_of_the_header_has_an_option():
+def test_a_header_that_moves_and_renames_columns_is_refused():
     with pytest.raises(SurecountError, match="--keep-lines 62"):
-        read(ROWS + "day,k,sum\n")
-    assert read(ROWS + "day,k,sum\n", keep_lines="62")[1]["record"] == 61
+        read(ROWS + "k,day,sum\n")
+    assert read(ROWS + "k,day,sum\n", keep_lines="62")[1]["record"] == 61
 
 
 def amounts(*numbers):
@@ -221,16 +232,25 @@ def amounts(*numbers):
         amounts(*[0.33] * 100, 33.01),
         amounts(10.25, "n/a", -3, 20.5, 27.75),
         amounts(1, 2) + "2024-03-01,Account total,3\n",
-        amounts(3, 4) + "Total,,7\n",
     ],
-    ids=["many rows", "rounded", "many digits", "label and sum", "label"],
+    ids=["many rows", "rounded", "many digits", "label and sum"],
 )
-def test_totals_are_refused_with_or_without_a_label(table, after):
+def test_a_record_with_the_sum_of_the_rows_above_counts_with_a_warning(table, after):
     line = str(table.count("\n"))
-    with pytest.raises(SurecountError, match=f"(?s)has totals.*--skip-lines {line};.*--keep-lines {line}"):
-        read(table + after)
-    skipped, kept = read(table + after, skip_lines=line)[1], read(table + after, keep_lines=line)[1]
+    assert re.match(f"(?s)line .* may have totals.*--skip-lines {line};.*--keep-lines {line}", warned(table + after))
+    assert warned(table + after, keep_lines=line) == ""
+    skipped, kept = read(table + after, skip_lines=line)[1], read(table + after)[1]
     assert skipped == {**kept, "record": kept["record"] - 1, "skipped": 1}
+
+
+def test_a_last_row_that_is_called_total_and_has_no_time_is_refused():
+    table = amounts(3, 4) + "Total,,7\n"
+    with pytest.raises(SurecountError, match=r"(?s)has totals.*--skip-lines 4;.*--keep-lines 4"):
+        read(table)
+    assert warned(table, keep_lines="4") == ""
+    assert "line 4 is read as a row" in warned(table + ROWS)
+    assert "line 4 is read as a row" in warned(amounts(3, 4) + "Total,,$7\n")
+    assert "line 3 is read as a row" in warned("ts,k,n,note\n1709251200,Shell,3,paid\n1709251300,Total,4,\n")
 
 
 @pytest.mark.parametrize("numbers", [(1, 2, 3), (10, 20, 30, 60), (0,) * 20, (19.99, -19.99) * 9 + (19.99, 19.99)])
@@ -267,11 +287,11 @@ def test_a_first_line_with_values_is_a_question(content):
 
 
 @pytest.mark.parametrize("between", ["\n", "Bookings\n"])
-def test_a_dated_table_is_no_title_whatever_follows_it(between):
-    with pytest.raises(SurecountError, match="--header-line 5"):
-        read("day,rate\n2024-03-01,1\n2024-03-02,2\n" + between + ROWS)
+def test_a_dated_table_in_the_title_gets_a_warning_whatever_follows_it(between):
+    assert "--header-line 5" in warned("day,rate\n2024-03-01,1\n2024-03-02,2\n" + between + ROWS)
 
 
-def test_another_table_is_refused_although_it_has_the_same_keys():
-    with pytest.raises(SurecountError, match="line 62 looks like the header"):
-        read(ROWS + "since,customer,limit\n2024-03-01,b,500\n2024-03-01,a,500\n")
+def test_another_table_gets_a_warning_although_it_has_the_same_keys():
+    assert "line 62 is read as a row, but looks like the header" in warned(
+        ROWS + "since,customer,limit\n2024-03-01,b,500\n2024-03-01,a,500\n"
+    )

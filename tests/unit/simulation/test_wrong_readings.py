@@ -41,7 +41,7 @@ def state_of_records(run):
     return next(row["state"] for row in json.loads(done.out) if row["id"] == "records")
 
 
-@pytest.mark.parametrize(("options", "state"), [((), "fail"), (("--accept", "times_in_1970"), "ok")])
+@pytest.mark.parametrize(("options", "state"), [((), "warn"), (("--accept", "times_in_1970"), "ok")])
 def test_the_doctor_finds_times_in_1970_that_came_after_the_start(simulate, options, state):
     run = simulate(PIPELINE)
     run.command("submit", *options)
@@ -105,9 +105,12 @@ def test_a_schema_that_was_hidden_is_named_and_its_record_replayed(registry, sim
     run.command("audit")
 
 
-def test_send_refuses_a_doubtful_line_until_an_option_says_what_it_is(simulate, tmp_path):
+def test_send_warns_of_a_doubtful_line_until_an_option_says_what_it_is(simulate, tmp_path):
     (file := tmp_path / "a.csv").write_text("k,n\na,1\nproduct,stock\nb,500\n")
     meter, words = simulate(PIPELINE), ("send", str(file), "--json", "--partitions", "1")
-    assert "line 3 looks like the header" in meter.attempt(*words).err
-    summary = json.loads(meter.attempt(*words, "--skip-lines", "3-").out)
+    done = meter.attempt(*words)
+    assert "a.csv: line 3 is read as a row, but looks like the header" in done.err
+    assert (done.code, json.loads(done.out)["records"], len(json.loads(done.out)["warnings"])) == (0, 3, 1)
+    summary = json.loads(meter.attempt(*words, "--again", "--skip-lines", "3-").out)
+    assert "warnings" not in summary
     assert (summary["records"], summary["lines"]["skipped"]) == (1, 2)
