@@ -22,7 +22,7 @@ from surecount.config import Kafka
 from surecount.config.schemas import Registry
 from surecount.draft import sample as samples
 from surecount.draft import text
-from surecount.draft.guess import Wishes, guess
+from surecount.draft.guess import WARNING, Wishes, guess
 from surecount.draft.sample import Sample
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY, Stack
@@ -178,7 +178,8 @@ def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes
     for part in (draft.source, draft.aggregate):
         for setting, remarks in part.remarks.items():
             value = f" = {part.settings[setting]}" if setting == "window" else ""
-            out.print(f"{setting}{value}: {' '.join(remarks)}", soft_wrap=True)
+            style = "yellow" if any(remark.startswith(WARNING) for remark in remarks) else None
+            out.print(f"{setting}{value}: {' '.join(remarks)}", style=style, soft_wrap=True)
     stamps: Iterable[int | None] = sample.timestamps_ms or repeat(None)
     headers: Iterable[Any] = [tuple(one.headers.items()) for one in sample.envelopes[:TRIED]] or repeat(())
     first = zip(sample.records[:TRIED], stamps, headers, strict=False)

@@ -73,6 +73,11 @@ class Column:
         """How often each value occurs."""
         return Counter(self.values)
 
+    @cached_property
+    def by_row(self) -> dict[int, Value]:
+        """The value of each row that has one."""
+        return dict(zip(self.rows, self.values, strict=True))
+
     @property
     def nulls(self) -> int:
         """The number of records in which the field is missing or null."""

@@ -167,7 +167,13 @@ def candidates(columns: Sequence[Column], zone: str, time_format: str | None) ->
 
 
 def only(ways: list[Times]) -> Times:
-    """Return the one reading of a field. Raises SurecountError if its dates fit several formats."""
+    """Return the one reading of a field. Raises SurecountError if its dates fit several formats.
+
+    With slashes and dots, a year of two digits is so rarely the first that any other reading is preferred.
+    """
+    usual = [way for way in ways if not (way.style.format or "").startswith(("%y/", "%y."))]
+    if len(usual) == 1:
+        return usual[0]
     if len(ways) > 1:
         first, second = ways[:2]
         example = next(value for value, ms in first.ms.items() if second.ms.get(value) != ms)

@@ -16,11 +16,13 @@ from surecount.config import format_duration
 from surecount.config.aggregate import Aggregate
 from surecount.config.fields import EventTimeField
 from surecount.config.names import FieldPath
-from surecount.draft import connect, event_time, measures, table_options
+from surecount.draft import connect, event_time, measures, sum_checks, table_options, units
 from surecount.draft.columns import Column, Value, text_of
 from surecount.draft.event_time import Times
 from surecount.draft.sample import Sample
 from surecount.errors import SurecountError
+
+WARNING = "Warning:"
 
 _MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
 _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 2, 7, 30, 90, 365, 400)))
@@ -54,6 +56,10 @@ class Table:
         """Add a remark to a setting."""
         self.remarks.setdefault(setting, []).append(text)
 
+    def warn(self, setting: str, text: str) -> None:
+        """Add a remark on something in the sample that may make the numbers wrong."""
+        self.remark(setting, f"{WARNING} {text}")
+
 
 @dataclass
 class Draft:
@@ -79,6 +85,7 @@ class _Guess:
         self._sample, self._wishes, self.draft = sample, wishes, Draft()
         self._by_name = {column.name: column for column in sample.columns}
         self._source, self._aggregate = self.draft.source, self.draft.aggregate
+        self._refuted_ids: list[Column] = []
         self._source.settings["topics"] = [topic]
         self._aggregate.settings["name"] = "total"
         if sample.format:
@@ -89,8 +96,9 @@ class _Guess:
         times = self._event_time()
         behind_ms = self._order(times) if times else 0
         ids = self._event_id()
-        self._keys()
-        self._sums()
+        keys = self._keys()
+        sums = self._sums()
+        self._check_sums(sums, keys, ids, times)
         window_ms = self._window(times)
         if ids:
             self._source.settings["deduplicate"] = "inline"
@@ -136,7 +144,15 @@ class _Guess:
         if is_lenient:
             self._be_lenient(f"{column.name} has such values")
         place = _place(column)
+        if role in ("key", "sum") and (name := self._name_in_value(column)):
+            settings = {"name": name, **settings}
         return column.name if "field" in place and not settings else {**place, **settings}
+
+    def _name_in_value(self, column: Column) -> str | None:
+        """The name of a field of ``data`` as the producer of a binary CloudEvent knows it, if no other has that."""
+        name = ".".join(column.parts[1:])
+        is_in_data = self._sample.has_binary_events and column.parts[0] == "data" and "field" in _place(column)
+        return name if is_in_data and name and name not in self._by_name else None
 
     def _event_time(self) -> Times | None:
         wishes, source = self._wishes, self._source
@@ -148,6 +164,8 @@ class _Guess:
         found = event_time.candidates(self._columns, zone, wishes.time_format)
         if not found and self._columns is not self._sample.columns:
             found = event_time.candidates(self._sample.columns, zone, wishes.time_format)
+        if self._sample.format == "cloudevents":
+            found.sort(key=lambda ways: ways[0].column.name != "time" or 2 * ways[0].valid <= self._sample.objects)
         self.draft.times = {ways[0].column for ways in found}
         if wishes.time == "kafka" and "kafka" not in self._by_name:
             source.settings["event_time"] = "kafka"
@@ -169,13 +187,19 @@ class _Guess:
         if (pair := table_options.date_and_clock(self._columns)) and pair[0] is column:
             source.remark("event_time", f"{pair[1].name} has the time of day, and is not read: records count at 00:00.")
         if style.zone and wishes.zone is None:
-            named = table_options.zone_beside(column, self._columns, self._sample.reading)
-            if named and self._sample.is_table:
-                raise SurecountError(
-                    f"{column.name} has no offset, and {named.name} has {text_of(named.values[0])[:40]!r}",
-                    "name the zone of these times, such as --zone America/Los_Angeles or --zone UTC",
-                )
             source.remark("event_time", "Assumed: times without an offset are in UTC. If not, change zone.")
+            if named := table_options.zone_beside(column, self._columns, self._sample.reading):
+                source.warn(
+                    "event_time",
+                    f"{column.name} has no offset, and {named.name} has {text_of(named.values[0])[:40]!r}. If that is "
+                    "the zone of these times, give it with --zone, such as --zone America/Los_Angeles.",
+                )
+        for other in (way for way in found[0] if way is not times):
+            source.warn(
+                "event_time",
+                f"In dates such as {text_of(column.values[0])[:40]}, the year may come first. If it does, give "
+                f"--time-format '{other.style.format}'.",
+            )
         if "%y" in (style.format or "") and wishes.time_format is None:
             source.remark("event_time", f"Assumed: times are written as {style.format}. If not, give --time-format.")
         if not style.is_text:
@@ -232,15 +256,13 @@ class _Guess:
         ids = [self._column("--event-id", name) for name in self._wishes.event_id]
         if not ids:
             complete = {one.name: one for one in self._columns if not one.nulls}
-            if {"specversion", "source", "id"} <= complete.keys():
-                ids = [complete["source"], complete["id"]]
+            if self._sample.format == "cloudevents" or {"specversion", "source", "id"} <= complete.keys():
+                ids = [self._by_name[name] for name in ("source", "id") if name in self._by_name]
             else:
                 ids = [one for one in complete.values() if one.words == ["event", "id"]][:1]
                 ids = [*filter(self._identifies, ids)]
             if ids:
                 self._source.remark("event_id", f"Assumed: records with the same {_names(ids)} are one event.")
-            else:
-                self._note_copies([*complete.values()])
         for column in ids:
             settings, is_lenient = measures.key_settings(column)
             if settings.pop("optional", False):
@@ -248,18 +270,22 @@ class _Guess:
             self._source.settings.setdefault("event_id", []).append(self._use(column, "event id", settings, is_lenient))
         return ids
 
-    def _note_copies(self, columns: list[Column]) -> None:
-        """Say if the sample seems to have copies. Only the user knows whether they are."""
-        named = [column for column in columns if {*column.words[-1:]} & {"id", "uuid", "guid"}]
-        if column := max(named, key=lambda column: len(column.counts), default=None):
-            repeats, unlike = self._repeats(column)
-            if 2 * unlike < repeats:
-                self._source.remark(
-                    "topics",
-                    f"{repeats:,} of {column.total:,} records repeat a value of {column.name}. Assumed: all count. "
-                    f"If they are copies, give --event-id {shlex.quote(column.name)}.",
-                )
-                return
+    def _check_sums(self, sums: list[Column], keys: list[Column], ids: list[Column], times: Times | None) -> None:
+        """Say what in the sample speaks against adding up all records. Only the user knows what it means."""
+        order = [*range(len(self._sample.records))]
+        if times is not None:
+            timed = {row: times.ms[value] for row, value in times.column.by_row.items() if value in times.ms}
+            order = sorted(timed, key=timed.__getitem__)
+        for text in sum_checks.counters(sums, keys, self._unused(), order):
+            self._aggregate.warn("sum", text)
+        fields = [column for column in self._columns if column not in (*ids, *sums, *self._refuted_ids)]
+        repeated = sum_checks.repeated_ids(fields, ids, keys, sums, times.column if times else None)
+        for text in repeated:
+            self._source.remark("topics", text)
+        if not (ids or repeated):
+            self._note_equal_records()
+
+    def _note_equal_records(self) -> None:
         records = [record if self._sample.format else record.strip() for record in self._sample.records if record]
         if copies := len(records) - len({*records}):
             self._source.remark(
@@ -279,7 +305,7 @@ class _Guess:
         compared += [self._by_name[name] for name in self._wishes.sums or () if name in self._by_name]
         compared += self.draft.roles if 2 * len(repeats) > len(pairs) else ()
         unlike: set[int] = set()
-        for values in (dict(zip(one.rows, one.values, strict=True)) for one in compared):
+        for values in (one.by_row for one in compared):
             unlike |= {row for earlier, row in repeats if values.get(earlier) != values.get(row)}
         return len(repeats), len(unlike)
 
@@ -290,6 +316,7 @@ class _Guess:
             return True
         text = f"{repeats:,} records repeat a value of {column.name}, and {unlike:,} differ from its first."
         if 2 * unlike > repeats:
+            self._refuted_ids.append(column)
             self._source.remark(
                 "topics", f"{text} Assumed: it is no event id, and all count. If it is, give --event-id."
             )
@@ -311,7 +338,7 @@ class _Guess:
         source.settings["remember"] = format_duration(_rounded(needed_ms, (*_ROUND_MS, *_ROUND_YEARS_MS)))
         source.remark("remember", f"How long ids stay on disk, to find copies with the same event time; {covers}")
 
-    def _keys(self) -> None:
+    def _keys(self) -> list[Column]:
         if self._wishes.keys is None:
             found = measures.keys([one for one in self._unused() if not one.is_type_name])
             keys = found[:1]
@@ -319,13 +346,7 @@ class _Guess:
             self._aggregate.remark("key", text + (f" Other keys: {_names(found[1:])}." if found[1:] else ""))
         else:
             keys = [self._column("--key", name) for name in self._wishes.keys]
-        for column in self._columns:
-            is_mixed = len(column.counts) > 1 and column not in keys
-            if is_mixed and (column.is_type_name or column.words in (["currency"], ["currency", "code"])):
-                is_added = self._wishes.keys is None
-                keys += [column] * is_added
-                kinds = ", ".join(text_of(value)[:60] for value, _ in column.counts.most_common(5))
-                self._aggregate.remark("key", f"Records of {kinds} are {'kept apart' if is_added else 'added up'}.")
+        keys += self._kept_apart([column for column in self._columns if column not in keys])
         for column in keys:
             if column.kind in ("array", "object", "float") or (column.scale and bytes in map(type, column.counts)):
                 hint = "a key is a string, an integer or a boolean"
@@ -333,8 +354,25 @@ class _Guess:
         self._aggregate.settings["key"] = [self._use(one, "key", *measures.key_settings(one)) for one in keys]
         if words := [word for column in keys for word in column.words]:
             self._aggregate.settings["name"] = "_".join(["per", *words])[:63]
+        return keys
 
-    def _sums(self) -> None:
+    def _kept_apart(self, columns: list[Column]) -> list[Column]:
+        """Return the further keys without which sums would mix types of records, currencies or units."""
+        keys = []
+        for column in columns:
+            kinds = [*map(text_of, column.counts)] if column.is_type_name else units.varying(column)
+            if len(kinds) < 2 or column.name in (self._wishes.sums or ()):
+                continue
+            records = f"Records of {', '.join(kind[:60] for kind in kinds[:5])}"
+            if self._wishes.keys is None:
+                keys.append(column)
+                self._aggregate.remark("key", f"{records} are kept apart by {column.name}.")
+            else:
+                option = f"--key {shlex.quote(column.name)}"
+                self._aggregate.warn("key", f"{records} are added up. To keep them apart, add {option}.")
+        return keys
+
+    def _sums(self) -> list[Column]:
         aggregate, is_whole = self._aggregate, self._sample.is_whole
         if self._wishes.sums is None:
             sums = measures.sums(self._unused())
@@ -364,6 +402,7 @@ class _Guess:
                 aggregate.remark("sum", f"Assumed: {column.name} holds doubles. For money, use decimal with round.")
         if has_guessed_scale:
             aggregate.remark("sum", "Each scale is the most decimals in the sample. A value with more is rejected.")
+        return sums
 
     def _window(self, times: Times | None) -> int:
         window = self._wishes.window

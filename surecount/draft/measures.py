@@ -50,6 +50,12 @@ def is_amount(column: Column) -> bool:
     return not _AMOUNT_WORDS.isdisjoint(column.words) and _RATIO_WORDS.isdisjoint(column.words) and not is_label(column)
 
 
+def names_a_party(column: Column) -> bool:
+    """Whether a field is of a customer, a product, a device or the like, as ``user_id`` and ``user.id`` are."""
+    words = {*column.words, *Column(column.parts[-2:-1] or ("",)).words}
+    return any(words & party for party in _KEY_WORDS[:3])
+
+
 def keys(columns: Sequence[Column]) -> list[Column]:
     """Return the fields that put records into groups, the likeliest key first."""
 

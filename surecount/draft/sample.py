@@ -12,7 +12,7 @@ from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.records.rules import Envelope
 from surecount.config import Kafka
 from surecount.config.schemas import Registry
-from surecount.draft import connect, schemas, table_options
+from surecount.draft import cloudevents, connect, schemas, table_options
 from surecount.draft.columns import Column, columns_of
 from surecount.errors import SurecountError
 from surecount.history.log import first_records
@@ -35,7 +35,8 @@ class Sample:
     - ``reading``: the options with which a file has to be sent; ``notes`` explain those that the user did not give
     - ``objects``: how many records are JSON objects; only these are in ``columns``
     - ``partitions``, ``timestamps_ms``, ``envelopes``: of each record of a topic
-    - ``format``, ``registry``: the settings for records in Confluent's wire format
+    - ``format``, ``registry``: the settings for CloudEvents, and for records in Confluent's wire format
+    - ``has_binary_events``: whether some CloudEvents are in binary mode
     """
 
     name: str
@@ -52,6 +53,7 @@ class Sample:
     format: str = ""
     registry: Registry | None = None
     envelopes: Sequence[Envelope] = ()
+    has_binary_events: bool = False
 
     @property
     def has_marks(self) -> bool:
@@ -91,7 +93,7 @@ def of_values(name: str, values: list[bytes], registry: Registry | None, envelop
     has_headers = any(HEADER in one.headers for one in envelopes)
     if not (schemas.are_in_wire_format(values) or (has_headers and registry)):
         notes = ("the records have no schema's id in front, so the registry is not used",) if registry else ()
-        return replace(_of_records(name, values, is_whole=False), notes=notes)
+        return replace(_of_records(name, values, envelopes, is_whole=False), notes=notes)
     read = schemas.read(name, values, registry, envelopes)
     return Sample(
         name,
@@ -111,7 +113,8 @@ def _of_form(form: Form, reading: Reading) -> Sample:
     records = _first(lines)
     sample = _of_records(form.name, records, is_whole=next(lines, None) is None)
     description = "JSON Lines" + form.description.removeprefix("lines") if form.format == "lines" else form.description
-    return replace(sample, description=description, reading=reading, is_table=form.format == "csv")
+    notes = tuple(f"warning: {warning}" for warning in form.warnings)
+    return replace(sample, description=description, reading=reading, notes=notes, is_table=form.format == "csv")
 
 
 def _first(lines: Iterable[bytes]) -> list[bytes]:
@@ -124,13 +127,23 @@ def _first(lines: Iterable[bytes]) -> list[bytes]:
     return records
 
 
-def _of_records(name: str, records: list[bytes], *, is_whole: bool) -> Sample:
+def _of_records(name: str, records: list[bytes], envelopes: Sequence[Envelope] = (), *, is_whole: bool) -> Sample:
     if not records:
         raise SurecountError(f"{name} has no records", "without a sample, `surecount new NAME` writes an example")
-    columns, objects = columns_of(records)
+    events = cloudevents.recognized(records, envelopes)
+    columns, objects = columns_of(events.documents if events else records)
     if not objects:
         raise SurecountError(
             f"no record of {name} is a JSON object; the first is {records[0][:60]!r}",
             "other records need a decode function; `surecount new NAME` writes one to start from",
         )
-    return Sample(name, records, connect.with_declared(columns, records), objects, is_whole)
+    sample = Sample(name, records, connect.with_declared(columns, records), objects, is_whole, envelopes=envelopes)
+    if events is None:
+        return sample
+    return replace(
+        sample,
+        columns=[column for column in sample.columns if column.parts != ("data_base64",)],
+        description="CloudEvents",
+        format="cloudevents",
+        has_binary_events=events.binary > 0,
+    )

@@ -5,20 +5,17 @@ They need other versions of some packages than Flink does. So they have their ow
 
 from __future__ import annotations
 
-import os
 import pickle
 import subprocess
 import sys
-import tempfile
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tests.support import fetched
 from tests.support.apicurio import USERNAME, Apicurio
 
 _VERSION = "2.16.1"
-_PACKAGES = Path(__file__).parents[3] / ".cache" / f"confluent-serializers-{_VERSION}-{sys.implementation.cache_tag}"
 _PINS = ("authlib==1.10.0", "fastavro==1.14.0", "httpx2==2.18.2", "jsonschema==4.26.0", "protobuf==7.37.1")
 
 
@@ -49,15 +46,6 @@ def serialized(registry: Apicurio, orders: Sequence[Order], *, reads_back: bool 
 
 def _packages() -> Path:
     """Return the folder with the serializers. pip installs them once."""
-    if not _PACKAGES.exists():
-        _PACKAGES.parent.mkdir(exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=_PACKAGES.parent) as draft:
-            pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", f"--target={draft}/packages"]
-            done = subprocess.run(
-                [*pip, f"confluent-kafka[avro,json,protobuf]=={_VERSION}", *_PINS],
-                env={**os.environ, "PYTHONPATH": ""}, capture_output=True, text=True, check=False,
-            )  # fmt: skip
-            assert done.returncode == 0, done.stdout + done.stderr
-            with suppress(OSError):  # another test was faster
-                Path(draft, "packages").rename(_PACKAGES)
-    return _PACKAGES
+    return fetched.packages(
+        f"confluent-serializers-{_VERSION}", f"confluent-kafka[avro,json,protobuf]=={_VERSION}", *_PINS
+    )

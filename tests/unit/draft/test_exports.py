@@ -32,6 +32,13 @@ def totals(tmp_path):
     return count
 
 
+def time_remarks(tmp_path):
+    """What the draft of the last export says about its event time."""
+    return " ".join(
+        guess(sample.of_file(tmp_path / "export.csv", Reading()), Wishes(), "in").source.remarks["event_time"]
+    )
+
+
 def table(**columns):
     rows = zip(*columns.values(), strict=True)
     return "\n".join([";".join(["time", *columns]), *(";".join(["2024-03-01T08:00:00Z", *row]) for row in rows)])
@@ -96,10 +103,10 @@ def test_the_options_for_times(tmp_path, content, options):
     assert str(sample.of_file(file, Reading()).reading) == options
 
 
-def test_a_zone_beside_the_time_is_a_question(totals):
+def test_a_zone_beside_the_time_gets_a_warning(totals, tmp_path):
     content = "Date,Time,Time Zone,amount\n2024-01-31,23:00:00,{},1\n".format
-    with pytest.raises(SurecountError, match=r"(?s)Time Zone has 'PST'.*--zone"):
-        totals(content("PST"))
+    assert totals(content("PST")) == {"2024-01-31T23:00:00Z": 1}
+    assert re.search("Warning: .*Time Zone has 'PST'.*--zone", time_remarks(tmp_path))
     assert totals(content("PST"), zone="America/Los_Angeles") == {"2024-02-01T07:00:00Z": 1}
     assert totals(content("UTC")) == {"2024-01-31T23:00:00Z": 1}
 
@@ -114,9 +121,10 @@ def test_the_zone_reaches_the_window(totals):
     assert found == {"2024-01-31T23:00:00Z": 1, "2024-02-29T23:00:00Z": 10}
 
 
-def test_a_year_that_may_come_first_is_a_question(totals):
-    with pytest.raises(SurecountError, match=r"'%d/%m/%y' or --time-format '%y/%m/%d'"):
-        totals("date,amount\n17/06/09,1\n")
+def test_a_year_that_may_come_first_is_a_question_only_with_dashes(totals):
+    with pytest.raises(SurecountError, match=r"'%d-%m-%y' or --time-format '%y-%m-%d'"):
+        totals("date,amount\n17-06-09,1\n")
+    assert totals("date,amount\n17/06/09,1\n") == {"2009-06-17T00:00:00Z": 1}
     assert totals("date,amount\n17/06/09,1\n", time_format="%y/%m/%d") == {"2017-06-09T00:00:00Z": 1}
 
 
@@ -127,9 +135,9 @@ def test_close_days_show_that_the_year_is_last(totals, dates):
 
 
 @pytest.mark.parametrize("dates", [("17/06/09", "17/06/10"), ("17/01/01", "18/01/01"), ("17.06.09", "17.06.10")])
-def test_days_and_years_with_the_year_first_stay_a_question(totals, dates):
-    with pytest.raises(SurecountError, match=r"'%y.%m.%d'"):
-        totals("date,amount\n{},1\n{},2\n".format(*dates))
+def test_days_and_years_with_the_year_first_get_a_warning(totals, tmp_path, dates):
+    assert totals("date,amount\n{},1\n{},2\n".format(*dates)).total() == 3
+    assert re.search("Warning: .*the year may come first.*--time-format '%y.%m.%d'", time_remarks(tmp_path))
 
 
 def test_a_spreadsheets_numbers_for_dates_do_not_count_as_today(totals):
