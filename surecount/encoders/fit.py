@@ -19,10 +19,12 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
     if not roots:
         return
     for schema in schemas if spec.format.kind == "avro" else ():
+        doubts: list[str] = []
         try:
-            compile_schema(schema, spec.format)
+            compile_schema(schema, spec.format, warn=doubts.append)
         except InvalidSchemaError as error:
             yield f"records of {name} are rejected: {error.message}"
+        yield from (f"in {name}, {doubt}" for doubt in doubts)
 
     def types(field: Field) -> list[Type]:
         return [place.type for root in roots if (place := root.find(field.place.parts)) is not None]

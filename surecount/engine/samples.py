@@ -19,7 +19,6 @@ from surecount.registry.schemas import GUID_PREFIX_BYTES, HEADER, PREFIX_BYTES
 
 _YEAR_2000_MS = 946_684_800_000
 _UNITS: tuple[TimeUnit, ...] = ("d", "s", "ms", "us")
-_NAME_OF_A_DATE = re.compile(r"(?<![a-zA-Z])(?i:date)(?![a-z])|[a-z]Date|(?i:_on|(^|\.)day)$")
 _CONNECT_DATE = re.compile(rb'"(io\.debezium\.time|org\.apache\.kafka\.connect\.data)\.Date"')
 
 
@@ -84,10 +83,9 @@ def likely_unit(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms:
     for unit in _UNITS:
         other_ms = [to_ms(int(number), unit) for number in columns.fields[written.column].to_pylist()]
         if min(other_ms) >= _YEAR_2000_MS and max(other_ms) < now_ms + DAY_MS:
-            is_declared = _NAME_OF_A_DATE.search(time.name) or _CONNECT_DATE.search(samples[0].value or b"")
+            is_declared = _CONNECT_DATE.search(samples[0].value or b"")
             is_as_sent = (np.abs(batch.kafka_ms[columns.rows] - other_ms) < 2 * DAY_MS).all()
-            # A trace may begin after seconds or minutes, but not on its eleventh day.
-            return LikelyUnit(unit, bool(is_declared or is_as_sent or columns.time_ms.min() > 10 * DAY_MS))
+            return LikelyUnit(unit, bool(is_declared or is_as_sent))
     return None
 
 

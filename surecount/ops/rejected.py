@@ -92,7 +92,8 @@ def warning(pipeline: Pipeline, samples: Sequence[Sample], accepted: Collection[
         problem = "the first records would count in 1970, and another unit makes them recent"
         if likely.is_evident:
             raise SurecountError(problem, f"{likely.fix}, or give --accept {TIMES_IN_1970}", exit_code=1)
-        warnings.append(f"{problem}\n  → unless their time starts at 0, {likely.fix}")
+        hint = f"unless their time starts at 0, {likely.fix}; --accept {TIMES_IN_1970} ends this warning"
+        warnings.append(f"{problem}\n  → {hint}")
     return "\n".join(warnings)
 
 

@@ -106,6 +106,6 @@ def _items(answer: Answer, kind: type) -> list[Any]:
 
 def _unclear(subject: str, right: str) -> UnclearVersionsError:
     return UnclearVersionsError(
-        f"it lacks a field of the pipeline, and only {subject} can tell whether that was renamed; "
-        f"let this user {right}, then run `surecount rejects replay`"
+        f"a field of the pipeline counts as missing, and only {subject} can tell whether it was renamed; "
+        f"if it was, let this user {right}, restart the job, and recount"
     )

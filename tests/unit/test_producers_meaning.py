@@ -122,10 +122,11 @@ def test_each_place_may_have_its_own_name_for_a_renamed_field(avro):
     assert ask_misfits(summing) == ()
 
 
-def test_two_names_of_a_field_in_different_uses_are_refused(avro):
+def test_of_two_names_of_a_field_in_different_uses_one_is_missing_with_a_warning(avro, caplog):
     values = [avro(record(new={"type": "long", "aliases": ["old"]}), new=7)]
     mixed = of("avro", sums=[{"field": "old", "optional": True}], where=[{"field": "new", "exists": True}])
-    assert read(mixed, values) == ["invalid_schema"]
+    assert read(mixed, values) == [(None,)]
+    assert "so 'old' is missing" in caplog.text
     assert "'new' and 'old' are one field" in ask_misfits(mixed)[0]
 
 
@@ -262,15 +263,16 @@ def test_a_draft_counts_each_row_of_debeziums_json_once():
 
 
 @pytest.mark.parametrize(("stated", "number", "right"), [("ms", 19_000, "d"), ("ms", 10**9, "s"), ("ns", 10**15, "us")])
-def test_first_records_that_a_wrong_unit_puts_into_1970_are_refused(stated, number, right):
+def test_first_records_that_a_wrong_unit_puts_into_1970_get_a_warning(stated, number, right):
     dated, samples = of("json", event_time={"field": "date", "unit": stated}), [Sample(b'{"date":%d}' % number)]
-    with pytest.raises(SurecountError, match=f'set unit = "{right}"'):
-        rejected.warning(dated, samples, ())
+    assert f'set unit = "{right}"' in rejected.warning(dated, samples, ())
     assert rejected.warning(dated, samples, ["times_in_1970"]) == ""
     assert rejected.warning(dated, [Sample(b'{"date":0}'), *samples], ()) == ""
 
 
-@pytest.mark.parametrize(("stated", "number"), [("ms", 12_000), ("s", 14_400), ("us", 10**9), ("ns", 10**12)])
+@pytest.mark.parametrize(
+    ("stated", "number"), [("ms", 12_000), ("ms", 14 * DAY), ("s", 14_400), ("us", 10**9), ("ns", 10**12)]
+)
 def test_a_trace_whose_time_starts_at_0_gets_only_a_warning(stated, number):
     trace = of("json", event_time={"field": "updated", "unit": stated})
     assert "unless their time starts at 0" in rejected.warning(trace, [Sample(b'{"updated":%d}' % number)], ())

@@ -180,17 +180,17 @@ def test_elsewhere_a_subject_that_is_not_found_is_not_hidden(registry, monkeypat
     assert Client(Registry(registry.url, token_env="TOKEN"), topic="orders").by_id(9) is None
 
 
-def test_a_lacking_field_is_refused_until_the_versions_may_be_read(registry):
+def test_a_lacking_field_is_missing_with_a_warning_until_the_versions_may_be_read(registry, caplog):
     sums = [{"field": "amount", "optional": True}]
     renamed = pipeline("avro", key=[], sums=sums, event_time="kafka", registry={"url": registry.url})
     values, registry.routes = [framed(1, b"\x0e\x12")], {"/subjects/": FORBIDDEN}
-    job, audit, batch = EngineReader(renamed.spec()), Truth(renamed), (values, [NOW], [Envelope(topic="orders")])
-    assert job.judge_columns(*batch).verdicts() == audit.judge_all(*batch) == ["invalid_schema"]
-    assert "the subject orders-value" in rejects_of(renamed, [Sample(values[0])])[0][1]
+    assert read(renamed, values, topic="orders") == [(None,)]
+    assert "only the subject orders-value can tell whether it was renamed" in caplog.text
+    assert "were not compared with their schema" in ask_misfits(renamed)[0]
     assert read(summing(registry), values, topic="orders") == [(7,)]
     newer = {"schema": longs("amount").replace('"long"', '"long", "aliases": ["n"]')}
     registry.routes = {"/subjects/orders-value/versions?": (200, [2]), "/subjects/orders-value/": (200, newer)}
-    assert job.judge_columns(*batch).verdicts()[0].values == audit.judge_all(*batch)[0].values == (7,)
+    assert read(renamed, values, topic="orders") == [(7,)]
 
 
 OLD_VALUE = framed(1, b"\x0e\x12")
@@ -219,21 +219,22 @@ SUBJECTS = {
         (7,),
     ),
     "Redpanda": ({"a": (1, 2), "b": (3,)}, {SUBJECTS_OF_OLD: FORBIDDEN, "/subjects/": FORBIDDEN}, (7,)),
-    "no lists": ({"a": (1, 2)}, {SUBJECTS_OF_OLD: FORBIDDEN, "/subjects?": FORBIDDEN}, "invalid_schema"),
-    "too many": ({}, {"/subjects?": (200, [*map(str, range(101))])}, "invalid_schema"),
+    "no lists": ({"a": (1, 2)}, {SUBJECTS_OF_OLD: FORBIDDEN, "/subjects?": FORBIDDEN}, "in doubt"),
+    "too many": ({}, {"/subjects?": (200, [*map(str, range(101))])}, "in doubt"),
     "deleted for good": ({}, {SUBJECTS_OF_OLD: (200, []), "/subjects?": (200, [*map(str, range(101))])}, (0,)),
-    "forbidden subject": ({"a": (1, 2)}, {"/subjects/a/versions?": FORBIDDEN}, "invalid_schema"),
-    "forbidden version": ({"a": (1,)}, {"/subjects/a/versions/1?": FORBIDDEN}, "invalid_schema"),
+    "forbidden subject": ({"a": (1, 2)}, {"/subjects/a/versions?": FORBIDDEN}, "in doubt"),
+    "forbidden version": ({"a": (1,)}, {"/subjects/a/versions/1?": FORBIDDEN}, "in doubt"),
     "another is forbidden": ({"a": (1, 2), "b": (1,)}, {"/subjects/b/versions?": FORBIDDEN}, (7,)),
 }
 
 
 @pytest.mark.parametrize(("subjects", "routes", "right"), SUBJECTS.values(), ids=SUBJECTS)
-def test_a_rename_in_a_subject_of_any_name(registry, amounts, subjects, routes, right):
+def test_a_rename_in_a_subject_of_any_name(registry, amounts, caplog, subjects, routes, right):
     for subject, ids in subjects.items():
         registry.hold(subject, *ids)
     registry.routes |= routes
-    assert read(amounts, [OLD_VALUE], topic="orders") == [right]
+    assert read(amounts, [OLD_VALUE], topic="orders") == [(0,) if right == "in doubt" else right]
+    assert ("counts as missing" in caplog.text) == (right == "in doubt")
     assert read(summing(registry), [OLD_VALUE], topic="orders") == [(7,)]
 
 

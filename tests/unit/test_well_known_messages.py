@@ -78,7 +78,7 @@ def test_a_struct_keeps_its_own_fields_and_is_drafted_by_its_content(use):
 @pytest.mark.parametrize(("name", "cause"), [("meta", "the member json"), ("packed", "is not unpacked")])
 def test_a_path_straight_into_the_content_is_rejected_with_the_cause(use, name, cause):
     message = json_format.ParseDict({"meta": {"n": 1}}, use())
-    message.packed.Pack(struct_pb2.Value(number_value=1))
+    message.packed.Pack(json_format.ParseDict({"n": 1}, struct_pb2.Struct()))
     values = [framed(1, b"\0" + message.SerializeToString()), written(use)]
     summing = of("protobuf", sums=[{"field": f"{name}.n", "optional": True}])
     assert read(summing, values) == ["mistyped_field", (None,)]
@@ -89,6 +89,19 @@ def test_a_path_straight_into_the_content_is_rejected_with_the_cause(use, name, 
     ]
     assert read(of("protobuf", [name]), values) == ["mistyped_field", "missing_field"]
     assert read(of("protobuf", ["packed.type_url"]), values[:1]) == [(message.packed.type_url,)]
+
+
+@pytest.mark.parametrize(
+    ("packed_type", "name", "right"),
+    [("Use", "price", "mistyped_field"), ("Use", "discount", (None,)), ("shop.Unknown", "rebate", (None,))],
+)
+def test_a_path_into_an_any_is_rejected_only_if_its_type_has_that_field(use, caplog, packed_type, name, right):
+    message = use()
+    message.packed.type_url = f"type.googleapis.com/{packed_type}"
+    message.packed.value = b"\x32\0"
+    summing = of("protobuf", sums=[{"field": f"packed.{name}", "optional": True}])
+    assert read(summing, [framed(1, b"\0" + message.SerializeToString())]) == [right]
+    assert ("an Any of an unknown type" in caplog.text) == (packed_type != "Use")
 
 
 @pytest.mark.parametrize(

@@ -178,16 +178,11 @@ class AvroDocuments:
         return read
 
     def _names(self, record: Any, uses: PathUses) -> Iterator[str]:
-        """What the pipeline calls each field at this place. Two names for one field must have the same uses."""
+        """What the pipeline calls each field at this place. Of two names for one field, one is missing."""
         here = {path[0] for path, _ in uses if path and isinstance(path[0], str)}
         used, taken = here if self._format.uses else self._format.names, {field.name for field in record.fields}
         stated = {alias for field in record.fields for alias in field.get_prop(_ALIASES) or ()}
-        try:
-            subjects = self._records_by_subject if used - {*taken, *stated, SCHEMA_MEMBER} else []
-        except UnclearVersionsError:
-            if here:
-                raise
-            subjects = []  # a draft shows what it can
+        subjects = self._records_by_subject if used - {*taken, *stated, SCHEMA_MEMBER} else []
         tables = [_synonyms(record, versions) for versions in subjects]
         for field in record.fields:
             own = field.get_prop(_ALIASES) or ()
@@ -195,8 +190,6 @@ class AvroDocuments:
             linked = sorted({other for table, _ in tables for name in known for other in table.get(name, ())})
             aliases = [alias for alias in (*own, *linked) if alias in used and alias not in taken]
             taken.add(name := aliases[0] if aliases and field.name not in used else field.name)
-            if any(_below(uses, alias) != _below(uses, name) for alias in aliases):
-                raise InvalidSchemaError(f"the pipeline has several names for {field.name!r}")
             if here and any(name in declared and known.isdisjoint(table[name]) for table, declared in tables):
                 raise UnclearVersionsError(f"in one of its subjects, {name!r} is not {field.name!r}")
             yield name
@@ -205,7 +198,10 @@ class AvroDocuments:
     def _records_by_subject(self) -> list[list[Any]]:
         subjects: list[list[Any]] = []
         name = self._root.fullname if isinstance(self._root, avro.schema.RecordSchema) else ""
-        for versions in self._versions(self._schema, name or "") if self._versions else ():
+        histories: Sequence[Sequence[Schema]] = ()
+        with suppress(UnclearVersionsError):  # without the right to read them, no other version is known
+            histories = self._versions(self._schema, name or "") if self._versions else ()
+        for versions in histories:
             subjects.append([])
             for version in versions:
                 with suppress(*_PARSER_ERRORS):

@@ -167,7 +167,7 @@ class ProtobufDocuments:
 
 
 class _Container(dict[str, Any]):
-    """An Any or a Struct. A path that leads straight into its content is mistyped, unless nothing is there."""
+    """An Any or a Struct. A path that leads straight into its content is mistyped if something is known there."""
 
     def __init__(self, members: dict[str, Any], known: set[str], message: Any) -> None:
         super().__init__(members)
@@ -177,9 +177,21 @@ class _Container(dict[str, Any]):
         if name in self._known:
             return super().get(name, default)
         if self._message.DESCRIPTOR.name == "Any":
-            return MISTYPED if self._message.value else default
+            return MISTYPED if _is_packed(name, self._message) else default
         members = _json(self._message)
         return default if not isinstance(members, dict) or members.get(name) is None else MISTYPED
+
+
+def _is_packed(name: str, packed: Any) -> bool:
+    """Whether the content of an Any has a field of this name, as far as its schema tells."""
+    type_name = packed.type_url.split("/")[-1]
+    if type_name in ("google.protobuf.Struct", "google.protobuf.Value"):
+        return name.encode() in packed.value
+    try:
+        descriptor = packed.DESCRIPTOR.file.pool.FindMessageTypeByName(type_name)
+    except KeyError:
+        return False
+    return bool(packed.value) and name in descriptor.fields_by_name
 
 
 def _computed(descriptor: Any, wanted: Wanted) -> tuple[str, _Convert] | None:

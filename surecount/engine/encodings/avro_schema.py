@@ -20,6 +20,7 @@ FREE_VALUES = 10_000
 
 Versions = Callable[[Schema, str], Sequence[Sequence[Schema]]]
 """Gives the versions of a schema whose record has a full name: a history for each subject."""
+Warn = Callable[[str], None]
 
 _PRIMITIVES = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {("int", "date"): ("d", "date")}
@@ -65,16 +66,23 @@ class Type:
     short_names: frozenset[str] = frozenset()
 
 
-def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Versions | None = None) -> Type:
+def compile_schema(
+    schema: Schema, of: Format = _AS_WRITTEN, versions: Versions | None = None, warn: Warn = lambda _: None
+) -> Type:
     """Return the type of a schema, as a pipeline reads it; raises InvalidSchemaError.
 
-    If it lacks a path of the pipeline, the aliases of its other ``versions`` apply, too.
+    If it lacks a path of the pipeline, the aliases of its other ``versions`` apply, too. ``warn`` is told of each
+    field that counts as missing, although it may be there under another name.
     """
     written = _parsed(schema)
 
     @cache
     def of_versions() -> list[list[Type]]:
-        histories = versions(schema, written.name if written.kind == "record" else "") if versions else ()
+        try:
+            histories = versions(schema, written.name if written.kind == "record" else "") if versions else ()
+        except UnclearVersionsError as error:
+            warn(error.message)
+            return []
         return [[*_records_of(history)] for history in histories]
 
     @cache
@@ -91,7 +99,7 @@ def compile_schema(schema: Schema, of: Format = _AS_WRITTEN, versions: Versions 
             if isinstance(name, str) and name != SCHEMA_MEMBER:
                 below[name] = below.get(name, frozenset()) | {(tuple(rest), use)}
         lacking = {*below}.difference(outer.fields, *outer.aliases.values())
-        fields = _renamed(outer, below, of_versions() if lacking else ())
+        fields = _renamed(outer, below, of_versions() if lacking else (), warn)
         return replace(outer, fields={name: as_read(fields[name], below.get(name, frozenset())) for name in fields})
 
     root = as_read(written, of.uses)
@@ -132,7 +140,9 @@ def _linked(names: set[str], links: set[frozenset[str]]) -> set[str]:
     return names
 
 
-def _renamed(record: Type, below: dict[str, PathUses], histories: Sequence[Sequence[Type]]) -> dict[str, Type]:
+def _renamed(
+    record: Type, below: dict[str, PathUses], histories: Sequence[Sequence[Type]], warn: Warn
+) -> dict[str, Type]:
     """A record's fields by the pipeline's names, which aliases link them to, also over several renames.
 
     A pipeline that uses two names of a field side by side gets each value once, under one of them.
@@ -149,7 +159,7 @@ def _renamed(record: Type, below: dict[str, PathUses], histories: Sequence[Seque
         free = (name for name in (*record.aliases[own], *sorted(names)) if name not in record.fields)
         chosen, *others = [name for name in (own, *free) if name in below and name not in fields] or [own]
         if unlike := [name for name in others if below[name] != below[chosen]]:
-            raise InvalidSchemaError(f"{chosen!r} and {unlike[0]!r} are one field; use one name in the pipeline file")
+            warn(f"{chosen!r} and {unlike[0]!r} are one field, so {unlike[0]!r} is missing; use one name for both")
         for history, linked in zip(alike, by_history, strict=True):
             if chosen not in linked and any(chosen in version.fields for version in history):
                 raise UnclearVersionsError(

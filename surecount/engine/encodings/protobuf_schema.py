@@ -85,6 +85,7 @@ class Message:
     - ``members``: its fields by ascending number; ``nested``: the messages that are declared in it.
     - ``meaning``: ``entry`` of a map, ``wrapper``, ``timestamp``, ``decimal``, or empty.
     - ``computed``: the name of a further member, which has the value that its fields mean together.
+    - ``pool``: the descriptors of its whole schema.
     """
 
     name: str
@@ -92,11 +93,19 @@ class Message:
     members: dict[int, Member] = field(default_factory=dict)
     nested: list[Message] = field(default_factory=list)
     computed: str = ""
+    pool: Any = field(default=None, repr=False)
 
     @cached_property
     def names(self) -> frozenset[str]:
         """The members that its object may have."""
         return frozenset((self.computed, SCHEMA_MEMBER, *(member.name for member in self.members.values())))
+
+    def fields_of(self, full_name: str) -> frozenset[str] | None:
+        """Return the names of the fields of another message in its schema; None if the schema lacks that message."""
+        try:
+            return frozenset(self.pool.FindMessageTypeByName(full_name).fields_by_name)
+        except KeyError:
+            return None
 
     @cached_property
     def sealed(self) -> str:
@@ -130,7 +139,7 @@ def compile_schema(schema: Schema) -> Message:
             pool.AddSerializedFile(file.SerializeToString())
     except TypeError as error:
         raise InvalidSchemaError(f"it does not compile: {error}") from error
-    compiler = _Compiler({file.name for file in files if file.syntax in ("", "proto2")})
+    compiler = _Compiler(pool, {file.name for file in files if file.syntax in ("", "proto2")})
     declared = pool.FindFileByName(files[-1].name).message_types_by_name
     root = Message(files[-1].package, nested=[compiler.message(declared[one.name]) for one in files[-1].message_type])
     compiler.finish()
@@ -140,7 +149,8 @@ def compile_schema(schema: Schema) -> Message:
 class _Compiler:
     """Fills in messages one after the other: a chain of types may be longer than Python's stack."""
 
-    def __init__(self, proto2_files: set[str]) -> None:
+    def __init__(self, pool: Any, proto2_files: set[str]) -> None:
+        self._pool = pool
         self._proto2_files = proto2_files
         self._messages: dict[str, Message] = {}
         self._waiting: list[Any] = []
@@ -148,7 +158,7 @@ class _Compiler:
     def message(self, descriptor: Any) -> Message:
         name = descriptor.full_name
         if name not in self._messages:
-            self._messages[name] = Message(name, _meaning(descriptor), computed=_computed(descriptor))
+            self._messages[name] = Message(name, _meaning(descriptor), computed=_computed(descriptor), pool=self._pool)
             self._waiting.append(descriptor)
         return self._messages[name]
 

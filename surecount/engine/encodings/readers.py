@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+from functools import partial
 from typing import Any, Protocol
 
 import numpy as np
@@ -19,6 +21,8 @@ from surecount.engine.encodings.walk import Cursor, Walk, groups
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import SCHEMA_MEMBER, Format
 from surecount.registry.schemas import InvalidSchemaError, Schema
+
+_LOG = logging.getLogger(__name__)
 
 
 class Reader(Protocol):
@@ -39,7 +43,8 @@ def compile_reader(schema: Schema, of: Format, versions: avro_schema.Versions | 
         return None
     if schema.kind == "protobuf":
         return _Protobuf(schema, of)
-    return _Avro(avro_schema.compile_schema(schema, of, versions), of)
+    name = "source.schema_file" if schema.id is None else f"schema {schema.id}"
+    return _Avro(avro_schema.compile_schema(schema, of, versions, partial(_LOG.warning, "warning: %s: %s", name)), of)
 
 
 class _Avro:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import cache
@@ -14,6 +15,7 @@ from surecount.engine.encodings.protobuf_schema import WHOLE_PARTS, Member, Mess
 _SECOND = timedelta(seconds=1)
 _CLOCK = ("year", "month", "day", "hours", "minutes", "seconds")
 _zones = cache(available_timezones)
+_LOG = logging.getLogger(__name__)
 
 
 def computed(message: Message, fields: dict[Member, Any]) -> Any:
@@ -33,12 +35,28 @@ def computed(message: Message, fields: dict[Member, Any]) -> Any:
 
 
 def hides(message: Message, fields: dict[Member, Any], name: str) -> bool:
-    """Whether the content of a Struct has a value of this name, or that of an Any may have one."""
+    """Whether the content of a Struct has a value of this name, or that of an Any is known to have such a field."""
     if name in message.names:
         return False
     if not message.computed:
-        return bool(_by_name(fields).get("value"))
+        return _packs(message, _by_name(fields), name)
     return isinstance(content := computed(message, fields), dict) and content.get(name) is not None
+
+
+def _packs(message: Message, parts: dict[str, Any], name: str) -> bool:
+    if not (content := parts.get("value")):
+        return False
+    packed_type = str(parts.get("type_url", "")).rpartition("/")[2]
+    if packed_type in ("google.protobuf.Struct", "google.protobuf.Value"):
+        return name.encode() in content
+    if (declared := message.fields_of(packed_type)) is None:
+        _warn_once(name)
+    return name in (declared or ())
+
+
+@cache
+def _warn_once(name: str) -> None:
+    _LOG.warning("warning: %r counts as missing in an Any of an unknown type; source.transform can decode it", name)
 
 
 def _by_name(fields: dict[Member, Any]) -> dict[str, Any]:

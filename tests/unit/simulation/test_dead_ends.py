@@ -95,8 +95,9 @@ def test_adjustments_that_take_minutes_to_write_are_committed(simulate, monkeypa
 
 def test_a_start_is_refused_while_the_unit_of_times_can_still_be_corrected(simulate):
     run = simulate(PIPELINE)
-    run.produce(run.pipeline.first_topic, '{"id":"a","ts":1600000000,"customer":"ada","env":"live","amount":1}')
-    assert 'set unit = "s"' in run.command("submit", expect=1)
+    days = run.world.now_ms // 86_400_000
+    run.produce(run.pipeline.first_topic, f'{{"id":"a","ts":{days},"customer":"ada","env":"live","amount":1}}')
+    assert 'set unit = "d"' in run.command("submit", expect=1)
     assert not run.cluster.running
     run.command("submit", "--accept", "times_in_1970")
 
