@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, Self
 
 from surecount.engine.spec import SCHEMA_MEMBER
+from surecount.named_tuples import WithAttributes
 
 Kind = Literal[
     "null", "bool", "int", "float", "decimal", "string", "enum", "bytes", "uuid", "time",
@@ -55,13 +56,30 @@ class Type:
             seen |= new
 
 
-class Member(NamedTuple):
-    """A field of a record. A record ``may_lack`` it; an Avro field may have a ``default``, as its schema writes it."""
-
+class _MemberItems(NamedTuple):
     type: Type
     may_lack: bool = False
     default: Any = NO_DEFAULT
+
+
+class Member(WithAttributes, _MemberItems):
+    """A field of a record. A record ``may_lack`` it; an Avro field may have a ``default``, as its schema writes it.
+
+    Its ``aliases`` are no item of the tuple.
+    """
+
     aliases: tuple[str, ...] = ()
+
+    def __new__(
+        cls,
+        type: Type,
+        may_lack: bool = False,
+        default: Any = NO_DEFAULT,
+        aliases: tuple[str, ...] = (),
+    ) -> Self:
+        member = super().__new__(cls, type, may_lack, default)
+        member.aliases = aliases
+        return member
 
 
 class Declared(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
 from surecount.audit.adjustments.tally import ADDITIVE, Name, Tally, fields_of
 from surecount.audit.measures import KINDS, Measure
@@ -14,6 +14,7 @@ from surecount.audit.outputs.results import KEY_FORMATS, MalformedError, check_r
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.windows import windows_of
 from surecount.engine.spec import Field
+from surecount.named_tuples import WithAttributes
 
 Window = tuple[str, tuple[str, ...], int, int, Key]
 """A key and window: the aggregate, the names of its key fields, start and end in ms, and the key."""
@@ -25,15 +26,35 @@ _OF_ADJUSTMENT = ["id", "reason", "open", "unsettled", "total", "as_of"]
 _NONE: frozenset[Name] = frozenset()
 
 
-class Stated(NamedTuple):
-    """What an output, or the total of an adjustment, says: its tally, which measures it has, and its marks."""
-
+class _StatedItems(NamedTuple):
     tally: Tally
     has: frozenset[Name]
     lower_bound: frozenset[Name] = _NONE
     unsettled: frozenset[Name] = _NONE
     is_partial: bool = False
+
+
+class Stated(WithAttributes, _StatedItems):
+    """What an output, or the total of an adjustment, says: its tally, which measures it has, and its marks.
+
+    ``partial_measures`` is no item of the tuple.
+    """
+
     partial_measures: frozenset[Name] = _NONE
+
+    def __new__(
+        cls,
+        tally: Tally,
+        has: frozenset[Name],
+        lower_bound: frozenset[Name] = _NONE,
+        unsettled: frozenset[Name] = _NONE,
+        is_partial: bool = False,
+        partial_measures: frozenset[Name] = _NONE,
+    ) -> Self:
+        stated = super().__new__(cls, tally, has, lower_bound, unsettled, is_partial)
+        if partial_measures:
+            stated.partial_measures = partial_measures
+        return stated
 
     @property
     def is_marked(self) -> bool:

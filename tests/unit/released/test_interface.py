@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import hashlib
 import inspect
+import pickle
 import re
 import tomllib
 from collections.abc import Iterator
@@ -16,6 +17,8 @@ import numpy as np
 import pytest
 
 from surecount._released import MOVED
+from surecount.audit.adjustments.outputs import Stated
+from surecount.audit.adjustments.tally import Tally
 from surecount.engine.partials import float_units
 from tests.released.checkout import FIRST, HERE, RELEASES, Release
 from tests.released.scripts import interface
@@ -129,6 +132,25 @@ def test_every_released_python_name_is_there_and_takes_its_arguments(
     broken = {module: sorted(broken_in(module, names)) for module, names in released["python"].items()}
     excepted = {module: sorted(names) for module, names in INTERNAL.items() if release is FIRST}
     assert {module: names for module, names in broken.items() if names} == excepted
+
+
+def test_every_released_named_tuple_unpacks_into_as_many_items() -> None:
+    [names_of_modules] = [one.kept("interface.json")["python"] for one in RELEASES if str(one) == "0.2.0"]
+    grown = []
+    for module_name, names in names_of_modules.items():
+        for name, parameters in names.items():
+            value = getattr(import_module(module_name), name, None)
+            if parameters and inspect.isclass(value) and hasattr(value, "_fields"):
+                grown += [f"{module_name}.{name}"] * (len(value._fields) != len(parameters.split(",")))
+    assert grown == []
+
+
+def test_a_named_tuple_keeps_a_later_field_as_an_attribute() -> None:
+    partial = frozenset({("max", "amount")})
+    stated = Stated(Tally(), frozenset(), partial_measures=partial)
+    for copy in (stated._replace(is_partial=True), pickle.loads(pickle.dumps(stated))):
+        assert (len(copy), copy.partial_measures) == (5, partial)
+    assert not stated._replace(partial_measures=frozenset()).partial_measures
 
 
 def test_the_list_of_exceptions_does_not_grow() -> None:
