@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import repeat
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -22,6 +23,7 @@ from benchmarks.layouts import Shape
 from surecount.errors import SurecountError
 
 Ints = NDArray[np.int64]
+Headers = list[tuple[str, bytes]]
 
 SLICE = 100_000
 """How many events are generated at once."""
@@ -173,12 +175,11 @@ def fill(
 
 
 @contextmanager
-def producing(
-    servers: str, topic: str, partitions: int, *, stamped: bool = True
-) -> Iterator[Callable[[int, list[int], list[bytes]], int]]:
+def producing(servers: str, topic: str, partitions: int, *, stamped: bool = True) -> Iterator[Callable[..., int]]:
     """Create a topic, and yield a function that sends to it. Raises SurecountError if a record was not delivered.
 
-    The function takes a partition, Kafka timestamps, which are used if ``stamped``, and values. It counts the values.
+    The function takes a partition, Kafka timestamps, which are used if ``stamped``, values, and optionally the headers
+    of each. It counts the values.
     """
     admin = AdminClient({"bootstrap.servers": servers})
     admin.create_topics([NewTopic(topic, partitions, config=_TOPIC)])[topic].result(timeout=10)
@@ -191,12 +192,13 @@ def producing(
     # An open producer would keep looking for the broker after the stack is gone.
     with Producer(settings) as producer:
 
-        def send(partition: int, times: list[int], rendered: list[bytes]) -> int:
+        def send(partition: int, times: list[int], rendered: list[bytes], headers: Sequence[Headers] = ()) -> int:
             while len(producer) > 2 * SLICE:
                 producer.poll(0.01)
             none, stamps = repeat(None), times if stamped else repeat(0)
+            columns: list[Any] = [repeat(topic), rendered, none, repeat(partition), none, none, stamps]
             # The loop of ``map`` runs in C.
-            deque(map(producer.produce, repeat(topic), rendered, none, repeat(partition), none, none, stamps), 0)
+            deque(map(producer.produce, *columns, *([headers] if headers else [])), 0)
             return len(rendered)
 
         yield send

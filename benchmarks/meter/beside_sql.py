@@ -20,6 +20,7 @@ ROWS = {
     "3": Workload("3: 12 aggregates", Records(300_000), by_type=True),
     "4": Workload("4: minutes", Records(100_000), minutes=1),
     "5": Workload("5: ids", Records(3_000_000), with_ids=True),
+    "6": Workload("6: ids, binary mode", Records(3_000_000, are_binary=True), with_ids=True),
 }
 PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "flink-sql-no-filters", "without-ids", "ingest")
 """The last two are surecount's: it counts the copies, too, or removes them in a second job."""
@@ -67,9 +68,15 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
     """Run all rounds of a row, programs alternating. A program that fails is left out from then on."""
     session.stage(1)
     names = [*(plan.programs or PROGRAMS[: 3 if work.with_ids else 2]), *([RELEASED] if session.released else [])]
+    if work.records.are_binary:
+        # Without ids, a file does not say that it reads CloudEvents. Released versions read only the structured mode.
+        names = [name for name in names if name not in ("without-ids", RELEASED)]
     for name in names:
         # Removing copies runs other code of the JVM than counting does.
-        if plan.warm_up and (kind := f"meter, {name}, ids: {work.with_ids}") not in session.warm:
+        if (
+            plan.warm_up
+            and (kind := f"meter, {name}, ids: {work.with_ids}, {work.records.are_binary}") not in session.warm
+        ):
             # With all events of its row: the JVM compiles for as long as that takes.
             _once(session, plan, "warm-up", name, Workload("hourly", work.records, with_ids=work.with_ids))
             session.warm.add(kind)

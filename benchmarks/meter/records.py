@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from hashlib import sha256
+from itertools import repeat
 
 import numpy as np
 import pyarrow as pa
@@ -13,7 +14,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from benchmarks import layouts
-from benchmarks.events import SLICE, Ints, producing, rfc3339
+from benchmarks.events import SLICE, Headers, Ints, producing, rfc3339
 from benchmarks.stage import Stage
 from surecount.cli.console import err
 from surecount.config import Kafka
@@ -31,6 +32,16 @@ _LAYOUT = (
     f'{{"specversion":"1.0","id":"<id>","source":"api-gateway","type":"{TYPE}<type>","subject":"{CUSTOMER}<customer>",'
     '"time":"<time>","data":{"model":"large-2","tokens":<tokens>}}'
 )
+_DATA_LAYOUT = '{"model":"large-2","tokens":<tokens>}'
+_HEADER_LAYOUTS = {
+    "content-type": "application/json",
+    "ce_specversion": "1.0",
+    "ce_id": "<id>",
+    "ce_source": "api-gateway",
+    "ce_type": f"{TYPE}<type>",
+    "ce_subject": f"{CUSTOMER}<customer>",
+    "ce_time": "<time>",
+}
 _EVENTS_PER_COPY = 20
 # Together at most 5 s, the programs' out-of-orderness. So no record is late, and Flink SQL drops none.
 _EVENT_DELAY_MS, _COPY_DELAY_MS = 2_000, 3_000
@@ -42,6 +53,7 @@ class Records:
     """Describes three days of ``events`` events with random ids. One in twenty comes again within 3 s.
 
     The customer of rank r has a share in proportion to ``r ** -skew``. All ``types`` are equally frequent.
+    Events that ``are_binary`` have their attributes in headers, and their data as the value.
     """
 
     events: int
@@ -49,6 +61,7 @@ class Records:
     types: int = 12
     skew: float = 1.0
     seed: int = 1
+    are_binary: bool = False
 
     @property
     def count(self) -> int:
@@ -101,6 +114,24 @@ def batches(
     records: Records, size: int = SLICE, start_ms: int = START_MS, span_ms: int = SPAN_MS
 ) -> Iterator[tuple[list[int], list[bytes]]]:
     """Return Kafka timestamps and values of the records, in the order of arrival, ``size`` at a time."""
+    layout = _DATA_LAYOUT if records.are_binary else _LAYOUT
+    for times, texts in _texts(records, size, start_ms, span_ms):
+        yield times, _rendered(layout, texts)
+
+
+def header_batches(records: Records, size: int = SLICE) -> Iterator[list[Headers]]:
+    """Return the headers of binary events, in the same parts as :func:`batches`."""
+    for _, texts in _texts(records, size, START_MS, SPAN_MS):
+        columns = [zip(repeat(name), _rendered(layout, texts)) for name, layout in _HEADER_LAYOUTS.items()]
+        yield [*map(list, zip(*columns, strict=True))]
+
+
+def _rendered(layout: str, texts: dict[str, pa.Array]) -> list[bytes]:
+    count = len(texts["id"])
+    return layouts.render([layout], np.zeros(count, np.int64), texts) if "<" in layout else [layout.encode()] * count
+
+
+def _texts(records: Records, size: int, start_ms: int, span_ms: int) -> Iterator[tuple[list[int], dict[str, pa.Array]]]:
     drawn = draw(records, span_ms)
     for first in range(0, records.count, size):
         rows = drawn.event[first : first + size]
@@ -112,7 +143,7 @@ def batches(
             "tokens": pa.array(drawn.tokens[rows]).cast(pa.string()),
         }
         times = (drawn.arrival_ms[first : first + size] + start_ms).tolist()
-        yield times, layouts.render([_LAYOUT], np.zeros_like(rows), texts)
+        yield times, texts
 
 
 def ensure_filled(on: Stage, records: Records) -> None:
@@ -126,9 +157,11 @@ def ensure_filled(on: Stage, records: Records) -> None:
         err.status(f"generating {records.count:,} records"),
         producing(kafka.bootstrap_servers, records.topic, PARTITIONS) as send,
     ):
-        for times, values in batches(records):
+        all_headers: Iterator[list[Headers]] = header_batches(records) if records.are_binary else repeat([])
+        for (times, values), headers in zip(batches(records), all_headers, strict=False):
             for partition in range(PARTITIONS):
-                send(partition, times[partition::PARTITIONS], values[partition::PARTITIONS])
+                own = slice(partition, None, PARTITIONS)
+                send(partition, times[own], values[own], headers[own])
 
 
 def uuids(ids: NDArray[np.uint8]) -> pa.Array:

@@ -119,6 +119,7 @@ def _of_sql(peer: FlinkSql, work: Workload, name: str) -> Iterator[Jobs]:
         "types": work.aggregates,
         "ids_kept": f"{DAYS} d" if work.with_ids else None,
         "has_filters": peer.has_filters,
+        "is_binary": work.records.are_binary,
     }
     given.folder.mkdir()
     try:

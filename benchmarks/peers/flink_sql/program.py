@@ -97,6 +97,7 @@ def meter(work: Work) -> list[str]:
     """Return the statements of a meter, up to the present end of the topic. Results have the fields of surecount's.
 
     ``types`` has the event type of each aggregate, or None for all. With ``ids_kept``, a duration, copies are removed.
+    If the input ``is_binary``, attributes are computed from the headers.
     """
     fields = ["subject STRING", "`time` TIMESTAMP_LTZ(3)", "`data` ROW<tokens BIGINT>"]
     fields += ["type STRING"] if any(work["types"].values()) else []
@@ -104,10 +105,17 @@ def meter(work: Work) -> list[str]:
     if work["ids_kept"]:
         fields += ["source STRING", "id STRING", "arrived AS PROCTIME()"]
         events = FIRST_OF_EACH_ID
+    tokens = "`data`.tokens"
+    if work["is_binary"]:
+        tokens = "tokens"
+        computed = [FROM_HEADERS[column] for column in fields if column in FROM_HEADERS]
+        fields = ["tokens BIGINT", "headers MAP<STRING, BYTES> METADATA VIRTUAL", *computed]
+        # The headers must not be shuffled.
+        events = events.replace("SELECT *,", "SELECT subject, `time`, tokens,")
     inserts = [
         f"""INSERT INTO results
             SELECT CAST('{name}' AS STRING), ROW(subject), window_start, window_end, events, ROW(tokens) FROM (
-                SELECT subject, window_start, window_end, COUNT(*) AS events, SUM(`data`.tokens) AS tokens
+                SELECT subject, window_start, window_end, COUNT(*) AS events, SUM({tokens}) AS tokens
                 FROM TUMBLE(TABLE events, DESCRIPTOR(`time`), {interval(work["window_ms"])})
                 {f"WHERE type = '{kind}'" if kind else ""}
                 GROUP BY subject, window_start, window_end);"""
@@ -222,6 +230,16 @@ FOR_LIVE = {
 FIRST_OF_EACH_ID = """SELECT * FROM (
     SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM source
 ) WHERE place = 1"""
+FROM_HEADERS = {
+    "subject STRING": "subject AS DECODE(headers['ce_subject'], 'UTF-8')",
+    "source STRING": "source AS DECODE(headers['ce_source'], 'UTF-8')",
+    "id STRING": "id AS DECODE(headers['ce_id'], 'UTF-8')",
+    # A cast takes neither the T nor the Z. The session's zone is UTC.
+    "`time` TIMESTAMP_LTZ(3)": """`time` AS CAST(
+        REPLACE(REPLACE(DECODE(headers['ce_time'], 'UTF-8'), 'T', ' '), 'Z', '') AS TIMESTAMP_LTZ(3))""",
+    "arrived AS PROCTIME()": "arrived AS PROCTIME()",
+}
+"""The columns of a meter's events in binary mode, by those in structured mode."""
 BINARY_COLUMNS = {
     "avro": """specversion STRING NOT NULL, id STRING NOT NULL, source STRING NOT NULL, type STRING NOT NULL,
         subject STRING NOT NULL, `time` TIMESTAMP(3) NOT NULL,

@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks.meter import tenfold
 from benchmarks.meter.beside_sql import ROWS
-from benchmarks.meter.records import SPAN_MS, Records, batches, draw
+from benchmarks.meter.records import SPAN_MS, Records, batches, draw, header_batches
 from benchmarks.meter.totals import wrong
 from benchmarks.meter.workload import Workload
 from surecount import config
@@ -59,6 +59,14 @@ def test_records_follow_from_the_seed_and_one_event_in_twenty_comes_twice():
     assert most > 10 * least
 
 
+def test_binary_records_are_the_same_events():
+    binary = replace(SMALL, are_binary=True)
+    headers = [dict(one) for part in header_batches(binary, 700) for one in part]
+    attributes = [{name[3:]: text.decode() for name, text in one.items() if name[:3] == "ce_"} for one in headers]
+    assert [{**one, "data": data} for one, data in zip(attributes, events_of(binary), strict=True)] == events_of(SMALL)
+    assert binary.topic != SMALL.topic
+
+
 def test_no_record_is_late():
     drawn = draw(Records(200_000))
     delays = drawn.arrival_ms - drawn.ms[drawn.event]
@@ -86,10 +94,17 @@ def test_each_kind_of_error_in_results_is_found():
 
 def test_the_rows_have_their_records_aggregates_and_jobs():
     pipelines = [config.parse({"name": "m", **tomllib.loads(work.toml())}, "m.toml") for work in ROWS.values()]
-    assert [work.records.count for work in ROWS.values()] == [3_150_000, 3_150_000, 315_000, 105_000, 3_150_000]
-    assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1]
-    assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 5
-    assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True]
+    assert [work.records.count for work in ROWS.values()] == [
+        3_150_000,
+        3_150_000,
+        315_000,
+        105_000,
+        3_150_000,
+        3_150_000,
+    ]
+    assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1, 1]
+    assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 6
+    assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True] * 2
 
 
 @pytest.mark.parametrize("factor", tenfold.FACTORS)
