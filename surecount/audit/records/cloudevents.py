@@ -26,6 +26,7 @@ _MARKS = frozenset({"ce_id", "ce_specversion"})
 _ENCODINGS = (b"json", b"avro", b"proto", b"thrift", b"msgpack", b"cbor", b"xml", b"yaml", b"csv")
 _VERSION: Parts = ("specversion",)
 _ID: Parts = ("id",)
+_DATA: Parts = ("data",)
 _BASE64: Parts = ("data_base64",)
 _TYPE: Parts = ("datacontenttype",)
 _OPAQUE = object()
@@ -100,11 +101,11 @@ class Events:
         self._decodes = bool(self._in_data) and not how.names_base64
         limit = reader.spec.max_value_bytes
         lenient = reader.spec.lenient
-        of_value = {*paths, _VERSION, _ID, *((_BASE64, _TYPE) if self._decodes else ())}
+        of_value = {*paths, _VERSION, _ID, *((_BASE64,) if self._decodes else ())}
         self._value_parser = JsonPaths(of_value, limit, lenient=lenient, members=members)
         of_data = {path[1:] for path in self._in_data}
         self._data_parser = JsonPaths(of_data, limit, lenient=lenient, members=members)
-        self._whole_data_parser = JsonPaths([("data",)], limit, lenient=lenient)
+        self._beside_base64 = JsonPaths([_DATA, _TYPE], limit, lenient=lenient)
 
     def document(self, value: bytes, envelope: Envelope) -> dict[str, object]:
         """The event of one record, in its structured form. Raises RejectedError."""
@@ -215,19 +216,14 @@ class Events:
     ) -> dict[int, bytes | None]:
         """The JSON texts in ``data_base64``, by row."""
         texts = columns[_BASE64]
-        data: dict[int, bytes | None] = {}
         if texts.count(None) == len(texts):
-            return data
-        for row, text in enumerate(texts):
-            if text is not None and row not in binary:
-                data[row] = _decoded(text)
-                doubtful[row] |= not _is_json_type(_media_type(columns[_TYPE][row]))
-        if not (rows := [*data]):
-            return data
-        # An event that has both members is left to the reference.
-        own, _ = self._whole_data_parser.read([values[row] for row in rows])
-        doubtful[rows] |= np.array([member is not None for member in own["data",]], bool)
-        return data
+            return {}
+        rows = [row for row, text in enumerate(texts) if text is not None and row not in binary]
+        if rows:
+            beside, _ = self._beside_base64.read([values[row] for row in rows])
+            for row, own_data, media_type in zip(rows, beside[_DATA], beside[_TYPE], strict=True):
+                doubtful[row] |= own_data is not None or not _is_json_type(_media_type(media_type))
+        return {row: _decoded(texts[row]) for row in rows}
 
     def _put_attributes(
         self, columns: dict[Parts, list[Any]], doubtful: Mask, rows: Sequence[int], envelopes: Sequence[Envelope]
