@@ -138,13 +138,15 @@ class _Guess:
             self._source.settings["lenient"] = True
             self._source.remark("lenient", f'Takes "40" for 40, and 40 for "40": {why}.')
 
-    def _use(self, column: Column, role: str, settings: dict[str, Any], is_lenient: bool) -> str | dict[str, Any]:
+    def _use(
+        self, column: Column, role: str, settings: dict[str, Any], is_lenient: bool, *, is_in_results: bool = False
+    ) -> str | dict[str, Any]:
         """Give a field a role, and return how the file names it."""
         self.draft.roles.setdefault(column, role)
         if is_lenient:
             self._be_lenient(f"{column.name} has such values")
         place = _place(column)
-        if role in ("key", "sum") and (name := self._name_in_value(column)):
+        if is_in_results and (name := self._name_in_value(column)):
             settings = {"name": name, **settings}
         return column.name if "field" in place and not settings else {**place, **settings}
 
@@ -351,7 +353,9 @@ class _Guess:
             if column.kind in ("array", "object", "float") or (column.scale and bytes in map(type, column.counts)):
                 hint = "a key is a string, an integer or a boolean"
                 raise SurecountError(f"--key {column.name}: its type is {column.kind}", hint)
-        self._aggregate.settings["key"] = [self._use(one, "key", *measures.key_settings(one)) for one in keys]
+        self._aggregate.settings["key"] = [
+            self._use(one, "key", *measures.key_settings(one), is_in_results=True) for one in keys
+        ]
         if words := [word for column in keys for word in column.words]:
             self._aggregate.settings["name"] = "_".join(["per", *words])[:63]
         return keys
@@ -391,7 +395,7 @@ class _Guess:
                 hint = "a number has digits, a sign and a point; --number, --decimal-comma and --null read other cells"
                 raise SurecountError(f"--sum {column.name}: it has values such as {_odd(column)!r}", hint)
             settings, is_lenient = measures.sum_settings(column, is_whole=is_whole)
-            aggregate.settings["sum"].append(self._use(column, "sum", settings, is_lenient))
+            aggregate.settings["sum"].append(self._use(column, "sum", settings, is_lenient, is_in_results=True))
             has_guessed_scale |= "scale" in settings and column.declared_scale is None
             if count := column.other_than_numbers.total():
                 text = (
