@@ -357,13 +357,13 @@ class Source(TypedDict, total=False):
     """The field or fields that identify an event. If set, each event counts once."""
     deduplicate: Literal["ingest", "inline"]
     """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
-    `ingest`: a separate job, which writes each event once to `topics.clean`. It cannot be changed later."""
+    `ingest`: a separate job, which writes each event once to `topics.clean`. Only `rebuild` changes it."""
     horizon: str
-    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory; for
-    ids, prefer `remember`. (1 s to 400 d)"""
+    """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
+    Longer: more memory; for old copies, prefer `remember`. (1 s to 400 d)"""
     remember: str | None
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
-    its id came with the same event time, and else it counts. Without it, such a record is rejected."""
+    its id came within `horizon` of its event time, and else it counts. Without it, such a record is rejected."""
     where: Array[Condition]
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: Array[Check]
@@ -558,6 +558,9 @@ class PipelineSettings(TypedDict, total=False):
 
     name: Required[str]
     """Name of the pipeline. Its jobs, consumer groups, transactional ids and output topics begin with it."""
+    generation: int
+    """Which state, outputs and view the file describes. Raise it, and run `surecount rebuild`, to count everything
+    again from the raw topics. From 2 on, jobs and output topics begin with `NAME.g2`, and so on."""
     kafka: Kafka
     """The cluster of the output topics, and of source topics unless a pathway names another."""
     source: Required[Source]

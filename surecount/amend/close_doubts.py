@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from surecount.amend.period_rows import FromView
-from surecount.config.generations import REBUILD
 from surecount.audit.books.copy_books import Cases, CopyBooks
+from surecount.config.generations import REBUILD
 from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.history.other_rules import OtherRules
@@ -108,7 +108,7 @@ def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> I
     if copies.other_values.count or copies.other_window.count:
         fixes.append(
             "if the records of an id are different events, or the wrong one counts, run `surecount void PIPELINE --id "
-            "ID`, and send the right ones with new ids; if source.event_id is not unique, count in a new pipeline"
+            f"ID`, and send the right ones with new ids; if source.event_id is not unique, correct it, {REBUILD}"
         )
     told = (f"{problem}: {'; '.join(cases.examples)}" for problem, cases in problems)
     yield COPIES, ("; ".join(told), "; ".join(fixes))

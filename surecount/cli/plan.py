@@ -140,7 +140,7 @@ def _long_horizon(pipeline: Pipeline) -> dict[str, str]:
     return {
         "horizon": f"the ids of {format_duration(source.horizon)} need memory. With horizon = "
         f'"{format_duration(DAY_MS)}" and remember = "{format_duration(source.remember or source.horizon)}", older ids '
-        f"are only on disk; then a later copy is found only if it has the same event time{sets}"
+        f"are only on disk; then a copy is found if its event time is within a day of its event's{sets}"
     }
 
 
@@ -198,7 +198,7 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
     of_jobs += [("where", condition) for condition in content["where"]]
     of_jobs += [("check", check) for check in content["checks"]]
     if unique := content["deduplicates"]:
-        beyond = f", and with the same event time within {unique['remember']}" if "remember" in unique else ""
+        beyond = f" of each other, up to an age of {unique['remember']}" if "remember" in unique else ""
         of_jobs.append(("duplicates", f"by {unique['by']} within {unique['horizon']}{beyond}: {unique['state']}"))
     yield content["pipeline"], of_jobs
     yield "counts", [(aggregate["name"], _counts(aggregate)) for aggregate in content["aggregates"]]

@@ -92,13 +92,14 @@ class Source(Model):
     """The field or fields that identify an event. If set, each event counts once."""
     deduplicate: Literal["ingest", "inline"] = "ingest"
     """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
-    `ingest`: a separate job, which writes each event once to `topics.clean`. It cannot be changed later."""
+    `ingest`: a separate job, which writes each event once to `topics.clean`. Only `rebuild` changes it."""
     horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
-    """How long event ids, and the distinct values of closed windows, are kept, in event time. Longer: more memory;
-    for ids, prefer `remember`."""
+    """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
+    Longer: more memory; for old copies, prefer `remember`."""
     remember: duration("1 s", "3660 d") | None = None  # type: ignore[valid-type]
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
-    its id came with the same event time, and else it counts. Without it, such a record is rejected."""
+    its id came within `horizon` of its event time, and else it counts.
+    Without it, such a record is rejected."""
     where: list[Condition] = Field(default_factory=list)
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: list[Check] = Field(default_factory=list)

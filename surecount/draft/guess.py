@@ -336,9 +336,9 @@ class _Guess:
                 source.remark("horizon", 'To send old events again, add remember = "400 d": it keeps ids on disk.')
             return
         source.settings["horizon"] = format_duration(_DAY)
-        source.remark("horizon", "For this long, a copy is found whatever its event time. These ids need memory.")
+        source.remark("horizon", "How far apart the event times of two copies may be. Its ids need memory.")
         source.settings["remember"] = format_duration(_rounded(needed_ms, (*_ROUND_MS, *_ROUND_YEARS_MS)))
-        source.remark("remember", f"How long ids stay on disk, to find copies with the same event time; {covers}")
+        source.remark("remember", f"How long ids stay on disk, to find old copies; {covers}")
 
     def _keys(self) -> list[Column]:
         if self._wishes.keys is None:

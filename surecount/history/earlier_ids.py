@@ -25,7 +25,9 @@ class _TakingEmptyIds(Pipeline):
 
 def taking_empty_ids(stored: Pipeline) -> Pipeline:
     """Return a stored configuration as those releases have read it."""
-    return _TakingEmptyIds.model_construct(stored.model_fields_set, **dict(stored))
+    taking = _TakingEmptyIds.model_construct(stored.model_fields_set, **dict(stored))
+    taking.__pydantic_private__ = dict(stored.__pydantic_private__ or {})  # found and retired topics
+    return taking
 
 
 def is_of_earlier_release(entry: Recount, versions: Sequence[ConfigVersion]) -> bool:

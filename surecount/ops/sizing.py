@@ -57,8 +57,8 @@ ID_MEMORY_BYTES = 4
 """Memory for an event id within the horizon: 3.25 to 3.5 B, and those that the horizon has just passed."""
 ID_STATE_BYTES = 40
 """State for an event id within the horizon: 31 B with its filter, and what RocksDB has not compacted away yet."""
-REMEMBERED_ID_BYTES = 30
-"""State for an event id beyond the horizon: 24 B, and what RocksDB has not compacted away yet."""
+REMEMBERED_ID_BYTES = 40
+"""State for an event id beyond the horizon: 32 B, and what RocksDB has not compacted away yet."""
 ID_WORKER_BYTES = 88 * MIB
 """Memory for any number of event ids: 48 MiB of recent segments, and 40 MiB to merge filters or to split pages."""
 _ID_TAIL_BYTES = 1280 << 10
@@ -255,8 +255,8 @@ def ids(pipeline: Pipeline, load: Load) -> int:
 
 
 def remembered_ids(pipeline: Pipeline, load: Load) -> int:
-    """Return how many event ids ``source.remember`` keeps beyond the horizon."""
-    beyond_ms: int = (pipeline.source.remember or pipeline.source.horizon) - pipeline.source.horizon
+    """Return how many event ids are only on disk. They stay for one horizon longer than their records are taken."""
+    beyond_ms: int = (pipeline.source.remember or pipeline.source.horizon) if pipeline.deduplicates else 0
     return round(load.rate * beyond_ms / 1000)
 
 

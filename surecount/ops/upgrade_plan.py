@@ -207,7 +207,7 @@ def _remembered(was: Pipeline, now: Pipeline) -> Iterator[str]:
             "rejected"
         )
     if now.source.remember is not None and now.source.horizon < was.source.horizon:
-        yield f"after {format_duration(now.source.horizon)}, only copies with the same event time are duplicates"
+        yield f"a copy is a duplicate only within {format_duration(now.source.horizon)} of its event's time"
 
 
 def _flat(config: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

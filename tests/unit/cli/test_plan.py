@@ -63,5 +63,5 @@ def test_the_plan_offers_remember_for_a_long_horizon_and_names_the_price():
     assert "lower bound" in plan.plan(monthly({"distinct": ["user"]}, horizon="35 d"))["costs"]["horizon"]
     content = plan.plan(monthly(horizon="1 d", remember="400 d"))
     SafeConsole(file=(printed := StringIO()), width=300).print(plan.view(content))
-    assert "by id within 1 d, and with the same event time within 400 d" in printed.getvalue()
+    assert "by id within 1 d of each other, up to an age of 400 d" in printed.getvalue()
     assert "horizon" not in content["costs"]

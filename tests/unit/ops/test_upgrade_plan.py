@@ -189,7 +189,7 @@ def test_the_plan_names_the_recount_that_fills_the_past() -> None:
         (
             {"horizon": "35 d"},
             {"horizon": "1 d", "remember": "35 d"},
-            ["35 d → 1 d", "not set → 35 d", "after 1 d, only copies with the same event time are duplicates"],
+            ["35 d → 1 d", "not set → 35 d", "a copy is a duplicate only within 1 d of its event's time"],
         ),
     ],
 )
