@@ -7,6 +7,7 @@ view writes while one writes running totals or adjustments.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 
 from sqlalchemy import Connection, Table, select
 
@@ -14,7 +15,7 @@ from surecount.view.adjusted import Adjusted, total_of
 from surecount.view.records import Batch, Total
 from surecount.view.row_sets import RowSet
 from surecount.view.stored_totals import At, StoredTotals, digest_of
-from surecount.view.tables import COUNT, END, LATE, START, Entry, Tables
+from surecount.view.tables import COUNT, END, LATE, START, Entry, Tables, moment_of
 
 Running = Mapping[At, tuple[Total, str]]
 """Totals of open windows, each with the time at which the job has computed it."""
@@ -31,7 +32,7 @@ class OpenRows:
         self._by = [START, entry.running.digest]
 
     def replace(self, running: Running) -> None:
-        """Store the job's totals, except for windows that have their result."""
+        """Store the job's totals, except for windows that have their result or a later total."""
         rows = dict(running)
         for at in self._with_results([*rows]):
             del rows[at]
@@ -43,6 +44,8 @@ class OpenRows:
                 for correction in corrections.get(index, ()):
                     total = total.changed_by(correction.total) if correction.adjustment else total
                 rows[at] = total, as_of
+        for at in self._outdated(rows):
+            del rows[at]
         self._put(rows)
 
     def follow(self, batch: Batch) -> None:
@@ -66,6 +69,16 @@ class OpenRows:
                 total = total.changed_by(differences)
             rows[voided[index]] = total, as_of
         self._put(rows)
+
+    def _outdated(self, running: Running) -> list[At]:
+        """The totals that are earlier than the stored ones. One with more events is later, whatever the clocks said."""
+        windows, outdated = [*running], []
+        for index, stored_at, count in self._rows.find(self._by, _identities(windows), [self._names.as_of, COUNT]):
+            total, as_of = running[windows[index]]
+            stored = moment_of(stored_at) if isinstance(stored_at, datetime) else stored_at
+            if as_of < stored and total.count <= int(count):
+                outdated.append(windows[index])
+        return outdated
 
     def _with_results(self, windows: Sequence[At]) -> list[At]:
         table = self._tables.windows(self._entry)

@@ -276,7 +276,8 @@ class Store:
             lost_until = format_ms(connection.scalar(select(func.max(self.tables.missing.c.ended_by))) or 0)
             stored, since = read_running_positions(connection, self.tables), max(kept_since, lost_until)
             rows: dict[Shape, dict[At, tuple[Total, str]]] = {}
-            for at, offset, (window, total, as_of) in totals:
+            # With more partitions than before, a key has totals in two.
+            for at, offset, (window, total, as_of) in sorted(totals, key=lambda one: one[2].as_of):
                 if window.end > since and (at not in stored or offset >= stored[at].next_offset):
                     rows.setdefault(window.shape, {})[window.key, window.start, window.end] = total, as_of
             for shape, running in rows.items():

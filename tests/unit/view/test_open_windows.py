@@ -187,3 +187,13 @@ def test_over_http_the_tag_follows_running_totals(shop):
         assert get(f"{url}/v1/per_customer/csv?open=true").text.endswith(f",true,{AS_OF}\n")
         for wrong in ("?open=yes", "?open=true&period=jan", "/corrections?open=true"):
             assert get(f"{url}/v1/per_customer{wrong}").status_code == 400
+
+
+def test_an_earlier_total_from_another_partition_does_not_replace_a_later_one(shop):
+    first, *more = (event(ms=ms) for ms in range(3))
+    early = output([first]) | {"as_of": "2026-01-06T08:00:00Z"}
+    shop.run(output([first, more[0]]), early)
+    shop.run(early)
+    assert [row["count"] for row in shop.ask()] == [2]
+    shop.run(output([first, *more[:2]]) | {"as_of": "2026-01-06T07:00:00Z"})  # the job has moved to a slower clock
+    assert [row["count"] for row in shop.ask()] == [3]
