@@ -28,7 +28,8 @@ def _url(value: str) -> str:
         has_password = re.match(r"\w+://[^:/]*:[^@]*@", value) is not None
         has_password |= any("password" in name for name in parse_qs(parts.query, keep_blank_values=True))
         is_remote = parts.scheme == "postgresql" and bool(parts.path.strip("/"))
-        _ = parts.port
+        for host in parts.netloc.rpartition("@")[2].split(","):  # libpq takes a list
+            _ = urlsplit(f"//{host}").port
     except ValueError:
         raise ValueError(f"is not the URL of a database; write {_SHAPES}") from None
     if has_password:
@@ -45,9 +46,9 @@ class Store(Model):
     """A database, and its password."""
 
     store: StoreUrl | None = None
-    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`). Default:
-    `sqlite:///NAME.db`. A relative file is created in the working directory, and also found beside the pipeline
-    file."""
+    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`, and
+    with several hosts). Default: `sqlite:///NAME.db`. A relative file is created in the working directory, and also
+    found beside the pipeline file."""
     password_file: FilePath | None = None
     """File that holds the database's password."""
     password_env: Variable | None = None

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode, urlsplit
 
 import psycopg
 from sqlalchemy import Connection, Engine, NullPool, create_engine, event
@@ -30,6 +30,9 @@ _CACHE_KIB = 64 * 1024
 _CONNECT_S = 5
 _LIMIT = "limit"
 _POOLED = "pooled"
+_RENEWED = "renewed"
+TEMPORARY_S = 60.0
+"""How long a session keeps its temporary tables."""
 _GRACE_S = 1.0
 """PostgreSQL cancels a slow statement itself. Only a silent server is cut off."""
 # Prepared statements would not work through PgBouncer.
@@ -101,9 +104,18 @@ class Database:
             with self.errors(), connection.begin():
                 if self.is_postgres:
                     connection.exec_driver_sql(self._settings)
+                    self._renew_temporary_tables(connection)
                 yield
         finally:
             timer.cancel()
+
+    def _renew_temporary_tables(self, connection: Connection) -> None:
+        """No vacuum reaches them. As long as one exists, the whole database cannot be frozen beyond its age."""
+        if self._read_only or is_pooled(connection):
+            return
+        if clock.monotonic() - connection.info.setdefault(_RENEWED, clock.monotonic()) >= TEMPORARY_S:
+            connection.exec_driver_sql("DISCARD TEMP")
+            connection.info[_RENEWED] = clock.monotonic()
 
     @contextmanager
     def snapshot(self) -> Iterator[Connection]:
@@ -148,7 +160,7 @@ class Database:
 
     def _postgres(self, name: str) -> Engine:
         engine = create_engine(
-            self.url.replace("postgresql:", "postgresql+psycopg:", 1),
+            _for_sqlalchemy(self.url),
             connect_args={"connect_timeout": _CONNECT_S, "application_name": f"surecount view {name}", **_CONNECTION},
             hide_parameters=True, pool_size=4, max_overflow=4, pool_timeout=_CONNECT_S,
         )  # fmt: skip
@@ -215,6 +227,18 @@ class Database:
 def is_pooled(connection: Connection) -> bool:
     """Whether a connection to PostgreSQL passes a pooler. Then nothing of ours may outlast a transaction."""
     return bool(connection.info[_POOLED])
+
+
+def _for_sqlalchemy(url: str) -> str:
+    """SQLAlchemy takes libpq's list of hosts only as parameters."""
+    parts = urlsplit(url)
+    user, at, hosts = parts.netloc.rpartition("@")
+    if "," in hosts:
+        listed = [urlsplit(f"//{host}") for host in hosts.split(",")]
+        names, ports = ",".join(one.hostname or "" for one in listed), ",".join(str(one.port or 5432) for one in listed)
+        query = "&".join(filter(None, [urlencode({"host": names, "port": ports}), parts.query]))
+        url = f"postgresql://{user}{at}{parts.path}?{query}"
+    return url.replace("postgresql:", "postgresql+psycopg:", 1)
 
 
 def _set(scope: str, settings: Mapping[str, object]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -102,3 +103,30 @@ def test_a_reader_creates_no_file(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError):
         Database("shop", config.Store(store=f"sqlite:///{tmp_path}/shop.db"), read_only=True).connect()
     assert [*tmp_path.iterdir()] == []
+
+
+@needs_postgres
+def test_a_session_gives_up_its_temporary_tables(postgres, monkeypatch):
+    """Otherwise PostgreSQL cannot freeze, and refuses all writes after two billion transactions."""
+    monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
+    database = Database("shop", config.Store(store=postgres.url, password_env="VIEW_PASSWORD"))
+    with database.connect() as connection:
+        with database.begin(connection):
+            connection.exec_driver_sql("CREATE TEMP TABLE staging (n int)")
+        for kept_s, is_kept in ((3600, True), (0, False)):
+            monkeypatch.setattr(database_module, "TEMPORARY_S", kept_s)
+            with database.begin(connection):
+                assert connection.exec_driver_sql("SELECT to_regclass('staging') IS NOT NULL").scalar() == is_kept
+    database.close()
+
+
+@needs_postgres
+def test_a_list_of_hosts_is_tried_in_order(postgres, monkeypatch):
+    monkeypatch.setenv("VIEW_PASSWORD", PASSWORD)
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        url = postgres.url.replace("@", f"@127.0.0.1:{closed.getsockname()[1]},")
+        database = Database("shop", config.Store(store=f"{url}?connect_timeout=5", password_env="VIEW_PASSWORD"))
+        with database.snapshot() as connection:
+            assert connection.exec_driver_sql("SELECT inet_server_port()").scalar() == postgres.port
+    database.close()
