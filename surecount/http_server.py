@@ -8,6 +8,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -73,7 +74,36 @@ def listen_unix(path: Path) -> Listener:
 
 
 def tls_context(cert_file: str, key_file: str) -> ssl.SSLContext:
-    """The context for HTTPS. Raises SurecountError if a file cannot be used."""
+    """The context for HTTPS, which serves renewed files. Raises SurecountError if a file cannot be used."""
+    renewing = _Renewing(cert_file, key_file)
+    renewing.context.sni_callback = renewing.choose
+    return renewing.context
+
+
+class _Renewing:
+    """Loads a certificate again when its files have changed. While they do not match, it serves the one before."""
+
+    def __init__(self, cert_file: str, key_file: str) -> None:
+        self._files = cert_file, key_file
+        self._loaded = self._marks()
+        self.context = _loaded_context(*self._files)
+
+    def choose(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        """Runs in each handshake."""
+        if (marks := self._marks()) != self._loaded:
+            with suppress(SurecountError):
+                self.context, self._loaded = _loaded_context(*self._files), marks
+        connection.context = self.context
+
+    def _marks(self) -> list[tuple[int, int]]:
+        try:
+            found = [Path(os.path.expandvars(file)).stat() for file in self._files]
+        except OSError:
+            return []
+        return [(one.st_ino, one.st_ctime_ns) for one in found]
+
+
+def _loaded_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(os.path.expandvars(cert_file), os.path.expandvars(key_file))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
+import ssl
 import stat
 from pathlib import Path
 from typing import Any
@@ -76,3 +78,17 @@ def test_a_connection_ends_if_it_is_idle_after_a_body_that_came_after_the_answer
         monkeypatch.setattr(http_server, "REQUEST_S", 0.05)
         client.sendall(b"x")
         assert client.recv(1_000) == b""
+
+
+def test_a_renewed_certificate_is_served_once_its_key_is_there(pem, tmp_path):
+    def install(name, *endings):
+        for ending in endings:
+            shutil.copy(pem / f"{name}.{ending}", tmp_path / "new")
+            (tmp_path / "new").rename(tmp_path / ending)
+
+    install("one", "pem", "key")
+    listener = listen("127.0.0.1", 0, tls_context(str(tmp_path / "pem"), str(tmp_path / "key")))
+    with Server(no_content, [listener], 8):
+        for ending, served in (("pem", "one"), ("key", "two")):
+            install("two", ending)
+            assert ssl.get_server_certificate(listener.socket.getsockname()) == (pem / f"{served}.pem").read_text()
