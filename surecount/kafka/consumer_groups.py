@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import partial
@@ -21,6 +22,7 @@ from surecount.waiting import wait_until
 _TIMEOUT_S = 2.0
 """Of one request, which is repeated for clients.TIMEOUT_S."""
 _PATIENT_S = 50.0
+COMMIT_S = 90.0
 
 
 def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closing[Consumer]:
@@ -33,9 +35,33 @@ def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closi
 
 
 def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str = "") -> None:
-    """Commit offsets, each with ``metadata``, for a group that has no members."""
+    """Commit offsets, each with ``metadata``, for a group that has no members. Raises SurecountError."""
     if not offsets:
         return
+    outcome: list[Exception | None] = []
+
+    def attempt() -> None:
+        try:
+            _commit(kafka, group, offsets, metadata)
+        except Exception as error:  # noqa: BLE001 - the caller's thread raises it
+            outcome.append(error)
+        else:
+            outcome.append(None)
+
+    # The client takes no timeout here, and waits forever for a broker that is frozen.
+    thread = threading.Thread(target=attempt, name="commit", daemon=True)
+    thread.start()
+    thread.join(COMMIT_S)
+    if not outcome:
+        raise SurecountError(
+            f"the offsets of group {group!r} can't be set: Kafka has not answered in {COMMIT_S:g} s",
+            "try again when its brokers answer",
+        )
+    if outcome[0] is not None:
+        raise outcome[0]
+
+
+def _commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str) -> None:
     wanted = [ClientPartition(*topic_partition, offset, metadata) for topic_partition, offset in offsets.items()]
     failure = f"the offsets of group {group!r} can't be set"
     with consumer_of(kafka, group) as consumer:
