@@ -113,6 +113,8 @@ def _run(folder: Path) -> None:
         return
     lines = [line for line in done.stderr.decode(errors="replace").splitlines() if not _WARNING.search(line)]
     message = visible("; ".join(lines).replace(f"{_MAIN}:", "line ")[:_MAX_MESSAGE])
+    if any(line.startswith("out: ") for line in lines):  # its output file, not the schema
+        raise OSError(message)
     if not lines or "No module named" in message or lines[0].startswith("Traceback"):  # killed, or not started
         raise UnavailableError(
             f"protoc ended with code {done.returncode} on this machine: {visible(''.join(lines[-1:]))}",
