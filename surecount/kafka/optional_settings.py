@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from surecount.config.sink import SMALLEST_LIMIT
-from surecount.kafka.settings import LONGEST_TIME_MS, TIME_LIMITS
+from surecount.kafka.settings import LONGEST_TIME_MS, TIERS, TIME_LIMITS
 
 _SIZE = "max.message.bytes"
 OPTIONAL = (
     _SIZE, *TIME_LIMITS, "unclean.leader.election.enable", "min.insync.replicas", "cleanup.policy", "retention.bytes",
-    "segment.ms",
+    "segment.ms", *TIERS,
 )  # fmt: skip
 """Settings for which a lower value or the broker's default may do. The topic is checked once it exists."""
 

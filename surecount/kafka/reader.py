@@ -85,6 +85,8 @@ def consumer_config(kafka: Kafka, **settings: object) -> dict[str, Any]:
         # librdkafka refuses a larger one, which the pipeline file may set for producers.
         "message.max.bytes": _FETCH_BYTES,
         **settings,
+        # A fetch from tiered storage needs more time.
+        **{name: value for name, value in kafka.properties.items() if name == "fetch.wait.max.ms"},
     }
 
 

@@ -14,6 +14,8 @@ _KAFKA_REQUEST_BYTES = 100 << 20
 ANY_TIME_MS = (1 << 63) - 1
 LONGEST_TIME_MS = ANY_TIME_MS // 1_000_000
 """292 years, the highest timestamp limit that Redpanda accepts. It counts as no limit."""
+TIERS = ("remote.storage.enable", "local.retention.ms")
+"""The settings of a topic in tiered storage; the first one turns it on."""
 TIME_LIMITS = AFTER, BEFORE, DIFFERENCE = tuple(
     f"message.timestamp.{which}.max.ms" for which in ("after", "before", "difference")
 )

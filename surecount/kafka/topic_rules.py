@@ -19,6 +19,7 @@ from surecount.kafka.settings import (
     DIFFERENCE,
     KAFKA_RETENTION_MS,
     LONGEST_TIME_MS,
+    TIERS,
     TIME_LIMITS,
 )
 from surecount.kafka.settings import HEADROOM_BYTES as HEADROOM_BYTES  # released names
@@ -72,6 +73,7 @@ def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -
         AFTER: str(ANY_TIME_MS),
         BEFORE: str(ANY_TIME_MS),
         **kept,
+        **_tiers(raw),
     }
     if cluster.default(f"log.{DIFFERENCE}", ANY_TIME_MS) < LONGEST_TIME_MS:
         copy[DIFFERENCE] = str(ANY_TIME_MS)
@@ -95,6 +97,12 @@ def wanted_retention_ms(pipeline: Pipeline, raw: Iterable[Topic]) -> int:
     """How long output topics should keep their records: as long as the raw topics, and as ``topics.retention``."""
     stated = [] if pipeline.topics.retention is None else [pipeline.topics.retention]
     return max([*stated, *(topic.retention_ms for topic in raw)], key=_kept_ms, default=KAFKA_RETENTION_MS)
+
+
+def _tiers(raw: Sequence[Topic]) -> dict[str, str]:
+    """A copy is as large as its raw topics. If one of them is in tiered storage, the brokers' disks may not hold it."""
+    tiered = next((topic.config for topic in raw if topic.config.get(TIERS[0]) == "true"), {})
+    return {name: tiered[name] for name in TIERS if name in tiered}
 
 
 def _default_retention_ms(cluster: Cluster) -> int:

@@ -18,6 +18,8 @@ from surecount.kafka.reader import Ranges
 from surecount.rejects.reading import Reject, committed_ranges, no_progress, read
 
 _MINUTE_MS = 60_000
+_USUAL_MINUTES = "10080"
+"""The default of Kafka and of Redpanda, which does not show the setting."""
 
 
 class Evidence:
@@ -74,4 +76,5 @@ class Evidence:
     def _kept_ms(self) -> int:
         admin = Admin(self._pipeline.kafka)
         settings = admin.broker_configs(admin.metadata().brokers)
-        return min(int(found["offsets.retention.minutes"]) for found in settings.values()) * _MINUTE_MS
+        minutes = (found.get("offsets.retention.minutes", _USUAL_MINUTES) for found in settings.values())
+        return min(map(int, minutes)) * _MINUTE_MS

@@ -9,6 +9,7 @@ import pytest
 
 from surecount import config
 from surecount.errors import SurecountError
+from surecount.kafka.reader import consumer_config
 from surecount.kafka.record_limits import limits
 from surecount.kafka.topic_rules import (
     Cluster,
@@ -289,3 +290,16 @@ def test_missing_sources_are_named_with_the_nearest() -> None:
 
 def test_sources_that_exist_pass() -> None:
     check_names(pipeline().kafka, RAW, frozenset(RAW))
+
+
+def test_the_copy_of_a_tiered_topic_is_tiered():
+    tiers = {"remote.storage.enable": "true", "local.retention.ms": "86400000"}
+    for settings, expected in ((tiers, tiers), (tiers | {"remote.storage.enable": "false"}, {})):
+        wanted = wanted_outputs(pipeline(event_id="id"), cluster(), [Topic(RAW[0], 1, 1, settings)])
+        [clean] = [one.config for one in wanted if one.name == "shop.clean"]
+        assert {name: clean[name] for name in tiers if name in clean} == expected
+
+
+def test_the_file_can_give_remote_fetches_more_time():
+    kafka = pipeline(kafka={"properties": {"fetch.wait.max.ms": "2000"}}).kafka
+    assert consumer_config(kafka, **{"fetch.wait.max.ms": 100})["fetch.wait.max.ms"] == "2000"

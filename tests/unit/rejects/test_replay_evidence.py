@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import tracemalloc
 from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
 
 from surecount.config import parse
+from surecount.errors import SurecountError
 from surecount.rejects import replay_evidence
 from surecount.rejects.replay_evidence import Evidence
 from tests.support.rejects import reject
@@ -27,3 +31,12 @@ def test_a_reject_is_found_by_position_and_origin_without_keeping_the_topic_in_m
         tracemalloc.stop()
     assert not evidence.was_replayed(reject(offset="13"), "shop.replay")
     assert not evidence.was_replayed(replace(reject(offset="1000"), offset=1_000), "shop.replay")
+
+
+def test_offsets_are_taken_to_be_kept_for_a_week_if_no_broker_says(monkeypatch):
+    admin = SimpleNamespace(metadata=lambda: SimpleNamespace(brokers=[1]), broker_configs=lambda _: {1: {}})
+    monkeypatch.setattr(replay_evidence, "Admin", lambda _: admin)
+    rejected, day = reject(), 86_400_000
+    assert not Evidence(SHOP, rejected.written_ms + 6 * day).was_replayed(rejected, "raw")
+    with pytest.raises(SurecountError, match="10,080 minutes"):
+        Evidence(SHOP, rejected.written_ms + 8 * day).was_replayed(rejected, "raw")
