@@ -297,11 +297,12 @@ class Client:
         grouping keeps them. Without ``open``, only closed windows count: ``as_of.watermark`` says up to when.
         ``on_note`` learns of other gaps, for example that a job does not run.
         """
-        from surecount.ops.query_notes import about_question, job_states, warnings
+        from surecount.ops.query_notes import about_question, job_states, warnings, with_zones
         from surecount.view import places, queries
         from surecount.view.answers import Answers
 
         pipeline = places.located(self._pipeline, self._file)
+        pipeline = with_zones(pipeline, places.find(self._directory, self._file), self._flink)
         answers = Answers(pipeline) if limit else Answers(pipeline, timeout_s=600)
         texts: dict[str, Any] = {
             "key": [f"{name}={_text(value)}" for name, value in (key or {}).items()],
@@ -518,7 +519,7 @@ class Client:
         from surecount.periods.bounds import optional_range
 
         pipeline = with_past(self._pipeline, self._directory, self._flink, self._on_note)
-        between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
+        between = optional_range(pipeline, _optional_text(since), _optional_text(until), None)
         if isinstance(ids, str) or isinstance(origins, str):
             raise SurecountError("ids and origins are lists", 'write void(["e-1"], reason=…)')
         if settle and (ids or origins or reason or accept):

@@ -36,6 +36,7 @@ from surecount.history.partitions import between
 from surecount.history.retired import with_retired
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
+from surecount.history.zones import rules_in
 from surecount.journal.entries import Cut, Origin, Recount, encode, positions
 from surecount.journal.log import Journal, without
 from surecount.journal.reading import end_of_journal, read_journal
@@ -177,10 +178,7 @@ class _Attempt:
                 raise SurecountError(message, _UPGRADE, exit_code=1)
             self._note(f"{message}: a recount needs `surecount upgrade` first")
         # The windows have the bounds that the job gives them, whatever tzdata is installed here.
-        run = self._runs.aggregate[-1]
-        zones = {one.name: one.zone for one in run.pipeline().aggregate}
-        same = [one.name for one in pipeline.aggregate if one.name in run.zones and zones[one.name] == one.zone]
-        self._zones = {name: run.zones[name] for name in same}
+        self._zones = rules_in(self._runs.aggregate[-1], pipeline)
         self._as_written = pipeline = with_retired(pipeline, flink, self._note)
         self._pipeline = resolved(following(pipeline, self._zones))
         self._history = history(pipeline, flink)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from surecount.config import Pipeline
-from surecount.config.windows import window_of
+from surecount.config.windows import rules_of, window_of
 from surecount.config.zones import check_zone
 from surecount.engine import window_bounds
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate, Window
@@ -49,15 +49,16 @@ def ranges(pipeline: Pipeline, since: str, until: str, aggregates: Sequence[str]
         raise SurecountError(f"--zone: {error}") from None
     found = []
     for name in dict.fromkeys(aggregates or known):
-        window = known[name].window
-        first, after = (_time(*bound, zone or window.zone_name) for bound in (("--from", since), ("--to", until)))
+        named = zone or known[name].window.zone_name
+        day = window_of("1 day", named, rules=rules_of(named, [known[name]]))
+        first, after = (_time(*bound, day) for bound in (("--from", since), ("--to", until)))
         if first >= after:
             raise SurecountError(f"--from {since} is not before --to {until}", "the range ends before --to")
         found.append(Range.of(known[name], first, after))
     return found
 
 
-def _time(option: str, text: str, zone: str) -> int:
+def _time(option: str, text: str, day: Window) -> int:
     try:
         at = datetime.fromisoformat(text)
         ms = round((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp() * 1000)
@@ -66,7 +67,7 @@ def _time(option: str, text: str, zone: str) -> int:
         raise SurecountError(f"{option} {text!r}: not a time", hint) from None
     # No event is outside these bounds.
     ms = min(max(ms, -86_400_000), MAX_EVENT_TIME_MS - 86_400_000)
-    return max(0, ms if at.tzinfo else window_bounds.instant(window_of("1 day", zone).zone, ms))
+    return max(0, ms if at.tzinfo else window_bounds.instant(day.zone, ms))
 
 
 def divide(

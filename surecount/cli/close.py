@@ -51,7 +51,7 @@ def close(
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """
     loaded = places.located(config.load(pipeline), pipeline)
-    period = bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())
+    bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())  # wrong usage needs no cluster
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if audit is not None and not audit.is_dir():
         raise SurecountError(
@@ -59,6 +59,7 @@ def close(
         )
     check_decode(pipeline, loaded)
     loaded = with_past(loaded, directory, flink, _note)
+    period = bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())
     cluster, history = cluster_and_history(loaded, directory, flink, _note)
     steps = ["reading the journal"]
     with err.status(steps[0]) as line:

@@ -14,7 +14,7 @@ from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cli.rows import print_csv, print_table
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.query_notes import about_question, current, job_states, warnings
+from surecount.ops.query_notes import about_question, current, job_states, warnings, with_zones
 from surecount.view import places, queries
 from surecount.view.answers import Answer, Answers
 from surecount.view.queries import Query
@@ -93,7 +93,7 @@ def query(
     if adjustments and period is None:
         raise SurecountError("--adjustments needs --period", "`surecount periods list` has the names")
     written = config.load(pipeline)
-    loaded = places.located(written, pipeline)
+    loaded = with_zones(places.located(written, pipeline), places.find(directory, pipeline), flink)
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import date, datetime, timedelta
@@ -13,7 +14,7 @@ from pydantic import AfterValidator, BeforeValidator, PlainSerializer, PlainVali
 from surecount.config.base import is_stored
 from surecount.config.units import format_duration, parse_duration
 from surecount.config.zones import check_zone, installed_rules, zone_names
-from surecount.engine.spec import DAY_MS, Window, Zone, ZoneRules
+from surecount.engine.spec import DAY_MS, Aggregate, Window, Zone, ZoneRules
 
 _DAYS = {"day": 1, "week": 7}
 _MONTHS = {"month": 1, "quarter": 3, "year": 12}
@@ -73,6 +74,11 @@ WindowLength = Annotated[
 """A length in ms, or units of the calendar as text."""
 ZoneName = Annotated[str, AfterValidator(_zone)]
 Anchor = Annotated[str, BeforeValidator(_anchor)]
+
+
+def rules_of(zone: str, aggregates: Iterable[Aggregate]) -> tuple[ZoneRules, ...]:
+    """The rules that the first aggregate in a zone follows. None, which stands for the installed ones, without one."""
+    return next((one.window.rules for one in aggregates if one.window.zone_name == zone), ())
 
 
 def window_of(

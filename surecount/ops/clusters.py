@@ -13,6 +13,7 @@ from surecount.history.generations import current
 from surecount.history.ledger import assumed_history, history
 from surecount.history.retired import with_retired
 from surecount.history.versions import History
+from surecount.history.zones import with_rules_of_job
 from surecount.local.own_client import environment_for as environment_for
 from surecount.local.stack import Stack
 
@@ -44,10 +45,14 @@ def current_pipeline(
 def with_past(
     pipeline: Pipeline, directory: Path | None, flink: str | None, on_note: Callable[[str], object]
 ) -> Pipeline:
-    """Add the retired source topics, if there is a run ledger. Whoever needs that says so if there is none."""
+    """Add the retired source topics and the job's rules of time zones, if there is a run ledger.
+
+    Whoever needs that says so if there is none.
+    """
     with suppress(SurecountError):
         if directory is not None:
-            return with_retired(pipeline, Flink(flink_url(directory, flink)), on_note)
+            cluster = Flink(flink_url(directory, flink))
+            return with_retired(with_rules_of_job(pipeline, cluster), cluster, on_note)
     return pipeline
 
 

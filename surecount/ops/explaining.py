@@ -11,7 +11,8 @@ from typing import Any
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.windows import windows_of
 from surecount.config import Pipeline
-from surecount.config.zones import check_zone
+from surecount.config.windows import rules_of
+from surecount.config.zones import Rules, check_zone
 from surecount.engine.spec import MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
 from surecount.explain.answer import explain, plan_of
@@ -58,7 +59,8 @@ def explained(
         check_zone(zone)
     except ValueError as error:
         raise SurecountError(f"zone: {error}") from None
-    begin, end = _time("from", request.since, zone), _time("to", request.until, zone)
+    rules = rules_of(zone, pipeline.spec().aggregates)
+    begin, end = _time("from", request.since, zone, rules), _time("to", request.until, zone, rules)
     _check_range(asked, begin, end, zone)
     answer = explain(
         pipeline, asked.name, key=_key(asked, request.key), begin=begin, end=end, history=past, limit=request.limit,
@@ -67,10 +69,10 @@ def explained(
     return answer | {"zone": zone, "notes": [*notes, *answer["notes"]]}
 
 
-def _time(name: str, text: str, zone: str) -> int:
+def _time(name: str, text: str, zone: str, rules: Rules) -> int:
     try:
         at = datetime.fromisoformat(text)
-        return round(at.timestamp() * 1_000) if at.tzinfo else ms_of(instant(at, zone))
+        return round(at.timestamp() * 1_000) if at.tzinfo else ms_of(instant(at, zone, rules))
     except (ValueError, OverflowError):
         raise SurecountError(
             f"{name} {text!r}: not a time", "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"

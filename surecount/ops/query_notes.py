@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -14,6 +14,7 @@ from surecount.doctor.formatting import rough_duration
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.foreign_text import visible
+from surecount.history.zones import with_rules_of_job
 from surecount.ops.clusters import flink_url
 from surecount.outputs.measures import PARTIAL_MEASURES
 from surecount.view.answers import FRESH_S, Answer, Answers
@@ -49,10 +50,27 @@ def job_states(
             running = {job.name: job.state for job in client.jobs() if job.state in RUNNING_STATES}
             states.update({name: running.get(name, NOT_RUNNING) for name in states})
 
-    thread = threading.Thread(target=ask, name="job states", daemon=True)
+    _briefly(ask)
+    return dict(states)
+
+
+def with_zones(pipeline: Pipeline, directory: Path, flink: str | None) -> Pipeline:
+    """The pipeline with the job's rules of time zones, if Flink answers and the run ledger can be read."""
+    found = [pipeline]
+
+    def ask() -> None:
+        with suppress(SurecountError, ValueError, KeyError, TypeError):
+            found.append(with_rules_of_job(pipeline, Flink(flink_url(directory, flink))))
+
+    if any(one.windows.zone for one in pipeline.aggregate):
+        _briefly(ask)
+    return found[-1]
+
+
+def _briefly(ask: Callable[[], None]) -> None:
+    thread = threading.Thread(target=ask, name="asking Flink", daemon=True)
     thread.start()
     thread.join(_FLINK_S)
-    return dict(states)
 
 
 def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> Iterator[str]:

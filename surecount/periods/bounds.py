@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from surecount.config import Pipeline
 from surecount.config.describe import window_text
 from surecount.config.units import format_duration
-from surecount.config.windows import window_of
+from surecount.config.windows import rules_of, window_of
 from surecount.config.zones import check_zone, zone_info
 from surecount.engine import window_bounds
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate
@@ -69,7 +69,7 @@ def parse(
         raise SurecountError(f"{unknown[0]!r} is no aggregate of {pipeline.name}", f"choose from {', '.join(known)}")
     chosen = tuple(aggregate for aggregate in known.values() if not aggregates or aggregate.name in aggregates)
     zones = sorted({aggregate.window.zone_name for aggregate in chosen}) if zone is None else [checked_zone(zone)]
-    begin, end = _instant("from", since, zones), _instant("to", until, zones)
+    begin, end = _instant("from", since, zones, chosen), _instant("to", until, zones, chosen)
     if begin >= end:
         raise SurecountError(
             f"from {since} to {until}: the period is empty", "the end is exclusive: January ends at 2026-02-01"
@@ -85,8 +85,8 @@ def optional_range(
         return None
     aggregates = pipeline.spec().aggregates
     zones = sorted({one.window.zone_name for one in aggregates}) if zone is None else [checked_zone(zone)]
-    begin = 0 if since is None else _instant("from", since, zones)
-    end = MAX_EVENT_TIME_MS if until is None else _instant("to", until, zones)
+    begin = 0 if since is None else _instant("from", since, zones, aggregates)
+    end = MAX_EVENT_TIME_MS if until is None else _instant("to", until, zones, aggregates)
     if begin >= end:
         raise SurecountError(f"from {since} to {until}: the range is empty", "the end is exclusive")
     return begin, end
@@ -102,7 +102,7 @@ def checked_zone(zone: str, refusal: type[SurecountError] = SurecountError) -> s
     return zone
 
 
-def _instant(what: str, text: str, zones: Sequence[str]) -> int:
+def _instant(what: str, text: str, zones: Sequence[str], aggregates: Sequence[Aggregate]) -> int:
     try:
         at = datetime.fromisoformat(text)
         ms = round((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp() * 1000)
@@ -115,7 +115,8 @@ def _instant(what: str, text: str, zones: Sequence[str]) -> int:
         )
     if at.tzinfo:
         return ms
-    if len(instants := {window_bounds.instant(window_of("1 day", zone).zone, ms) for zone in zones}) > 1:
+    days = (window_of("1 day", zone, rules=rules_of(zone, aggregates)) for zone in zones)
+    if len(instants := {window_bounds.instant(day.zone, ms) for day in days}) > 1:
         raise SurecountError(
             f"{what} {text}: the aggregates have the zones {' and '.join(zones)}",
             "name one with --zone, or choose aggregates with --aggregate",

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from surecount.config.describe import window_text
+from surecount.config.windows import rules_of
 from surecount.config.zones import installed_rules
 from surecount.engine.spec import Aggregate, Field, Measure, Window, Zone
 from surecount.outputs.measures import KINDS
@@ -27,10 +28,11 @@ def shape_of(aggregate: Aggregate) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def aggregate_of(name: str, shape: Mapping[str, Any]) -> Aggregate:
-    """Undo :func:`shape_of`. The aggregate has no filter, and its zone follows the installed tzdata."""
+def aggregate_of(name: str, shape: Mapping[str, Any], present: Iterable[Aggregate] = ()) -> Aggregate:
+    """Undo :func:`shape_of`. It has no filter. Its zone follows the ``present`` aggregates, or the installed tzdata."""
     zone = shape["window"]["zone"]
-    window = Window(**{**shape["window"], "zone": None if zone == "UTC" else Zone(zone, (installed_rules(zone),))})
+    clock = None if zone == "UTC" else Zone(zone, rules_of(zone, present) or (installed_rules(zone),))
+    window = Window(**{**shape["window"], "zone": clock})
     measures = [Measure(KINDS[measure["kind"]].name, _field(measure)) for measure in shape["measures"]]
     return Aggregate(
         name,

@@ -74,7 +74,7 @@ class Periods:
         if aggregate is None and len(close.aggregates) == 1:
             [aggregate] = close.aggregates
         if aggregate in close.aggregates:
-            asked = aggregate_of(aggregate, close.aggregates[aggregate])
+            asked = aggregate_of(aggregate, close.aggregates[aggregate], self._pipeline.spec().aggregates)
         elif aggregate is not None and self._is_recounted(close, aggregate):
             asked = self._pipeline.spec().by_name[aggregate]
         else:

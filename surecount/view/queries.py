@@ -8,12 +8,14 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 
 from surecount.config import Pipeline
+from surecount.config.windows import rules_of
+from surecount.config.zones import Rules
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.outputs.measures import KINDS
@@ -67,6 +69,11 @@ class Query:
     def zone_name(self) -> str:
         """The zone of spans and local times."""
         return self.zone or self.aggregate.window.zone_name
+
+    @property
+    def zone_rules(self) -> Rules:
+        """The rules of that zone, if the windows have them."""
+        return rules_of(self.zone_name, [self.aggregate])
 
     @property
     def is_grouped(self) -> bool:
@@ -165,7 +172,7 @@ def parse(
         if values.setdefault(name, value) != value:
             raise BadQueryError(f"key {name}: two values", "ask for one, or leave the field out and group by it")
     zone = found.window.zone_name if zone is None else checked_zone(zone, BadQueryError)
-    since, until = _time("from", since, zone), _time("to", until, zone)
+    since, until = _time("from", since, zone, found), _time("to", until, zone, found)
     if span is not None:
         check_span(found, span, zone, since, until)
     for name, bound in (("from", since), ("to", until)):
@@ -175,7 +182,7 @@ def parse(
         found, values, since, until, fields, span,
         None if order is None else _order(found, order.removeprefix("-"), has_times=span is not None or not fields),
         (order or "").startswith("-"), limit, after, zone, with_open,
-        tuple(_least(found, text) for text in at_least),
+        _highest(_least(found, text) for text in at_least),
     )  # fmt: skip
     if query.is_grouped and query.compared_unmergeable and len({*values, *fields}) < len(found.key):
         raise not_mergeable(query, "keys")
@@ -230,6 +237,14 @@ def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:
     return usable[name]
 
 
+def _highest(conditions: Iterable[tuple[str, Decimal]]) -> tuple[tuple[str, Decimal], ...]:
+    """One condition for each column, so that a statement does not grow with the question."""
+    highest: dict[str, Decimal] = {}
+    for column, least in conditions:
+        highest[column] = max(least, highest.get(column, least))
+    return tuple(highest.items())
+
+
 def _least(aggregate: Aggregate, text: str) -> tuple[str, Decimal]:
     types: dict[str, str] = {COUNT: "int", LATE: "int"}
     for measure in aggregate.measures:
@@ -275,12 +290,12 @@ def _key_value(aggregate: Aggregate, text: str) -> tuple[str, KeyValue]:
         raise BadQueryError(f"key {name}: not a valid text", "write it in UTF-8") from error
 
 
-def _time(name: str, text: str | None, zone: str) -> str | None:
+def _time(name: str, text: str | None, zone: str, aggregate: Aggregate) -> str | None:
     if text is None:
         return None
     try:
         at = datetime.fromisoformat(text)
-        return moment_of(at) if at.tzinfo else instant(at, zone)
+        return moment_of(at) if at.tzinfo else instant(at, zone, rules_of(zone, [aggregate]))
     except (ValueError, OverflowError) as error:
         raise BadQueryError(
             f"{name} {text!r}: not a time", "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"

@@ -214,7 +214,7 @@ def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
         return [Run(0, 1_000)]  # there are no rows
     first, last = min(starts), max(starts)
     check_range(query.aggregate, query.span, query.zone_name, ms_of(first), ms_of(last))
-    spans = list(islice(runs(query.span, query.zone_name, ms_of(first), ms_of(last)), _MAX_RUNS + 1))
+    spans = list(islice(runs(query.span, query.zone_name, ms_of(first), ms_of(last), query.zone_rules), _MAX_RUNS + 1))
     if len(spans) > _MAX_RUNS:
         raise BadQueryError(
             f"group by {query.span}: there are windows from {first} to {last}", "ask for a shorter time"

@@ -1,6 +1,7 @@
 """Spans of time to group by, and local times, in a zone. Pure.
 
-Their bounds come from the package ``tzdata``, as those of windows do. No database's zone data are used.
+Their bounds come from the ``rules`` of the windows, or else from the package ``tzdata``. No database's zone data are
+used.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from surecount.config.windows import window_of
-from surecount.config.zones import zone_info
+from surecount.config.zones import Rules, zone_info
 from surecount.engine import window_bounds
 from surecount.engine.spec import Window
 from surecount.engine.zone_clock import clock_of
@@ -29,14 +30,14 @@ class Run(NamedTuple):
 
 
 @lru_cache(maxsize=256)
-def span_window(unit: str, zone: str = "UTC") -> Window:
+def span_window(unit: str, zone: str = "UTC", rules: Rules = ()) -> Window:
     """The spans of a unit from ``minute`` to ``year`` in a valid zone, as windows."""
-    return window_of({"minute": "1 min", "hour": "1 h"}.get(unit, f"1 {unit}"), zone)
+    return window_of({"minute": "1 min", "hour": "1 h"}.get(unit, f"1 {unit}"), zone, rules=rules)
 
 
-def runs(unit: str, zone: str, first_ms: int, last_ms: int) -> Iterator[Run]:
+def runs(unit: str, zone: str, first_ms: int, last_ms: int, rules: Rules = ()) -> Iterator[Run]:
     """Describe the spans from the one that has ``first_ms`` to the one that has ``last_ms``, in few runs."""
-    span, run = span_window(unit, zone), Run(0, 0)
+    span, run = span_window(unit, zone, rules), Run(0, 0)
     for begin in _irregular(span, window_bounds.start(span, first_ms), last_ms):
         length = window_bounds.end(span, begin) - begin
         if length != run.length_ms or (begin - run.begin_ms) % length:
@@ -60,15 +61,17 @@ def _irregular(span: Window, first_ms: int, last_ms: int) -> Iterator[int]:
                 yield (latest := begin)
 
 
-def leaves_span(unit: str, span_start: str, window_end: str, zone: str = "UTC") -> bool:
+def leaves_span(unit: str, span_start: str, window_end: str, zone: str = "UTC", rules: Rules = ()) -> bool:
     """Whether a window that starts in a span ends after it."""
-    return unit != "window" and ms_of(window_end) > window_bounds.end(span_window(unit, zone), ms_of(span_start))
+    if unit == "window":
+        return False
+    return ms_of(window_end) > window_bounds.end(span_window(unit, zone, rules), ms_of(span_start))
 
 
-def instant(local: datetime, zone: str) -> str:
+def instant(local: datetime, zone: str, rules: Rules = ()) -> str:
     """The first time at which a zone's clock shows a local time, or has jumped over it."""
     local_ms = round(local.replace(tzinfo=UTC).timestamp() * 1000)
-    return format_ms(window_bounds.instant(span_window("day", zone).zone, local_ms))
+    return format_ms(window_bounds.instant(span_window("day", zone, rules).zone, local_ms))
 
 
 def local_time(time: str, zone: str) -> str:

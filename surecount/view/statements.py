@@ -67,7 +67,7 @@ class Selection:
         """Convert a row to JSON. Raises BadQueryError if its windows leave its span, or its order is undefined."""
         values = dict(zip(self.columns, row, strict=True))
         span = query.span if _LAST_END in values else None
-        if span and leaves_span(span, values["start"], values[_LAST_END], query.zone_name):
+        if span and leaves_span(span, values["start"], values[_LAST_END], query.zone_name, query.zone_rules):
             raise BadQueryError(
                 f"group by {query.span}: a window that starts in the {query.span} from {values['start']} ends after "
                 f"it, at {values[_LAST_END]}",

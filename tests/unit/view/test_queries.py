@@ -73,3 +73,8 @@ def test_no_column_is_lost_or_has_the_name_of_another(key, sums):
 def test_a_field_that_is_called_like_a_span_of_time_is_a_field() -> None:
     query = parse(shop({}, key=["day"]), "per_customer", group_by=["day", "hour"])
     assert (query.fields, query.span) == (("day",), "hour")
+
+
+def test_many_conditions_on_a_column_are_one():
+    conditions = [f"count={number}" for number in (*range(1_500), 3)]
+    assert parse(PIPELINE, None, at_least=conditions).at_least == (("count", 1_499),)
