@@ -29,7 +29,7 @@ from surecount.cli.console import (
     print_json,
     progress,
 )
-from surecount.cli.generations import followed, followed_if_up
+from surecount.cli.generations import each_generation, followed
 from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
@@ -89,8 +89,7 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
-        while True:
-            present = followed_if_up(loaded, directory, flink)
+        for present in each_generation(loaded, directory, flink):
             store = Store(own_folder(state or directory / "audit", present), present.name, share)
             with suppress(_SwitchedError):
                 _follow(present, store, share, partial(_past, present, directory, flink), timeout_s, as_json=as_json)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 from surecount.cli.console import err
 from surecount.config import Pipeline
+from surecount.kafka.admin import Admin
 from surecount.kafka.refusals import NoBrokerError
 from surecount.ops.clusters import current_pipeline
+from surecount.ops.query_notes import with_zones
 
 
 def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | None = None) -> Pipeline:
@@ -17,9 +20,16 @@ def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | Non
     )
 
 
-def followed_if_up(pipeline: Pipeline, directory: Path, flink: str | None) -> Pipeline:
-    """The same for a service, which has to start while Kafka is down. It learns of a switch when Kafka is back."""
-    try:
-        return followed(pipeline, directory, flink)
-    except NoBrokerError:
-        return pipeline
+def each_generation(pipeline: Pipeline, directory: Path, flink: str | None) -> Iterator[Pipeline]:
+    """The current generation for a service, at its start and after each switch.
+
+    It has to start while Kafka is down. Then the file decides, and it learns of a switch when Kafka is back.
+    """
+    if not Admin(pipeline.kafka).answers_soon():
+        yield with_zones(pipeline, directory, flink)
+    while True:
+        try:
+            present = followed(pipeline, directory, flink)
+        except NoBrokerError:
+            present = pipeline
+        yield present

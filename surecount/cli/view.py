@@ -14,7 +14,7 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
-from surecount.cli.generations import followed, followed_if_up
+from surecount.cli.generations import each_generation, followed
 from surecount.cli.page_health import Health
 from surecount.config import Pipeline
 from surecount.engine.times import to_rfc3339
@@ -78,8 +78,7 @@ def view(
         _fill_once(present, members(present, tell))
         return
     with ending_within(_END_S):
-        while True:
-            present = followed_if_up(loaded, directory, flink)
+        for present in each_generation(loaded, directory, flink):
             with ExitStack() as running:
                 stores = members(present, tell)
                 if listen is not None:

@@ -38,11 +38,14 @@ def check_may_amend(pipeline: Pipeline, flink: Flink | None, journal: Journal) -
 
 
 def lost_ledger(pipeline: Pipeline, flink: Flink) -> str | None:
-    """Name the outputs of jobs that the run ledger does not know. Raises SurecountError."""
+    """Name the outputs of jobs that the run ledger does not know. Raises SurecountError.
+
+    A relay is left out: no number rests on its ledger, and it may run on another cluster.
+    """
     savepoints = Folders.of(flink).savepoints
     for job in pipeline.jobs:
         ledger = Ledger(savepoints, job.name)
-        if ledger.known():
+        if job.is_relay or ledger.known():
             continue
         ends = topics.offsets(pipeline.kafka, topics.existing(pipeline.kafka, job.outputs))
         written = sorted({topic for (topic, _), (_, end) in ends.items() if end})

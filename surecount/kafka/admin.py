@@ -143,6 +143,14 @@ class Admin:
         self._check_visible([name for name in names if name not in found.topics])
         return found
 
+    def answers_soon(self) -> bool:
+        """Whether a broker answers the first attempt."""
+        try:
+            self._call(lambda: self._client.list_topics(timeout=self._timeout_s))
+        except NoBrokerError:
+            return False
+        return True
+
     def current(self) -> Kafka:
         """The cluster at the addresses of its present brokers. A new client of it meets none that was cut off."""
         servers = ",".join(map(address_of, self.metadata().brokers.values()))

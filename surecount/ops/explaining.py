@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.windows import windows_of
@@ -20,6 +20,7 @@ from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.history.versions import History
 from surecount.ops.clusters import current_pipeline, flink_url
+from surecount.ops.query_notes import with_zones
 from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import instant, local_time
 
@@ -46,9 +47,31 @@ def explained(
     on_progress: Callable[[int, int], object] | None = None,
 ) -> dict[str, Any]:
     """The JSON object of ``surecount explain``. Raises SurecountError."""
+    # A wrong question needs no Kafka.
+    question = _question(with_zones(pipeline, directory, flink), request, directory, flink)
+    notes: list[str] = []
+    if (present := current_pipeline(pipeline, directory, flink, notes.append)) is not pipeline:
+        question = _question(present, request, directory, flink)
+    answer = explain(
+        present, question.aggregate, key=question.key, begin=question.begin, end=question.end, history=question.past,
+        limit=request.limit, everything=request.read_all, on_progress=on_progress,
+    )  # fmt: skip
+    return answer | {"zone": question.zone, "notes": [*notes, *question.notes, *answer["notes"]]}
+
+
+class _Question(NamedTuple):
+    aggregate: str
+    key: dict[str, str | None]
+    begin: int
+    end: int
+    zone: str
+    past: History
+    notes: list[str]
+
+
+def _question(pipeline: Pipeline, request: Request, directory: Path, flink: str | None) -> _Question:
     past: History = {}
     notes: list[str] = []
-    pipeline = current_pipeline(pipeline, directory, flink, notes.append)
     try:
         past = history(pipeline, Flink(flink_url(directory, flink)))
     except SurecountError as error:
@@ -62,11 +85,9 @@ def explained(
     rules = rules_of(zone, pipeline.spec().aggregates)
     begin, end = _time("from", request.since, zone, rules), _time("to", request.until, zone, rules)
     _check_range(asked, begin, end, zone)
-    answer = explain(
-        pipeline, asked.name, key=_key(asked, request.key), begin=begin, end=end, history=past, limit=request.limit,
-        everything=request.read_all, on_progress=on_progress,
-    )  # fmt: skip
-    return answer | {"zone": zone, "notes": [*notes, *answer["notes"]]}
+    if begin >= end:
+        raise SurecountError("the range is empty", "choose a `from` before `to`")
+    return _Question(asked.name, _key(asked, request.key), begin, end, zone, past, notes)
 
 
 def _time(name: str, text: str, zone: str, rules: Rules) -> int:

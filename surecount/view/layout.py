@@ -51,8 +51,9 @@ FIRST = Generation()
 
 
 def read_generation(connection: Connection, tables: Tables) -> Generation:
-    """The generation of tables that exist."""
-    if (connection.scalar(select(tables.about.c.version)) or 0) < _REBUILT_VERSION:
+    """The generation of tables that exist. Raises SurecountError if they are of a later version."""
+    check_version(version := connection.scalar(select(tables.about.c.version)) or 0)
+    if version < _REBUILT_VERSION:
         return FIRST
     return Generation(*connection.execute(select(*tables.generation.c["generation", "lacks_until"])).one())
 
