@@ -27,12 +27,12 @@ class Blocks:
     def __del__(self, sleep=time.sleep):
         sleep(3_600)
 
-def drops_the_interrupt(filling):
+def drops_the_interrupt(filling, until):
     with contextlib.suppress(KeyboardInterrupt):
         signal.raise_signal(signal.SIGTERM)
     threading.Event().wait()
 
-def blocks_at_exit(filling):
+def blocks_at_exit(filling, until):
     signal.client = Blocks()
     atexit.register(print, "cleaned up", flush=True)
     signal.raise_signal(signal.SIGTERM)

@@ -68,6 +68,7 @@ def test_rejects_are_decoded_and_still_listed_without_the_registry(
     know(monkeypatch, order_schema("avro"))
     values = [b"\0\0\0\0\x07" + avro_of(ORDER | {"ratio": float("nan")}), b"\0\0\0\0\x07\xff", None]
     monkeypatch.setattr(reading, "newest", lambda *_: [reading.Reject(0, 0, 0, None, value, ()) for value in values])
+    monkeypatch.setattr("surecount.cli.rejects.followed", lambda pipeline: pipeline)
     file = written(tmp_path, "avro")
     assert 'value {"at": "2023-11-14T22:13:20Z", "customer": "ada"' in invoke("rejects", "list", file)
     first, *others = (json.loads(line) for line in invoke("rejects", "list", file, "--json").splitlines())

@@ -11,7 +11,7 @@ import requests
 
 from surecount import clock
 from surecount.config import Kafka
-from surecount.doctor import health, replicas
+from surecount.doctor import health, lost_state, replicas
 from surecount.doctor.ask_flink import job_facts
 from surecount.doctor.facts import NOT_ASKED
 from surecount.doctor.job_rules import check_checkpoints
@@ -42,6 +42,7 @@ def test_each_jobmanager_has_to_be_in_service(monkeypatch, code):
     answers = {FIRST: SimpleNamespace(status_code=200), SECOND: SimpleNamespace(status_code=code, reason="Busy")}
     monkeypatch.setattr(rest, "_request", lambda _, url, *__, **___: answers[url])
     monkeypatch.setattr(health, "of_jobs", lambda _: [health.JobHealth("a", "shop.aggregate", "RUNNING", 0)])
+    monkeypatch.setattr(lost_state, "of_cluster", lambda *_: [])
     problems = [f"the JobManager at {SECOND} is not in service: 503 Busy"] * (code == 503)
     arguments = ("status", "--flink", f"{FIRST},{SECOND}")
     assert json.loads(invoke(*arguments, "--json", expect=len(problems)))["problems"] == problems

@@ -66,7 +66,7 @@ def test_the_samples_of_a_healthy_pipeline() -> None:
     assert found == {
         "surecount_check_state": {(check.id,): 0 for check in CHECKS},
         "surecount_check_broken": {(check.id,): 0 for check in CHECKS},
-        "surecount_journal_entries": {("recount",): 0, ("void",): 0, ("close",): 0},
+        "surecount_journal_entries": {("recount",): 0, ("void",): 0, ("close",): 0, ("rebuild",): 0},
         "surecount_adjustments": {("recount",): 0, ("void",): 0},
         **{f"surecount_{name}": {(): 0} for name in ("journal_timestamp_seconds", "voided_records", "closed_periods")},
         **{f"surecount_{name}": {("a",): 0} for name in ("adjusted_records", "unsettled_windows", "left_open_windows")},

@@ -34,6 +34,7 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
         raise SurecountError("outage: no outage is survived")
 
     monkeypatch.setattr(control.topics, "check_sources", lambda _: ["west has no topic"])
+    monkeypatch.setattr(control, "refuse_outdated", lambda _: None)
     monkeypatch.setattr(control, "refuse_namesakes", lambda *_: None)
     monkeypatch.setattr(control, "refuse_to_start", refuse)
     with pytest.raises(SurecountError, match="no outage"):

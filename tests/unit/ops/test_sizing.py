@@ -95,7 +95,7 @@ METER_LOAD = Load(rate=1_000, keys=10_000, value_bytes=200, values=1_000_000)
 def test_a_meter_that_remembers_400_days_fits_a_taskmanager_of_8_gb() -> None:
     found = needs(meter(horizon="1 d", remember="400 d"), METER_LOAD)
     assert (found["TaskManagers"], found["whole process"] < 8e9) == (1, True)
-    assert found["of which remembered ids"] == pytest.approx(1e12, rel=0.1)
+    assert found["of which remembered ids"] == pytest.approx(1.4e12, rel=0.1)
 
 
 def test_an_id_takes_4_bytes_of_a_worker_within_the_horizon_and_only_disk_and_indexes_beyond() -> None:

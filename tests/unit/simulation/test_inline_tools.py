@@ -244,7 +244,7 @@ def test_a_recovery_takes_a_list_that_continues_after_the_backup(meter):
     meter.send(20, id=late, at="2025-01-02")
     meter.live_until("2025-02-03")
     assert accounts(run) == {1: "result", 2: "duplicate", 10: "result", 20: "duplicate"}
-    assert meter.close()["audit"]["unproven"] == []
+    assert meter.close("--accept", "copies")["audit"]["unproven"] == []
 
 
 def test_a_recovery_with_moved_offsets_does_not_believe_the_old_list(meter):

@@ -89,7 +89,7 @@ def test_state_that_does_not_fit_the_pipeline_file_is_refused(simulate, monkeypa
     with pytest.raises(SurecountError) as refused:
         life_of(run).start([run.job])
     for message in (
-        f"it would continue to read {name}.more (partition 0 from offset 10)",
+        f"{name}.more-0 has records from offset 10 on that the job has not read",
         f"its results are in {name}.results, but topics.results is {name}.elsewhere",
         "its state has 16 buckets",
         "aggregate 'other_sum' had sum",
