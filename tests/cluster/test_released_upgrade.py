@@ -78,6 +78,8 @@ def test_jobs_spool_view_and_audit_of_the_release_continue(
         assert postgres.rows("SELECT version FROM shop._view") == [(VIEW_VERSIONS[scenario.release.version],)]
         continue_and_check(shop)
         assert postgres.rows("SELECT version FROM shop._view") == [(VERSION,)]
+        if scenario.amends and not scenario.is_inline:
+            rebuild_inline(shop)
     except BaseException:
         if shop.stack.logs_dir.exists():
             shutil.copytree(shop.stack.logs_dir, KEPT_LOGS / "released", dirs_exist_ok=True)
@@ -163,3 +165,24 @@ def continue_the_journal(shop: Shop) -> None:
     assert sum(row["count"] for row in frozen) == len(shop.scenario.counted(CLOSED))
     later = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD, "--adjustments")["totals"]
     assert later["adjustments"]["count"] == len(LATE_AFTER)
+
+
+def rebuild_inline(shop: Shop) -> None:
+    """The pipeline loses its ingest job and gets the even placement. Voids, statements and numbers stay."""
+
+    def statement() -> bytes:
+        shop.version.run(shop.folder, "periods", "export", FILE, PERIOD, "--output", "statement.jsonl")
+        return (shop.folder / "statement.jsonl").read_bytes()
+
+    def totals() -> list[Any]:
+        return [(row["key"], row["start"], row["count"], row["sum"]) for row in shop.ask("query", FILE, "sums")["rows"]]
+
+    before, file = (statement(), totals()), shop.folder / FILE
+    text = file.read_text().replace('[topics]\nduplicates = "shop.duplicates"\n\n', "")
+    file.write_text("generation = 2\n" + text.replace("[source]\n", '[source]\ndeduplicate = "inline"\n'))
+    assert shop.ask("rebuild", FILE, "--reason", "inline", "--yes")["changed"]
+    shop.version.run(shop.folder, "view", FILE, "--once")
+    assert (statement(), totals()) == before
+    wait_for_postgres(shop)
+    [job] = shop.ask("snapshots list", FILE)
+    assert (job["name"], [run["placement"] for run in job["runs"]]) == ("shop.g2.aggregate", ["even"])
