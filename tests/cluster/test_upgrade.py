@@ -10,6 +10,7 @@ import pytest
 
 from surecount import config
 from surecount.audit import audit
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
 from surecount.ops.life import Life
@@ -99,5 +100,5 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
 
     with_b_again = changed(run, lambda text: text + B)
     assert [str(refusal) for refusal in upgrade_of(with_b_again).plans([with_b_again.job])[0].refusals] == [
-        "aggregate 'b' existed in run 1 and was removed later\n  → give the new aggregate another name"
+        f"aggregate 'b' existed in run 1 and was removed later\n  → give the new aggregate another name; or {REBUILD}"
     ]
