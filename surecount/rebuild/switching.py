@@ -268,6 +268,9 @@ class _Rebuild:
                 pipeline, self._journal(), [*aggregates.values()], begin, MAX_EVENT_TIME_MS, only_too_old=True
             )
             too_old = [*rejects.too_old.values()]
+        if too_old:  # a recount takes only closed windows, and the job has seen events a horizon later than these
+            source = pipeline.source
+            self._cut_after(rejects.newest_too_old_ms + source.horizon - source.out_of_orderness, too_old)
         by_range: dict[tuple[int, int], list[str]] = {}
         for name, begin, end in too_old:
             by_range.setdefault((begin, window_bounds.end(aggregates[name].window, end - 1)), []).append(name)
@@ -298,6 +301,19 @@ class _Rebuild:
             for close in periods
             for one in differences.comparable(pipeline, close)
         ]
+        end = max((span.end for span in spans), default=0)
+        if (cut := self._cut_after(end, spans)).closed_until < end:
+            raise SurecountError(
+                f"a closed period ends at {to_rfc3339(end)}, but generation {pipeline.generation} still has its last "
+                "windows open",
+                f"they close when a later record comes; {_AGAIN}",
+                exit_code=1,
+            )
+        return cut
+
+    def _cut_after(self, time_ms: int, spans: Sequence[Span]) -> Cut:
+        """A cut at which windows are closed up to a time, or else the last one of a limited wait."""
+        pipeline = self._pipeline
         # With a silent partition, the watermark begins to move only when that counts as idle.
         deadline = clock.monotonic() + (4 * pipeline.source.idle_after + 6 * pipeline.checkpoint.interval) / 1000
         while True:
@@ -311,15 +327,8 @@ class _Rebuild:
                 timeout_s=self._options.timeout_s,
                 on_note=self._to.note,
             )
-            if (end := max((span.end for span in spans), default=0)) <= cut.closed_until:
+            if time_ms <= cut.closed_until or clock.monotonic() > deadline:
                 return cut
-            if clock.monotonic() > deadline:
-                raise SurecountError(
-                    f"a closed period ends at {to_rfc3339(end)}, but generation {pipeline.generation} still has its "
-                    "last windows open",
-                    f"they close when a later record comes; {_AGAIN}",
-                    exit_code=1,
-                )
             clock.sleep(pipeline.checkpoint.interval / 1000)
 
     def _from_old(self, old: Pipeline, totals: differences.ByWindow, cut: Cut) -> list[FromOld]:
