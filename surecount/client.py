@@ -297,7 +297,8 @@ class Client:
         grouping keeps them. Without ``open``, only closed windows count: ``as_of.watermark`` says up to when.
         ``on_note`` learns of other gaps, for example that a job does not run.
         """
-        from surecount.ops.query_notes import about_question, job_states, warnings, with_zones
+        from surecount.ops.clusters import with_zones
+        from surecount.ops.query_notes import about_question, job_states, warnings
         from surecount.view import places, queries
         from surecount.view.answers import Answers
 

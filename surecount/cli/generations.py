@@ -9,8 +9,7 @@ from surecount.cli.console import err
 from surecount.config import Pipeline
 from surecount.kafka.admin import Admin
 from surecount.kafka.refusals import NoBrokerError
-from surecount.ops.clusters import current_pipeline
-from surecount.ops.query_notes import with_zones
+from surecount.ops.clusters import current_pipeline, with_zones
 
 
 def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | None = None) -> Pipeline:

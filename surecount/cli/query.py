@@ -14,7 +14,8 @@ from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cli.rows import print_csv, print_table
 from surecount.errors import SurecountError
 from surecount.local.stack import DEFAULT_DIRECTORY
-from surecount.ops.query_notes import about_question, current, job_states, warnings, with_zones
+from surecount.ops.clusters import with_zones
+from surecount.ops.query_notes import about_question, current, job_states, warnings
 from surecount.view import places, queries
 from surecount.view.answers import Answer, Answers
 from surecount.view.queries import Query

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,9 @@ from surecount.history.versions import History
 from surecount.history.zones import with_rules_of_job
 from surecount.local.own_client import environment_for as environment_for
 from surecount.local.stack import Stack
+
+_FLINK_S = 3.0
+"""Kafka or a database has the answer, so a silent Flink must not hold it up."""
 
 
 def flink_url(directory: Path, flink: str | None) -> str:
@@ -54,6 +58,26 @@ def with_past(
             cluster = Flink(flink_url(directory, flink))
             return with_retired(with_rules_of_job(pipeline, cluster), cluster, on_note)
     return pipeline
+
+
+def with_zones(pipeline: Pipeline, directory: Path, flink: str | None) -> Pipeline:
+    """The pipeline with the job's rules of time zones, if Flink answers and the run ledger can be read."""
+    found = [pipeline]
+
+    def ask() -> None:
+        with suppress(SurecountError, ValueError, KeyError, TypeError):
+            found.append(with_rules_of_job(pipeline, Flink(flink_url(directory, flink))))
+
+    if any(one.windows.zone for one in pipeline.aggregate):
+        briefly(ask)
+    return found[-1]
+
+
+def briefly(ask: Callable[[], None]) -> None:
+    """Run a question to Flink, and return after a few seconds at most."""
+    thread = threading.Thread(target=ask, name="asking Flink", daemon=True)
+    thread.start()
+    thread.join(_FLINK_S)
 
 
 def replay_history(pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object]) -> History:

@@ -19,8 +19,7 @@ from surecount.explain.answer import explain, plan_of
 from surecount.flink.rest import Flink
 from surecount.history.ledger import history
 from surecount.history.versions import History
-from surecount.ops.clusters import current_pipeline, flink_url
-from surecount.ops.query_notes import with_zones
+from surecount.ops.clusters import current_pipeline, flink_url, with_zones
 from surecount.outputs.values import format_ms, ms_of
 from surecount.view.spans import instant, local_time
 

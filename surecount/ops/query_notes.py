@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -14,8 +13,7 @@ from surecount.doctor.formatting import rough_duration
 from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.foreign_text import visible
-from surecount.history.zones import with_rules_of_job
-from surecount.ops.clusters import flink_url
+from surecount.ops.clusters import briefly, flink_url
 from surecount.outputs.measures import PARTIAL_MEASURES
 from surecount.view.answers import FRESH_S, Answer, Answers
 from surecount.view.queries import Query
@@ -23,8 +21,6 @@ from surecount.view.sheets import marked
 from surecount.view.spans import local_time
 
 NOT_RUNNING, NO_ANSWER = "not running", "unknown"
-_FLINK_S = 3.0
-"""The database has the answer, so a silent Flink must not hold it up."""
 
 
 def job_states(
@@ -50,27 +46,8 @@ def job_states(
             running = {job.name: job.state for job in client.jobs() if job.state in RUNNING_STATES}
             states.update({name: running.get(name, NOT_RUNNING) for name in states})
 
-    _briefly(ask)
+    briefly(ask)
     return dict(states)
-
-
-def with_zones(pipeline: Pipeline, directory: Path, flink: str | None) -> Pipeline:
-    """The pipeline with the job's rules of time zones, if Flink answers and the run ledger can be read."""
-    found = [pipeline]
-
-    def ask() -> None:
-        with suppress(SurecountError, ValueError, KeyError, TypeError):
-            found.append(with_rules_of_job(pipeline, Flink(flink_url(directory, flink))))
-
-    if any(one.windows.zone for one in pipeline.aggregate):
-        _briefly(ask)
-    return found[-1]
-
-
-def _briefly(ask: Callable[[], None]) -> None:
-    thread = threading.Thread(target=ask, name="asking Flink", daemon=True)
-    thread.start()
-    thread.join(_FLINK_S)
 
 
 def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> Iterator[str]:

@@ -124,7 +124,7 @@ def test_a_job_that_does_not_run_is_reported(file, listed, state):
 
 
 def test_a_silent_flink_does_not_hold_up_the_answer(file, monkeypatch):
-    monkeypatch.setattr("surecount.ops.query_notes._FLINK_S", 0.05)
+    monkeypatch.setattr("surecount.ops.clusters._FLINK_S", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         out, note = query(file, "--flink", f"http://127.0.0.1:{silent.getsockname()[1]}")
     assert "ada" in out and "Flink does not answer" in note
