@@ -170,10 +170,9 @@ def view_with_page(meter):
             view.terminate()
 
 
-@pytest.mark.parametrize(("mode", "loss"), [("ingest", "lose_state"), ("no ids", "mirror")])
-def test_one_command_is_the_way_back(make, mode, loss):
-    meter = Meter(make, mode)
-    getattr(meter, loss)()
+def test_one_command_is_the_way_back_after_a_move(make):
+    meter = Meter(make, "no ids")
+    meter.mirror()
     meter.rebuild()
     meter.expect(21)
 

@@ -118,7 +118,7 @@ REST = (
     Group("forgetting", 6, THIRD, "cluster/test_forgetting cluster/test_real_traces"),
     Group("released-samples", 8, THIRD, "cluster/test_released_samples cluster/test_view*"),
     Group("released", 11, THIRD, "cluster/test_released*"),
-    Group("tutorials", 7, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
+    Group("tutorials", 8, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
     Group("wheel", 6.5, THIRD, "cluster/test_wheel cluster/test_example_project", rank=Rank.PLATFORM),
     Group("any-kafka", 5.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", rank=Rank.PLATFORM),
     Group("oauth", 1, THIRD, "cluster/test_oauth", rank=Rank.PLATFORM),

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from tests.suite.groups import GROUPS
+from tests.suite.once import PASSED_FILE, Passed
 
 _CAUSE_CHARACTERS = 600
 
@@ -22,11 +24,20 @@ def pytest_configure(config: pytest.Config) -> None:
     # With xdist, the controller hears of all tests.
     if (file := config.getoption("--failures-to")) and not hasattr(config, "workerinput"):
         config.pluginmanager.register(_Failures(file))
+        if (passed := _passed(config, in_sample=True)) is not None:
+            config.pluginmanager.register(passed)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if config.getoption("--group"):
         items[:] = [item for item in items if not item.get_closest_marker("soak")]
+    if (passed := _passed(config, in_sample=False)) is not None:
+        items[:] = passed.others(items)
+
+
+def _passed(config: pytest.Config, *, in_sample: bool) -> Passed | None:
+    file, group = os.environ.get(PASSED_FILE), GROUPS.get(config.getoption("--group"))
+    return Passed(Path(file)) if file and group and group.is_sample == in_sample else None
 
 
 @dataclass(frozen=True)

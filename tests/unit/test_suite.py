@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from fnmatch import fnmatch
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -25,6 +26,7 @@ from tests.suite.groups import (
     in_order,
     turns,
 )
+from tests.suite.once import Passed
 from tests.suite.runner import FAILED, LEFT_OUT, PASSED, Outcome, pace_of, run
 from tests.support.examples import full_suite_only
 
@@ -155,3 +157,15 @@ def test_a_group_without_a_test_that_ran_does_not_pass(ci, other_test, state, tm
     (outcome,) = run([Group(DEFAULT.name, 1, DEFAULT.share)])
     assert outcome.state == state
     assert "skipped" in outcome.why
+
+
+def test_only_a_passed_test_without_examples_is_not_run_again(tmp_path):
+    texts = {"plain": "", "failed": "", "skipped": "", "seeded": "range(examples(9))"}
+    (file := tmp_path / "passed").touch()
+    passed, items = Passed(file), []
+    for name, text in texts.items():
+        (tmp_path / name).write_text(text)
+        items.append(SimpleNamespace(nodeid=name, path=tmp_path / name))
+        report = SimpleNamespace(nodeid=name, when="setup" if name == "skipped" else "call", passed=name != "failed")
+        passed.pytest_runtest_logreport(report)
+    assert [item.nodeid for item in passed.others(items)] == ["failed", "skipped", "seeded"]

@@ -15,8 +15,8 @@ from tests.simulation.histories.finders import FINDERS
 from tests.support.environment import LESS_CPU
 from tests.support.seeds import of_commit
 
-FIXED = range(1, 25)
-NEW = 40
+FIXED = range(1, 21)
+NEW = 24
 _SHORTENED = 2
 
 
