@@ -49,6 +49,10 @@ class Model:
     records: int = 0
     sent_ms: dict[str, int] = field(default_factory=dict)
     """When the first record of each event was sent."""
+    times: dict[str, set[int]] = field(default_factory=lambda: defaultdict(set))
+    """The event times of each event's records."""
+    reread: dict[str, set[int]] = field(default_factory=dict)
+    """Those that a rebuild has read. It reads partitions in another order, so any of them may count."""
 
     # Where an answer may have a mark. Elsewhere a mark would hide a fault.
     amended: set[Window] = field(default_factory=set)
@@ -78,6 +82,7 @@ class Model:
         """The event is either far within the horizon, or far beyond it."""
         self.events.setdefault(name := event["id"], event)
         self.sent_ms.setdefault(name, now_ms)
+        self.times[name].add(event["ts"])
         self.records += 1
         if event["ts"] < now_ms - HORIZON:
             self.came_old.add(name)
@@ -185,6 +190,7 @@ class Model:
         """All events count by these rules, but the ``rejected`` ones only in the closed windows of a recount."""
         self.rules, self.upgraded_ms, self.filtered_ms, self.added_ms = rules, -1, -1, {}
         self.counted.clear()
+        self.reread = {name: {*times} for name, times in self.times.items()}
         for names in (self.passed, self.marked, self.recounted, self.left_open, self.warned):
             names.clear()
         for name, event in self.events.items():
@@ -207,6 +213,12 @@ class Model:
     def is_due(self, aggregate: str, name: str) -> bool:
         """Whether a bill by the present rules has to have an event."""
         return name not in self.void and self.rules.counts(aggregate, self.events[name])
+
+    def may_be_latest(self, user: str, events: list[Event]) -> bool:
+        """Whether a choice among the copies that a rebuild has read gives this ``latest.user``."""
+        times = [(self.reread.get(event["id"], {event["ts"]}), event["user"]) for event in events]
+        at_least = max((min(some), name) for some, name in times)
+        return any(name == user and (max(some), name) >= at_least for some, name in times)
 
     def may_be_partial(self, aggregate: str, start: int) -> bool:
         return (

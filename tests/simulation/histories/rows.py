@@ -64,6 +64,8 @@ def _problems(model: Model, aggregate: str, start: int, row: Row, events: list[E
         found, expected = figure_of(row, figure), FIGURES[figure](events)
         if marks == {"lower_bound"}:
             is_right = found <= expected
+        elif figure == "latest.user" and not marks:
+            is_right = model.may_be_latest(found, events)
         else:
             is_right = found == expected or marks or (found is None and figure in ADDED and may_be_partial)
         if not is_right:
