@@ -11,6 +11,7 @@ import pytest
 import requests
 from confluent_kafka.admin import AdminClient
 
+from surecount import config
 from surecount.flink.rest import RUNNING_STATES
 from surecount.flink.run_ledger import LEDGER
 from surecount.kafka import clients, topics
@@ -60,6 +61,7 @@ class Meter:
         voids = [(offset, one["id"]) for offset, one in enumerate(events) if one["tokens"] == 9_000]
         named = [f"--id={name}" if self._has_ids else f"--origin={self.name}.in:0:{at}" for at, name in voids]
         self.command("void", *named, "--reason", "a test", "--yes", "--wait", "0")
+        wait_for_result(self.run, CLOSED)
         self.close(CLOSED)
         self.statement = self._exported()
 
@@ -128,6 +130,7 @@ class Meter:
 
         wait_until(lambda: so_far() == [tokens, tokens], 60, "the running totals", seen=so_far)
         self.send([event(LATER, 1, "a")])
+        wait_for_result(self.run, OPEN)
         closed = self.close(OPEN)
         assert closed["totals"]["daily"]["sum"]["tokens"] == tokens
         assert (closed["accepted"], closed["audit"]["unproven"]) == ([], [])
@@ -151,6 +154,16 @@ def event(day, tokens, model):
         "model": model,
         "tokens": tokens,
     }
+
+
+def wait_for_result(run, day):
+    """The watermark may pass a window a checkpoint after the job has read the record that moves it."""
+    topic, start = config.load(run.file).topics.results, f"{day:%FT%T}"
+
+    def starts():
+        return [json.loads(message.value())["start"] for message in run.read(topic)]
+
+    wait_until(lambda: any(one.startswith(start) for one in starts()), 120, f"the result of {start}", 0.5, seen=starts)
 
 
 def delete(kafka, names):
@@ -216,6 +229,7 @@ def test_a_retired_topic_is_not_read_and_may_be_deleted(make):
         assert producer.flush(60) == 0
 
     def close(day):
+        wait_for_result(run, day)
         between = "--from", f"{day:%F}", "--to", f"{day + timedelta(days=1):%F}"
         closed, _ = json.JSONDecoder().raw_decode(run_for(run, "close", *between, "--name", f"d{day:%d}", "--json"))
         return closed["totals"]["daily"]["sum"]["tokens"]
