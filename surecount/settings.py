@@ -429,9 +429,9 @@ class Store(TypedDict, total=False):
     """A database, and its password."""
 
     store: str | None
-    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`). Default:
-    `sqlite:///NAME.db`. A relative file is created in the working directory, and also found beside the pipeline
-    file."""
+    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`, and with several
+    hosts). Default: `sqlite:///NAME.db`. A relative file is created in the working directory, and also found beside the
+    pipeline file."""
     password_file: str | PathLike[str] | None
     """File that holds the database's password."""
     password_env: str | None
@@ -527,9 +527,9 @@ class View(TypedDict, total=False):
     """Results and corrections in a database, for queries. `surecount view` fills it."""
 
     store: str | None
-    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`). Default:
-    `sqlite:///NAME.db`. A relative file is created in the working directory, and also found beside the pipeline
-    file."""
+    """URL of the database: `sqlite:///FILE`, or `postgresql://USER@HOST/DATABASE` (also `postgres://`, and with several
+    hosts). Default: `sqlite:///NAME.db`. A relative file is created in the working directory, and also found beside the
+    pipeline file."""
     password_file: str | PathLike[str] | None
     """File that holds the database's password."""
     password_env: str | None
