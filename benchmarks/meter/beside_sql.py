@@ -21,6 +21,7 @@ ROWS = {
     "4": Workload("4: minutes", Records(100_000), minutes=1),
     "5": Workload("5: ids", Records(3_000_000), with_ids=True),
     "6": Workload("6: ids, binary mode", Records(3_000_000, are_binary=True), with_ids=True),
+    "7": Workload("7: ids, old copies", Records(3_000_000, has_old_copies=True), with_ids=True),
 }
 PROGRAMS = ("surecount", "flink-sql", "flink-sql-heap", "flink-sql-no-filters", "without-ids", "ingest")
 """The last two are surecount's: it counts the copies, too, or removes them in a second job."""
@@ -90,7 +91,7 @@ def _rounds(session: Session, plan: Plan, work: Workload) -> Iterator[BoundedRun
 
 def _once(session: Session, plan: Plan, when: str, name: str, work: Workload) -> BoundedRun:
     peer = session.peer("surecount" if name in PROGRAMS[-2:] else name)
-    work = replace(work, with_ids=work.with_ids and name != "without-ids", by_ingest=name in ("ingest", RELEASED))
+    work = replace(work, with_ids=work.with_ids and name != "without-ids", by_ingest=name == "ingest")
     with jobs_of(peer, work) as jobs:
         ran = measure(name, peer, work, jobs, plan.limit_s, profile=plan.profile)
     err.print(f"{when}: {ran.line()}", highlight=False, soft_wrap=True, markup=False)

@@ -43,6 +43,7 @@ _HEADER_LAYOUTS = {
     "ce_time": "<time>",
 }
 _EVENTS_PER_COPY = 20
+_EVENTS_PER_OLD_COPY = 500
 # Together at most 5 s, the programs' out-of-orderness. So no record is late, and Flink SQL drops none.
 _EVENT_DELAY_MS, _COPY_DELAY_MS = 2_000, 3_000
 _TOKENS = 1_000
@@ -54,6 +55,7 @@ class Records:
 
     The customer of rank r has a share in proportion to ``r ** -skew``. All ``types`` are equally frequent.
     Events that ``are_binary`` have their attributes in headers, and their data as the value.
+    With ``has_old_copies``, one in 500 also comes again at any later time.
     """
 
     events: int
@@ -62,11 +64,17 @@ class Records:
     skew: float = 1.0
     seed: int = 1
     are_binary: bool = False
+    has_old_copies: bool = False
+
+    @property
+    def old_copies(self) -> int:
+        """The number of copies that come long after their event."""
+        return self.events // _EVENTS_PER_OLD_COPY if self.has_old_copies else 0
 
     @property
     def count(self) -> int:
         """The number of records, with the copies."""
-        return self.events + self.events // _EVENTS_PER_COPY
+        return self.events + self.events // _EVENTS_PER_COPY + self.old_copies
 
     @property
     def topic(self) -> str:
@@ -102,6 +110,9 @@ def draw(records: Records, span_ms: int = SPAN_MS) -> Drawn:
     copied = chance.choice(events, records.count - events, replace=False)
     first_ms = ms + chance.integers(_EVENT_DELAY_MS, size=events)
     arrival_ms = np.concatenate([first_ms, first_ms[copied] + chance.integers(_COPY_DELAY_MS, size=len(copied))])
+    if records.old_copies:
+        old = slice(-records.old_copies, None)
+        arrival_ms[old] = chance.integers(arrival_ms[old], arrival_ms.max(), endpoint=True)
     order = np.argsort(arrival_ms, kind="stable")
     return Drawn(
         ms, customer, chance.integers(records.types, size=events), chance.integers(_TOKENS, size=events),

@@ -19,6 +19,7 @@ out_of_orderness = "5 s"
 interval = "5 s"
 """
 _WITH_IDS = f'format = "cloudevents"\nhorizon = "{DAYS} d"'
+_WITH_OLD_IDS = 'format = "cloudevents"\nhorizon = "1 h"\nremember = "400 d"'
 _WITHOUT_IDS = 'event_time = { field = "time", unit = "rfc3339" }'
 _AGGREGATE = """
 [[aggregate]]
@@ -59,7 +60,8 @@ class Workload:
 
     def toml(self) -> str:
         """Return the pipeline file, without name and ``[kafka]``."""
-        with_ids = _WITH_IDS if self.by_ingest else f'{_WITH_IDS}\ndeduplicate = "inline"'
+        ids = _WITH_OLD_IDS if self.records.has_old_copies else _WITH_IDS
+        with_ids = ids if self.by_ingest else f'{ids}\ndeduplicate = "inline"'
         source = _SOURCE.format(topic=self.records.topic, reading=with_ids if self.with_ids else _WITHOUT_IDS)
         return source + "".join(
             _AGGREGATE.format(

@@ -231,12 +231,12 @@ FIRST_OF_EACH_ID = """SELECT * FROM (
     SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM source
 ) WHERE place = 1"""
 FROM_HEADERS = {
-    "subject STRING": "subject AS DECODE(headers['ce_subject'], 'UTF-8')",
-    "source STRING": "source AS DECODE(headers['ce_source'], 'UTF-8')",
-    "id STRING": "id AS DECODE(headers['ce_id'], 'UTF-8')",
+    "subject STRING": "subject AS CAST(headers['ce_subject'] AS STRING)",
+    "source STRING": "source AS CAST(headers['ce_source'] AS STRING)",
+    "id STRING": "id AS CAST(headers['ce_id'] AS STRING)",
     # A cast takes neither the T nor the Z. The session's zone is UTC.
     "`time` TIMESTAMP_LTZ(3)": """`time` AS CAST(
-        REPLACE(REPLACE(DECODE(headers['ce_time'], 'UTF-8'), 'T', ' '), 'Z', '') AS TIMESTAMP_LTZ(3))""",
+        REPLACE(REPLACE(CAST(headers['ce_time'] AS STRING), 'T', ' '), 'Z', '') AS TIMESTAMP_LTZ(3))""",
     "arrived AS PROCTIME()": "arrived AS PROCTIME()",
 }
 """The columns of a meter's events in binary mode, by those in structured mode."""

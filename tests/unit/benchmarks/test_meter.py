@@ -128,3 +128,9 @@ def test_a_case_of_tenfold_is_compared_with_its_own_base():
     costs = {case: tenfold.Cost(1_000, times) for case, times in seconds.items()}
     rows = tenfold.table(costs, {base: base, keys: base, with_ids: with_ids, ids: with_ids}).splitlines()
     assert rows[-1] == "| 10 × ids | 2,100,000 | 1,000 | 20.0 | 5.0 | 18.0 | 9.0 | 1.0 | 1.0 |"
+
+
+def test_old_copies_come_long_after_their_events():
+    drawn = draw(records := replace(SMALL, events=20_000, has_old_copies=True))
+    is_old = drawn.arrival_ms - drawn.ms[drawn.event] > 5_000
+    assert (is_old.sum(), len(drawn.event)) == (records.old_copies, records.count) == (40, 21_040)
