@@ -38,6 +38,7 @@ from benchmarks import (
     spool,
     start,
     state,
+    subtotals,
     throughput,
 )
 from benchmarks.cases import CASES
@@ -370,6 +371,17 @@ def rebuild_command(
 ) -> None:
     """Compare `surecount rebuild` with its job alone, on the reference meter."""
     rebuild.run(context.obj, events or [3_000_000])
+
+
+@app.command("subtotals")
+def subtotals_command(
+    context: typer.Context,
+    events: Annotated[
+        list[int] | None, typer.Option(min=1_000, help="Send this many events. Repeatable. Default: 3 and 30 million.")
+    ] = None,
+) -> None:
+    """Measure `audit --follow`, `close` and `void` on a month of the reference meter."""
+    subtotals.run(context.obj, events or [3_000_000, 30_000_000])
 
 
 @app.command("recount")

@@ -47,7 +47,7 @@ def _measure(on: Stage, events: int, *, rebuilds: bool = True) -> tuple[float, f
         file.write_text(f'name = "{name}"\n{body}')
         began = time.monotonic()
         _command(on, "submit", file)
-        _catch_up(config.load(file))
+        catch_up(config.load(file))
         job_s = time.monotonic() - began
         began = time.monotonic()
         if rebuilds:
@@ -60,7 +60,8 @@ def _measure(on: Stage, events: int, *, rebuilds: bool = True) -> tuple[float, f
     return job_s, rebuild_s
 
 
-def _catch_up(pipeline: config.Pipeline) -> None:
+def catch_up(pipeline: config.Pipeline) -> None:
+    """Wait until the aggregate job has committed all of its source topics."""
     ends = {at: end for at, (_, end) in topics.offsets(pipeline.kafka, pipeline.source.topics).items()}
     with consumer_groups.asking(pipeline.kafka, pipeline.aggregate_job.group_id, [*ends]) as committed:
         wait_until(lambda: {at: one[0] for at, one in committed().items()} == ends, _LIMIT_S, "the job", 0.25)

@@ -164,6 +164,7 @@ class Client:
         since: str | datetime | None = None,
         until: str | datetime | None = None,
         view: bool = False,
+        fresh: bool = False,
     ) -> Report:
         """Count independently, and compare with the outputs. A difference raises no error: ask ``report.balanced``.
 
@@ -171,7 +172,7 @@ class Client:
         checkpoint or for records. ``since`` and ``until`` limit it to the windows that start between them.
 
         With ``view``, the databases of the view are compared, too. If nothing of one could be compared, its entry in
-        ``report.views`` has ``is_unknown``.
+        ``report.views`` has ``is_unknown``. With ``fresh``, stored subtotals are ignored.
         """
         from surecount.audit import audit
         from surecount.ops.clusters import cluster_and_history
@@ -182,7 +183,9 @@ class Client:
         _, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
         between = optional_range(pipeline, _optional_text(since), _optional_text(until), None)
         views = databases_of(pipeline, self._file, between) if view else []
-        return audit(pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
+        return audit(
+            pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh
+        )
 
     def doctor(self) -> list[dict[str, Any]]:
         """Check for risks of loss, duplicates and delay. A finding raises no error.

@@ -52,6 +52,14 @@ class Aggregate(TypedDict, total=False):
     """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
 
 
+class Audit(TypedDict, total=False):
+    """What the audit keeps between its runs."""
+
+    store: str | None
+    """Absolute path or S3 URI of the folder for the audit's subtotals. Default: `surecount-subtotals`, beside the run
+    ledger in Flink's savepoint folder."""
+
+
 class Check(TypedDict, total=False):
     """A condition that a record must meet, or it is rejected. Write decimals as strings to keep them exact."""
 
@@ -581,10 +589,12 @@ class PipelineSettings(TypedDict, total=False):
     """How `surecount spool` accepts events, and where it sends them."""
     view: View
     """Results and corrections in a database, for queries."""
+    audit: Audit
+    """Where the audit keeps its subtotals."""
 
 
 __all__ = [
-    "Aggregate", "Check", "Checkpoint", "Condition", "EventTimeField", "InputField", "Kafka", "KeyField", "Pathway",
-    "Performance", "Registry", "Security", "Sink", "Source", "Spool", "State", "Store", "SumField", "Topics",
-    "ValueField", "View",
+    "Aggregate", "Audit", "Check", "Checkpoint", "Condition", "EventTimeField", "InputField", "Kafka", "KeyField",
+    "Pathway", "Performance", "Registry", "Security", "Sink", "Source", "Spool", "State", "Store", "SumField",
+    "Topics", "ValueField", "View",
 ]

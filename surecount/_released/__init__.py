@@ -29,6 +29,7 @@ MOVED = {
     "surecount.amend.merging": "surecount._released.merging",
     "surecount.amend.progress": "surecount._released.amend_progress",
     "surecount.amend.recount_runs": "surecount.history.runs",
+    "surecount.audit.follow.inputs": "surecount.audit.subtotals.count",
     "surecount.audit.follow.wide_ints": "surecount.audit.records.wide_ints",
     "surecount.audit.offsets.commands": "surecount.history.cuts.consistent_cut",
     "surecount.audit.offsets.config_versions": "surecount._released.audit_config_versions",

@@ -222,6 +222,8 @@ class Closer:
             *[f"`audit --follow` has proven {', '.join(sorted(proven.judged))}"] * bool(proven.judged),
         ]
         verdict = {"balanced": report.balanced, "verdict": report.verdict(), "unproven": unproven, "notes": notes}
+        if report.basis is not None:
+            verdict["proof"] = "subtotals" if report.basis.stored else "topics"
         if report.copies is not None:
             notes += close_doubts.notes_of_copies(report.copies)
             verdict["copies"] = report.copies.to_dict()

@@ -56,7 +56,7 @@ def search(
     ids = [one for one in request.ids if one not in journal.void_ids]
     origins = [one for one in request.origins if one not in journal.void_origins and one not in taken]
     already = len(request.ids) + len(request.origins) - len(ids) - len(origins)
-    late_ids = [*request.told_late, *_slipped_ids(pipeline, journal, cut)]
+    late_ids = [*request.told_late, *_slipped_ids(pipeline, journal, cut, trail)]
     late_origins = _slipped_origins(pipeline, journal, cut)
     if not (ids or origins or late_ids or late_origins):
         return Targets(already=already)
@@ -116,18 +116,19 @@ def _left_in_totals(found: Found, ids: Sequence[EventId]) -> tuple[tuple[EventId
 
 def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], between: tuple[int, int] | None) -> Found:
     """Look near the times of the events first. Their records may have come late, or be copies of earlier ones."""
+    of_events = partial(trail.of_events, ids, origins, only_counting=True)
     if between is not None:
-        found = trail.of_events(ids, origins, between=between)
+        found = of_events(between=between)
         counting = {record.event_id for record in found.records if record.counted}
         if counting >= {*ids, *(record.event_id for record in found.records)} and {*origins} <= {
             one.origin for one in found.records
         }:
             return found
-        found = trail.of_events(ids, origins, since_ms=between[0])
+        found = of_events(since_ms=between[0])
         events = (event for record in found.records for event in record.events)
         if not any(event.account in ("unknown", "rejected") or is_untraced(event) for event in events):
             return found
-    return trail.of_events(ids, origins)
+    return of_events()
 
 
 def _own_ids(journal: Journal) -> list[EventId]:
@@ -154,7 +155,7 @@ def _slipped_origins(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[Ori
     return sorted(untaken) if untaken and cut.read.get(replay) != _searched_until(journal).read.get(replay) else []
 
 
-def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId]:
+def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut, trail: Trail) -> list[EventId]:
     """The void ids that deduplication may have passed since the last search."""
     if not (events := [one for one in _own_ids(journal) if len(one) == len(pipeline.source.id_fields)]):
         return []
@@ -164,7 +165,8 @@ def _slipped_ids(pipeline: Pipeline, journal: Journal, cut: Cut) -> list[EventId
     # The first word of the hash is enough: the trail decides.
     firsts = of_fields([pa.array(column, pa.string()) for column in zip(*events, strict=True)])[:, 0].tolist()
     wanted, seen, reader = {*firsts}, set[int](), EventIds(pipeline.spec())
-    for runs in scan_kept(pipeline, between(begins, offsets(cut.inputs))):
+    likely = trail.where_kept(between(begins, offsets(cut.inputs)), events)
+    for runs in (runs for ranges in likely for runs in scan_kept(pipeline, ranges)):
         messages = [message for run in runs for message in run.messages]
         if pipeline.has_ingest:
             ids, _ = reader.of_clean(messages)

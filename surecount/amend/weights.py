@@ -8,8 +8,8 @@ from hashlib import blake2b
 
 import numpy as np
 
-from surecount.audit.follow.inputs import Inputs
 from surecount.audit.offsets.version_plans import Plans
+from surecount.audit.subtotals.count import Inputs
 from surecount.audit.windows import windows_of
 from surecount.config import Kafka
 from surecount.history.cuts.alignment import Weight

@@ -1,4 +1,14 @@
-"""Audit a pipeline: an independent recount from its topics. It shares no code with the jobs."""
+"""Audit a pipeline: count its input without the jobs' code, and compare that with what they wrote. A proof goes so:
+
+1. ``history.cuts`` finds the input and output offsets of one checkpoint.
+2. ``records`` judges each input record by the rules that the job had for it, and ``subtotals`` adds the verdicts up.
+   Subtotals that an earlier audit has stored stand in for their records.
+3. ``recount`` holds them against results, corrections and rejects, which it always reads from Kafka.
+4. ``inline`` or ``upstream`` proves deduplication and relays, ``adjustments`` the journal, and ``view`` a database.
+5. A difference is confirmed from the topics alone. ``books`` makes the report.
+
+``follow`` takes steps 1 to 4 again and again, for what is new.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +26,8 @@ from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joine
 from surecount.audit.records.times import NEVER, format_rfc3339
 from surecount.audit.recount import Recount
 from surecount.audit.spools import audit_spools
+from surecount.audit.subtotals import upkeep
+from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.upstream import Upstream
 from surecount.audit.view.tables import Open, TableAudit
 from surecount.history.cuts.consistent_cut import Cut, find_cut
@@ -62,6 +74,7 @@ def audit(
     views: Iterable[Open] = (),
     between: tuple[int, int] | None = None,
     copies: CopyQuestion | None = None,
+    fresh: bool = False,
 ) -> Report:
     """Count a pipeline's input, and compare it with results, corrections and rejects.
 
@@ -75,16 +88,27 @@ def audit(
     - ``views``: databases of a view, to be compared with results and corrections.
     - ``between``: prove only the windows that start from one time to before another, in ms since 1970.
     - ``copies``: also compare the records that share an event id in these windows, as ``close`` does.
+    - ``fresh``: use no stored subtotals, and store none.
 
     Raises SurecountError if Kafka does not answer, topics are missing, or a job's offsets keep moving.
     """
-    run = partial(_audit, pipeline, history or {}, bounded, timeout_s, on_progress, [*views], copies)
+    known = history or {}
+    run = partial(_audit, pipeline, known, bounded, timeout_s, on_progress, [*views], copies)
+    earlier = (version.pipeline for past in known.values() for version in past.versions)
+    scope = None if between is None else Scope.of(*between, [pipeline, *earlier])
+    subtotals = None if fresh else Subtotals.of(pipeline, known.get("aggregate", NO_PAST))
+    report, has_skipped = run(scope, subtotals)
+    notes = []
+    if not report.balanced and (has_skipped or (subtotals and subtotals.is_used)):
+        report, _ = run(scope and scope.unindexed, None)
+        if report.balanced and subtotals and subtotals.is_used:
+            subtotals.discard_used()
+            notes.append("the stored subtotals did not agree with the topics, and will be counted again")
+    if subtotals and subtotals.problem:
+        notes.append(f"subtotals are not kept, so the next audit counts again: {subtotals.problem}")
+    report = replace(report, notes=(*report.notes, *notes))
     if between is None:
-        return run(None)[0]
-    earlier = (version.pipeline for past in (history or {}).values() for version in past.versions)
-    report, has_skipped = run(scope := Scope.of(*between, [pipeline, *earlier]))
-    if has_skipped and not report.balanced:
-        report, _ = run(scope.unindexed)
+        return report
     first, after = map(format_rfc3339, between)
     note = f"only the windows that start from {first} to before {after} are compared"
     return replace(report, scope=(first, after), notes=(note, *report.notes))
@@ -99,13 +123,16 @@ def _audit(
     views: Iterable[Open],
     copies: CopyQuestion | None,
     scope: Scope | None,
+    subtotals: Subtotals | None,
 ) -> tuple[Report, bool]:
     """Returns the report, and whether the beginning of a topic was skipped."""
     skipped: set[TopicPartition] = set()
+    begins: dict[TopicPartition, int] = {}
 
     def judge(stage: Stage, report_on: Callable[[Cut], Report]) -> Report:
         for retries_left in reversed(range(_MAX_CUTS)):
             cut = find_cut(stage, bounded=bounded, timeout_s=timeout_s)
+            begins.update((at, begin) for at, (begin, _) in cut.sources.items())
             if scope is not None:
                 cut = scope.narrowed(pipeline, cut, KafkaLog(stage.source_kafka), KafkaLog(stage.output_kafka))
                 skipped.update(cut.skipped)
@@ -146,12 +173,21 @@ def _audit(
         pipeline, upstream_versions, evidence, timeout_s=timeout_s, on_progress=on_progress, copies=copies
     )
     recount = Recount(
-        pipeline, past.versions, evidence, timeout_s=timeout_s, on_progress=on_progress, scope=scope, copies=copies
+        pipeline,
+        past.versions,
+        evidence,
+        timeout_s=timeout_s,
+        on_progress=on_progress,
+        scope=scope,
+        copies=copies,
+        subtotals=subtotals,
     )
     versions = {job: one.versions for job, one in known.items() if one.versions}
     log = Log(pipeline, timeout_s, on_progress)
     stage = aggregate_stage(pipeline, has_finished=past.has_finished)
     aggregate = with_journal(pipeline, recount, log, versions, partial(judge, stage), bounded=bounded)
+    if subtotals is not None and aggregate.balanced:
+        upkeep.tidy(subtotals, begins)
     reports = judge_spools()
     reports += [judge_relay(pathway) for pathway in pipeline.pathways if pipeline.is_relayed(pathway)]
     if pipeline.has_ingest:

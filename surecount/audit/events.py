@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 
 import numpy as np
 from xxhash import xxh3_128_digest
@@ -18,10 +19,12 @@ from surecount.audit.held_ids import NO_NEAR_RULE, NearRule
 from surecount.audit.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.offsets.matching import U64, Positions, are_repeated
 from surecount.audit.offsets.origins import Origins, PathwayPartitions
+from surecount.audit.records.judged import Judged
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
-from surecount.audit.spill import Rows
+from surecount.audit.spill import Rows, rows_of
 from surecount.config import format_duration
+from surecount.engine.spec import Field
 
 NOWHERE, CLEAN, REJECTS, DUPLICATES, MARKED = range(5)
 """Where a record was found. ``MARKED`` is no record, but the marker of a recount that has counted the event."""
@@ -45,6 +48,19 @@ def id_digests(ids: Sequence[object]) -> Rows:
     """The digests of event ids. Each is the value of its field, or a tuple of several."""
     digests = b"".join(map(xxh3_128_digest, map(str.encode, map(repr, ids))))
     return np.frombuffer(digests, _DIGEST)[["id", "check"]].astype(ID)
+
+
+def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
+    """The digests of the ids of accepted records, and 0 for the others. Without ``event_id``, origins are the ids."""
+    if not fields:
+        return rows_of(ID, len(origins), id=origins)
+    first, *others = (judged.columns[field] for field in fields)
+    accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
+    values = [*zip(first, *others, strict=True)] if others else first
+    if accepted.all():
+        return id_digests(values)
+    ids[accepted] = id_digests([*compress(values, accepted.tolist())])
+    return ids
 
 
 class PathwayAccounts:

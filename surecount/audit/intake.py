@@ -14,7 +14,7 @@ from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.copies.check import CopyCheck
-from surecount.audit.events import CLEAN, DUPLICATES, ID, REJECTS, id_digests
+from surecount.audit.events import CLEAN, DUPLICATES, ID, REJECTS, ids_of
 from surecount.audit.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Beginnings
@@ -24,13 +24,11 @@ from surecount.audit.outputs.copies import HeaderColumns, contents_of, header_co
 from surecount.audit.outputs.rejects import is_reject_of
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.outputs.written import malformed
-from surecount.audit.records.judged import Judged
 from surecount.audit.records.rules import MAX_ENVELOPE_BYTES, Envelope
 from surecount.audit.records.sizes import may_exceed_copy
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.spill import Rows, Spill, rows_of
-from surecount.engine.spec import Field
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -158,19 +156,6 @@ class RawIntake:
                 early[name][rows[accepted]] = column[accepted]
             if not len(rows := rows[~accepted]):
                 return
-
-
-def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
-    """The digests of the ids of accepted records, and 0 for the others. Without ``event_id``, origins are the ids."""
-    if not fields:
-        return rows_of(ID, len(origins), id=origins)
-    first, *others = (judged.columns[field] for field in fields)
-    accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
-    values = [*zip(first, *others, strict=True)] if others else first
-    if accepted.all():
-        return id_digests(values)
-    ids[accepted] = id_digests([*compress(values, accepted.tolist())])
-    return ids
 
 
 def _replayed_ms(message: Message) -> int:

@@ -13,7 +13,7 @@ an earlier generation must not pass at all, unless a void of this one has taken 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -98,6 +98,11 @@ class Markers:
         if self._void and self.are_void(ids).any():
             self.note(run.topic_partition, run.messages, origins.tolist(), ids.tolist())
 
+    def note_places(self, places: Sequence[tuple[TopicPartition, int]], origins: Origins, ids: U64) -> None:
+        """Note records with void ids, each with its partition and offset."""
+        for (partition, offset), origin, one in zip(places, origins.tolist(), ids.tolist(), strict=True):
+            self._copies.append((origin, self._void[one], partition, offset))
+
     def are_void(self, ids: U64) -> Mask:
         """Whether the journal has each of some ids."""
         return np.isin(ids, self._void_digests)
@@ -176,12 +181,21 @@ class Markers:
         return map(id_digest, self._values(event))
 
     def _values(self, event: EventId) -> Iterator[object]:
-        for fields in self._id_fields:
-            try:
-                values = tuple(_typed(text, field) for text, field in zip(event, fields, strict=True))
-            except ValueError:  # an id of other fields
-                continue
-            yield values if len(values) > 1 else values[0]
+        return _values(event, self._id_fields)
+
+
+def digests_of(events: Iterable[EventId], id_fields: Collection[Sequence[Field]]) -> U64:
+    """The digests that some ids of the journal have under each of some configurations."""
+    return np.array(id_digests([values for event in events for values in _values(event, id_fields)])["id"])
+
+
+def _values(event: EventId, id_fields: Iterable[Sequence[Field]]) -> Iterator[object]:
+    for fields in id_fields:
+        try:
+            values = tuple(_typed(text, field) for text, field in zip(event, fields, strict=True))
+        except ValueError:  # an id of other fields
+            continue
+        yield values if len(values) > 1 else values[0]
 
 
 def _read_by(entry: Entry) -> Checkpoint:

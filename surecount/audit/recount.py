@@ -20,8 +20,8 @@ from surecount.audit.adjustments.records import within
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import NAMED
-from surecount.audit.books.report import Books, Report, joined
-from surecount.audit.follow.reading import OpenReader, read, read_given_up
+from surecount.audit.books.report import Basis, Books, Report, joined
+from surecount.audit.follow.reading import OpenReader, Stored, read, read_given_up
 from surecount.audit.follow.residual_table import Forget, Verdict, window_hashes
 from surecount.audit.follow.running_recount import Findings, RunningRecount, identity
 from surecount.audit.follow.state import State
@@ -36,6 +36,7 @@ from surecount.audit.outputs.rejects import CHUNK, ChunkId, Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.store import Subtotals
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import (
     NO_EVIDENCE,
@@ -101,8 +102,10 @@ class Recount:
         open_reader: OpenReader | None = None,
         scope: Scope | None = None,
         copies: CopyQuestion | None = None,
+        subtotals: Subtotals | None = None,
     ) -> None:
         self._copies = copies
+        self.subtotals = subtotals
         self.scope = scope
         self.read_times: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES
         """When the job had read the deleted records of its source partitions, from the last report."""
@@ -144,7 +147,9 @@ class Recount:
         accounts = Accounts(self._plans, cut.sources, rejects_deleted, put_right, self.scope, cut.skipped)
         asked = self.scope
         in_scope = _Focus(None, only=(lambda _, starts: asked.has(starts)) if asked else None)
-        first = self._read(cut, in_scope, accounts, state=self._state(put_right), proof=proof)
+        stored = self.subtotals and Stored(self.subtotals, cut.skipped)
+        first = self._read(cut, in_scope, accounts, state=self._state(put_right), proof=proof, stored=stored)
+        basis = Basis(first.stored, accounts.records.total() - first.stored)
         self.has_adjustments = bool(first.journal.adjustments)
         details, failed = [], set[RecordId]()
         if chunks := frozenset(accounts.rejects.uneven()):
@@ -181,7 +186,8 @@ class Recount:
             def again(part: Cut, spans: Sequence[Span], *, is_inside: bool, has_sets: bool = True) -> Findings:
                 scope, state = within(spans), self._state(put_right, has_sets=has_sets)
                 focus = _Focus(suspects, only=lambda at, starts: scope(self.plans[at].name, starts) == is_inside)
-                return confirm(self._read(part, focus, left_out=failed, state=state))
+                usable = stored if part is cut and not failed else None
+                return confirm(self._read(part, focus, left_out=failed, state=state, stored=usable))
 
             confirmed.append(again(cut, [span for one in put_right for span in one.spans], is_inside=False))
             for entry, its_cut, spans in put_right:
@@ -210,6 +216,7 @@ class Recount:
             rejected_by_reason=dict(sorted(accounts.reasons.items())),
             notes=(*cut.notes, *notes),
             seconds=seconds,
+            basis=basis,
         )
 
     def _reach_of_input(self, accounts: Accounts, outputs_since: int) -> int:
@@ -243,6 +250,7 @@ class Recount:
         left_out: Collection[RecordId] = (),
         state: State | None = None,
         proof: ListProof | None = None,
+        stored: Stored | None = None,
     ) -> RunningRecount:
         """Run a recount up to the cut."""
         rejects_from = {topic_partition: begin for topic_partition, (begin, _) in cut.sources.items()}
@@ -252,7 +260,7 @@ class Recount:
             self._pipeline, self._versions, state, focus, forget=forget, accounts=accounts, left_out=left_out,
             listed=self._listed, proof=proof,
         )  # fmt: skip
-        read(recount, cut.sources, cut.outputs, self._open_reader, FOREVER, self._on_progress)
+        read(recount, cut.sources, cut.outputs, self._open_reader, FOREVER, self._on_progress, stored)
         return recount
 
     def _only(self, chunks: Collection[ChunkId], cut: Cut) -> Cut:

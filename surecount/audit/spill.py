@@ -44,6 +44,11 @@ def rows_of(kind: np.dtype[np.void], size: int, **columns: Any) -> Rows:
     return rows
 
 
+def leading_bits(keys: npt.NDArray[np.uint64], bits: int) -> npt.NDArray[np.int64]:
+    """Number keys by the first bits of the hash by which a spill divides them. Its parts have few numbers each."""
+    return ((keys * _FACTOR >> np.uint64(1)) >> np.uint64(63 - bits)).astype(np.int64)
+
+
 class Spill:
     """Tables with a column ``key``. Its methods raise SurecountError if the file cannot be written."""
 

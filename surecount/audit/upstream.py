@@ -65,6 +65,8 @@ class Earlier:
     ``read`` are the partitions that they have read up to the cut's begin. ``reached`` are the watermarks of clean ones.
     """
 
+    has_ids = False
+
     def __init__(self) -> None:
         self.pathway_partitions = PathwayPartitions()
         self.read: frozenset[TopicPartition] = frozenset()

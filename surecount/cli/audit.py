@@ -72,10 +72,12 @@ def audit(
     zone: Annotated[
         str | None, typer.Option("--zone", metavar="ZONE", help="Read times in this zone; default: the aggregates'.")
     ] = None,
+    fresh: Annotated[bool, typer.Option("--fresh", help="Ignore stored subtotals, and count from the topics.")] = False,
 ) -> None:
     """Count independently, and compare; exit 1 unless the books balance.
 
-    The audit reads all topics of the pipeline, and compares every window and sum. It shares no code with the jobs.
+    The audit compares every window and sum, and shares no code with the jobs. It keeps subtotals of the input, so
+    that it has to read only what is new.
 
     With --from and --to, it reads only what can concern these windows.
 
@@ -85,7 +87,8 @@ def audit(
     check_decode(pipeline, loaded)
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if follow:
-        for option, given in (("--bounded", bounded), ("--view", with_view), ("--from", since), ("--to", until)):
+        excluded = {"--bounded": bounded, "--view": with_view, "--from": since, "--to": until, "--fresh": fresh}
+        for option, given in excluded.items():
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
@@ -100,7 +103,7 @@ def audit(
     loaded = followed(loaded, directory, flink)
     between = bounds.optional_range(loaded, since, until, zone)
     known, views = _history(loaded, directory, flink), _views(loaded, pipeline, between) if with_view else []
-    report = run_audit(loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between)
+    report = run_audit(loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh)
     if as_json:
         print_json(report.to_dict())
     else:
@@ -210,6 +213,7 @@ def run_audit(
     timeout_s: float = 120.0,
     views: Sequence[Open] = (),
     between: tuple[int, int] | None = None,
+    fresh: bool = False,
 ) -> auditing.Report:
     """Run an audit with a progress bar."""
     with progress("records", None) as bar:
@@ -221,4 +225,5 @@ def run_audit(
             on_progress=bar.both,
             views=views,
             between=between,
+            fresh=fresh,
         )

@@ -120,7 +120,11 @@ def _given(entry: Any) -> str:
     value, where = entry["input"], entry["loc"]
     if value and isinstance(value, dict | list):
         return " is a table" if isinstance(value, dict) else " is an array"
-    return "" if where == ("kafka",) or {"properties", "security", "view", "registry"} & set(where) else f" = {value!r}"
+    return (
+        ""
+        if where == ("kafka",) or {"properties", "security", "view", "registry", "audit"} & set(where)
+        else f" = {value!r}"
+    )
 
 
 def check_name(name: str) -> None:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, Self
 from pydantic import Field, PrivateAttr, ValidationInfo, model_validator
 
 from surecount.config.aggregate import Aggregate
+from surecount.config.audit import Audit
 from surecount.config.base import Model, is_stored
 from surecount.config.field_conflicts import check_format, check_names, check_nesting, check_types
 from surecount.config.generations import default_topic, in_generation
@@ -108,6 +109,8 @@ class Pipeline(Model):
     """How `surecount spool` accepts events, and where it sends them."""
     view: View = Field(default_factory=lambda: View(), exclude=True)
     """Results and corrections in a database, for queries."""
+    audit: Audit = Field(default_factory=lambda: Audit(), exclude=True)
+    """Where the audit keeps its subtotals."""
 
     # Not a setting: it changes while a job runs, and is in no dump.
     _found: tuple[str, ...] = PrivateAttr(())

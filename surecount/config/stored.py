@@ -49,7 +49,8 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
     """Complete a stored configuration with the settings of ``present`` that are never stored."""
     kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
     topics = stored.topics.model_copy(update=kept)
-    return stored.model_copy(update={"topics": topics, "view": present.view, "spool": present.spool})
+    tables = {name: getattr(present, name) for name in ("view", "spool", "audit")}
+    return stored.model_copy(update={"topics": topics, **tables})
 
 
 def as_generation(pipeline: Pipeline, generation: int) -> Pipeline:

@@ -9,19 +9,21 @@ from typing import Self
 from surecount.audit.records.plans import Key
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.config import Pipeline
+from surecount.explain import hinted
 from surecount.explain.accounts import Accountant
 from surecount.explain.collecting import Choice, Collector, Judges
 from surecount.explain.inquiry import Inquiry, Proof
 from surecount.explain.judging import Judge
 from surecount.explain.reading import Reading
 from surecount.explain.records import Event, Gap, Question, Traced
-from surecount.explain.search import Intervals, Search, Steps
+from surecount.explain.search import Intervals, Search, Steps, turns
 from surecount.garbage import rare_garbage_collection
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.history.versions import Past
 from surecount.journal.entries import Cut, EventId, Origin, Positions, offsets
 from surecount.journal.log import Journal
+from surecount.kafka.reader import Ranges
 
 __all__ = ["Event", "Found", "Gap", "Proof", "Traced", "Trail"]
 
@@ -81,6 +83,10 @@ class Trail:
         allowed = {field.name: frozenset(key[at] for key in keys) for at, field in enumerate(fields)}
         return self.of_question(Question(aggregate, begin, end, allowed, frozenset(keys)))
 
+    def where_kept(self, ranges: Ranges, ids: Collection[EventId]) -> list[Ranges]:
+        """The parts of some ranges that can have records with some ids which deduplication has kept."""
+        return [*turns(hinted.of_kept_ids(self._pipeline, self._history, ranges, ids))]
+
     def of_events(
         self,
         ids: Iterable[EventId] = (),
@@ -89,12 +95,14 @@ class Trail:
         since: Positions | None = None,
         between: tuple[int, int] | None = None,
         since_ms: int | None = None,
+        only_counting: bool = False,
     ) -> Found:
         """The records with some ids or origins, and with the ids of those origins.
 
         An origin may also be a position in the clean topic or in a relay's topic. With ``since``, ids are sought only
         in the aggregate job's input from there on. With ``between``, they are sought only near these event times.
         With ``since_ms``, they are sought in all that can have events of that time or later.
+        With ``only_counting``, filtered and rejected records of an id may be missing if it has others.
         """
         reading = self.reading
         now = reading.look()
@@ -136,7 +144,10 @@ class Trail:
             wanted = {*ids, *filter(None, (story.first.verdict.event_id for story in collector.stories.values()))}
             if wanted:
                 take = collector.taker(choice := Choice(ids=wanted))
-                reading.read(now, scope, take, needles=collector.needles(choice))
+                likely = hinted.of_ids(
+                    topics.pipeline, self._history, scope, wanted, recounts, only_counting=only_counting
+                )
+                reading.read(now, likely, take, needles=collector.needles(choice))
                 reading.read(now, rejects, take)
         of_list = [now.gap_in_list()] if collector.look_up(now.fates) else []
         accountant = Accountant(topics, now.journal, recounts, collector.stories, collector.given_up, now.ingested)

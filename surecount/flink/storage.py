@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 from uuid import uuid4
 
 from pyarrow import ArrowException, fs
@@ -82,6 +82,17 @@ class Folder:
         """``size`` bytes of the file ``name``, from the position ``start``."""
         with self._reached() as (system, path), system.open_input_file(f"{path}/{name}") as file:
             return bytes(file.read_at(size, start))
+
+    @contextmanager
+    def opened(self, name: str) -> Iterator[IO[bytes]]:
+        """The file ``name``, to read parts of it within a block."""
+        with self._reached() as (system, path), system.open_input_file(f"{path}/{name}") as file:
+            yield file
+
+    def delete(self, name: str) -> None:
+        """Delete the file ``name``, unless somebody else has."""
+        with self._reached() as (system, path), suppress(FileNotFoundError):
+            system.delete_file(f"{path}/{name}")
 
     def modified_ms(self, name: str) -> int:
         """When the file ``name`` was written, in ms since 1970."""

@@ -15,6 +15,7 @@ from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
 from surecount.history import earlier_ids
+from surecount.history.stores import store_of
 from surecount.history.versions import ConfigVersion, History, LostAtStart, Moment, Past
 from surecount.kafka import consumer_groups
 from surecount.kafka.markers import may_be_markers
@@ -32,7 +33,10 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
         if running := flink.running(job.name):
             note_failed_commits(flink, ledger, running.id)
     lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
-    return {job.short_name: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
+    found = {job.short_name: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
+    if "aggregate" in found:
+        found["aggregate"] = replace(found["aggregate"], store=store_of(pipeline, folders.savepoints))
+    return found
 
 
 def assumed_history(pipeline: Pipeline) -> History:

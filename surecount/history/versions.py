@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from surecount.config import Pipeline
+from surecount.history.stores import Folder
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of
@@ -78,6 +79,7 @@ class Past:
     - ``topic_ids``, ``output_ids``: ids of the topics that its newest run reads and writes, by name
     - ``unread``: offsets that were deleted before its runs could read them
     - ``has_finished``: whether its newest run was bounded, and has come to its end
+    - ``store``: where the audit keeps its subtotals, for the aggregate job
     """
 
     versions: Sequence[ConfigVersion] = ()
@@ -86,6 +88,7 @@ class Past:
     output_ids: Mapping[str, str] = field(default_factory=dict)
     unread: Sequence[LostAtStart] = ()
     has_finished: bool = False
+    store: Folder | None = field(default=None, compare=False)
 
 
 NO_PAST = Past()

@@ -37,7 +37,15 @@ def with_journal(
     """Report on the job and on the journal. ``at_a_cut`` takes cuts, and calls a function that makes a report."""
     # The job comes first: its audit tells which windows retention concerns.
     report = at_a_cut(lambda cut: recount.report(cut, bounded=bounded))
-    proving = partial(prove, pipeline, log, versions, has_adjustments=recount.has_adjustments, scope=recount.scope)
+    proving = partial(
+        prove,
+        pipeline,
+        log,
+        versions,
+        has_adjustments=recount.has_adjustments,
+        scope=recount.scope,
+        subtotals=recount.subtotals,
+    )
     try:
         proof = proving(recount.reach)
     except DeletedError:  # during the proof, so the reach is out of date

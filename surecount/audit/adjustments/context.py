@@ -18,7 +18,6 @@ from surecount.audit.adjustments.outputs import Shapes, Stated, Window
 from surecount.audit.adjustments.records import Batch, Numbers
 from surecount.audit.adjustments.sheets import Sheets
 from surecount.audit.adjustments.tally import Fields, fields_of
-from surecount.audit.follow.inputs import Inputs
 from surecount.audit.inline.listed import FORGOTTEN, Listed, rows_with
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.offsets.version_plans import Plans
@@ -26,7 +25,12 @@ from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.rejects import is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.reasons import GIVEN_UP
+from surecount.audit.records.times import FOREVER
 from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals.choice import Piece, size
+from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.store import Subtotals
+from surecount.audit.subtotals.times import meets
 from surecount.audit.windows import windows_of
 from surecount.engine.spec import DAY_MS
 from surecount.history.deletions.outputs import voided_times
@@ -34,7 +38,7 @@ from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.earlier_ids import pipeline_of_recount
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
-from surecount.journal.entries import Close, Entry, Positions, Rebuild, Recount, Span, offsets
+from surecount.journal.entries import Close, Entry, Positions, Rebuild, Recount, Span, Void, offsets
 from surecount.journal.log import Journal, without
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -73,6 +77,9 @@ class Context:
     scope: Scope | None = field(default=None, kw_only=True)
     skipped: frozenset[TopicPartition] = field(default=frozenset(), kw_only=True)
     listed: Listed | None = field(default=None, kw_only=True)
+    subtotals: Subtotals | None = field(default=None, kw_only=True)
+    counted_before: set[str] = field(default_factory=set, kw_only=True)
+    """The entries that an earlier audit has compared with their records. Their outputs are compared again."""
     _has_forgotten: bool = field(default=False, kw_only=True)
     _recounts: dict[tuple[str, int], Recount | None] = field(default_factory=dict)
     _truths: dict[int, Truth] = field(default_factory=dict)
@@ -197,6 +204,10 @@ class Context:
         starts = [windows_of(plan).start_of(taken.event_time) for plan in plans for taken in entry.taken]
         return [*starts, *(time for span in entry.settled for time in (span.begin, span.end - 1))]
 
+    def starts_of(self, void: Void) -> list[int]:
+        """The starts of all windows that can have the records which a void has taken."""
+        return [windows_of(plan).start_of(taken.event_time) for plan in self._judges[1].all for taken in void.taken]
+
     def as_of(self, positions: Positions) -> AsOf:
         """The offsets of results and corrections among some positions."""
         topics = self.pipeline.topics
@@ -229,6 +240,28 @@ class Context:
                     if not is_reject_of(ingest, headers) and (one := parse_reject(headers, None, None))[3] in GIVEN_UP:
                         failed.append(self.numbers.position(*one[:3]))
         return np.array(failed, np.uint64)
+
+    def pieces(self, ranges: Ranges, begin: int, end: int) -> list[Piece]:
+        """Divide some of the job's input. Files without events in windows from ``begin`` to ``end`` are left out."""
+        if self.subtotals is None:
+            return [Piece(ranges)]
+        until = end + max(windows_of(plan).longest_ms for plan in self._judges[1].all)
+        found = []
+        # A file may reach beyond the ranges at both ends.
+        for own, file in self.subtotals.pieces({at: (first, FOREVER) for at, (first, _) in ranges.items()}, ranges):
+            usable = None if file is None or file.has_forgotten else file
+            inside = {at: (min(first, ranges[at][1]), min(after, ranges[at][1])) for at, (first, after) in own.items()}
+            if size(inside) and (usable is None or meets(usable.times, begin, until)):
+                found.append(Piece(inside, usable))
+        return found
+
+    def has_failed_in(self, ranges: Ranges) -> bool:
+        """Whether the job has failed on a record in some ranges."""
+        firsts = {at: self.numbers.position(*at, 0) for at in ranges}
+        return any(
+            ((firsts[at] + begin <= self._failed) & (self._failed < firsts[at] + end)).any()
+            for at, (begin, end) in ranges.items()
+        )
 
     def as_the_job(self, runs: Sequence[Run]) -> Iterator[tuple[int, Batch]]:
         """Judge the job's input as it did. Yields each version of its configuration with its records."""

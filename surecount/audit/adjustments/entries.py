@@ -39,6 +39,8 @@ class Adjustments:
         self._written: defaultdict[str, _Written] = defaultdict(_Written)
         self.touched: dict[Window, list[Void]] = {}
         self.number = 0
+        self.out_of_scope: set[str] = set()
+        """The entries with an adjustment in a window that is not to be proven."""
 
     def read(self) -> None:
         """Add them to the sheets and to the books, and judge them."""
@@ -75,6 +77,7 @@ class Adjustments:
             return
         written.added[window[0]].add(output.stated.tally)
         if not context.has(window[2]):
+            self.out_of_scope.add(entry_id)
             written.first = written.first or (where(message) if entry else "")
             return
         written.in_scope[window[0]].add(output.stated.tally)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from surecount.audit.adjustments.context import Context
 from surecount.audit.adjustments.entries import Adjustments
 from surecount.audit.adjustments.findings import DELETED, Findings, listed
+from surecount.audit.adjustments.kept_proofs import KeptProofs
 from surecount.audit.adjustments.log import Log
 from surecount.audit.adjustments.merging import Output, Topic
 from surecount.audit.adjustments.outputs import Window, parse
@@ -28,6 +29,7 @@ from surecount.audit.books.journal_books import JournalBooks
 from surecount.audit.outputs.put_right import PutRight
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.times import FOREVER, NEVER, parse_rfc3339
+from surecount.audit.subtotals.store import Subtotals
 from surecount.garbage import rare_garbage_collection
 from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.scope import Scope, moved
@@ -65,6 +67,7 @@ def prove(
     is_part: bool = False,
     again: Collection[str] = (),
     scope: Scope | None = None,
+    subtotals: Subtotals | None = None,
 ) -> Proof:
     """Prove the entries after the number ``proven``, and the earlier ones whose ids are in ``again``.
 
@@ -73,6 +76,7 @@ def prove(
     - ``has_adjustments``: whether the corrections topic is known to have one
     - ``is_part``: whether the caller looks for adjustments of no entry itself
     - ``scope``: the windows to prove, if not all
+    - ``subtotals``: a store, which saves reading records, and keeps what is proven
 
     Raises SurecountError if Kafka does not answer, or deletes records meanwhile.
     """
@@ -109,6 +113,7 @@ def prove(
             again,
             scope=scope,
             skipped=skipped,
+            subtotals=subtotals,
         )
         with rare_garbage_collection(), closing(context.sheets), ExitStack() as clients:
             if pipeline.is_inline:
@@ -141,13 +146,20 @@ class _Prover:
         adjustments.read()
         voids = Voids(context, adjustments.touched)
         has_voids = any(void.number > context.proven or void.id in context.again for void in journal.voids)
+        kept = KeptProofs(context)
+        if has_voids and kept.has_voids(voids, adjustments.touched):
+            has_voids = False
+            self._void_windows = voids.windows
         for recount in journal.recounts:
             if (
                 context.spans[recount.id]
                 and recount.id not in context.foreign
                 and (has_voids or context.is_due(recount))
             ):
-                Recounting(context, recount, voids).run()
+                counting = Recounting(context, recount, voids)
+                if has_voids or not kept.has_recount(recount, counting):
+                    with kept.counting(recount):
+                        counting.run()
                 self._spans += context.spans[recount.id]
         if has_voids:
             voids.read_job()
@@ -162,6 +174,7 @@ class _Prover:
             for entry, number in (+found.replaced).items()
         ]
         found.is_exact &= not (context.foreign or trimmed({**context.inputs, **context.outputs}) - context.skipped)
+        kept.add(adjustments.out_of_scope)
         numbers = len(journal.recounts), len(journal.voids), len(journal.periods), adjustments.number
         return Proof(journal, found, JournalBooks(*numbers, tuple(found.lines())), self._put_right())
 

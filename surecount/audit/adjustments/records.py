@@ -14,7 +14,6 @@ from confluent_kafka import Message
 from surecount import _released
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Fields, Tally, fields_of
-from surecount.audit.follow.inputs import messages_of
 from surecount.audit.inline.listed import rows_with
 from surecount.audit.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.outputs.contents import envelope_size, headers_of
@@ -25,6 +24,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.count import messages_of
 from surecount.audit.windows import windows_of
 from surecount.engine.spec import MAIN_PATHWAY
 from surecount.journal.entries import EventId, Origin, Span

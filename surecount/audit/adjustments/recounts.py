@@ -21,7 +21,6 @@ from surecount.audit.adjustments.records import Batch, ids_of, judge, timestamps
 from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.tally import Tally, additive
 from surecount.audit.adjustments.voids import Voids
-from surecount.audit.follow.inputs import messages_of
 from surecount.audit.inline.arrivals import Arrivals
 from surecount.audit.inline.listed import COPY, FORGOTTEN
 from surecount.audit.markers import marked, marked_time
@@ -29,9 +28,10 @@ from surecount.audit.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.outputs.contents import PREFIX, digest, headers_of
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Mask
+from surecount.audit.subtotals.count import messages_of
 from surecount.history.scope import moved
 from surecount.history.versions import ConfigVersions
-from surecount.journal.entries import EventId, Recount, offsets
+from surecount.journal.entries import EventId, Positions, Recount, offsets
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import Ranges, where
 
@@ -272,11 +272,21 @@ class Recounting:
             self._context.found.moves[name].update(moves.moves(self._of_job[name], sides, is_job_whole=is_whole))
         self._of_job.clear()
 
+    def counts_after(self, positions: Positions) -> bool:
+        """Whether the job has counted a record in the recount's windows after some positions."""
+        return any(counts.any() for _, counts in self._after(positions))
+
     def _after_the_cut(self) -> Iterator[tuple[Batch, Mask]]:
-        """The job's later input, and whether each record counts in the recount's windows."""
-        for runs in self._context.log.read(between(self._context.inputs, self._entry.cut.inputs)):
-            for _, batch in self._context.as_the_job(runs):
-                yield batch, np.sum([batch.numbers(plan, self._scope) for plan in batch.plans], axis=0) > 0
+        return self._after(self._entry.cut.inputs)
+
+    def _after(self, positions: Positions) -> Iterator[tuple[Batch, Mask]]:
+        """Later input of the job that may count in the recount's windows, and whether each record does."""
+        context, spans = self._context, self._context.spans[self._entry.id]
+        later = {at: (min(begin, end), end) for at, (begin, end) in between(context.inputs, positions).items()}
+        for ranges, _ in context.pieces(later, min(one.begin for one in spans), max(one.end for one in spans)):
+            for runs in context.log.read(ranges):
+                for _, batch in context.as_the_job(runs):
+                    yield batch, np.sum([batch.numbers(plan, self._scope) for plan in batch.plans], axis=0) > 0
 
     def _counts_twice(self, position: str) -> None:
         self._differs(f"it has counted a rejected record, and a replay of it counts as well; {_AGAIN}", position)
@@ -310,6 +320,9 @@ def judge_recount(context: Context, entry: Recount, window: Window, sheet: Sheet
             "its total is not what the outputs add up to", whole.added, total.tally, fields, additive(names)
         )
         context.found.judge("adjustment_differs", entry.id, window, wrong, may_be_deleted=lacks_outputs)
+    if entry.id in context.counted_before:
+        return
+    if total:
         wrong = compared("its total differs from the records", own, total.tally, fields, names)
         context.found.judge("recount_differs", entry.id, window, wrong, may_be_deleted=lacks_input)
         return

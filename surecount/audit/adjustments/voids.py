@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import cache
 
 import numpy as np
 
@@ -15,11 +14,16 @@ from surecount.audit.adjustments.merging import Output, is_before
 from surecount.audit.adjustments.outputs import Stated, Window
 from surecount.audit.adjustments.records import Batch, Events, ids_of, judge
 from surecount.audit.adjustments.sheets import Role, Sheet
+from surecount.audit.adjustments.stored_voids import StoredVoids
 from surecount.audit.adjustments.tally import ADDITIVE, Fields, Name, Tally, additive
+from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.choice import Piece
+from surecount.audit.subtotals.count import record_id
+from surecount.history.scope import Scope
 from surecount.journal.entries import Entry, EventId, Recount, Void
-from surecount.kafka.reader import offset_of, partition_of, where
+from surecount.kafka.reader import Ranges, offset_of, partition_of, where
 
 
 class Voids:
@@ -40,36 +44,70 @@ class Voids:
             if _has_extremes(context.shapes.of(window).fields):
                 self._starts[window[0]].add(window[2])
         self._reported: set[str] = set()
+        self._truths: dict[int, Truth] = {}
+        with_extremes = {window: voids for window, voids in touched.items() if window[2] in self._starts[window[0]]}
+        self._stored = StoredVoids(context, with_extremes)
+
+    @property
+    def can_use_files(self) -> bool:
+        """Whether subtotals tell where void records are. Behind an ingest job, they have neither ids nor origins."""
+        return self._context.subtotals is not None and not self._context.pipeline.has_ingest
 
     def read_job(self) -> None:
-        """Count the input of the aggregate job."""
-        context = self._context
-
-        @cache
-        def with_ids(version: int) -> Truth:
-            pipeline = context.versions_of("aggregate")[version].pipeline
-            return Truth(pipeline, spec=replace(pipeline.aggregate_spec(), event_id=pipeline.spec().event_id))
+        """Count the input of the aggregate job. A subtotal stands in for records among which none is void."""
 
         def is_touched(aggregate: str, starts: Ints) -> Mask:
             return np.isin(starts, [*self._starts[aggregate]])
 
-        def anywhere(_: str, starts: Ints) -> Mask:
-            return context.scope.has(starts) if context.scope else np.ones(len(starts), bool)
+        for ranges, file in self._pieces():
+            if file is not None and self._stored.positions(file) == [] and self._stored.count_rest(file):
+                continue
+            for batch, ids, are_void in self._batches(ranges):
+                for scope, chosen in ((self._anywhere, are_void), (is_touched, ~are_void)):
+                    for events in batch.events(scope, chosen):
+                        self.count(events, batch, ids, None)
 
-        for runs in context.log.read(context.inputs):
+    def counted_positions(self) -> Iterator[tuple[str, int, int]]:
+        """Where the void records are that the job has counted in the windows to prove, and maybe some others."""
+        for ranges, file in self._pieces():
+            if file is not None and (stored := self._stored.positions(file)) is not None:
+                yield from stored
+                continue
+            for batch, _, are_void in self._batches(ranges):
+                for events in batch.events(self._anywhere, are_void):
+                    yield from (record_id(batch.messages[record]) for record in events.records)
+
+    def _anywhere(self, _: str, starts: Ints) -> Mask:
+        return self._context.scope.has(starts) if self._context.scope else np.ones(len(starts), bool)
+
+    def _pieces(self) -> list[Piece]:
+        context, scope = self._context, self._context.scope or Scope(NEVER, FOREVER)
+        if context.subtotals is None:
+            return [Piece(context.inputs)]
+        pieces = context.pieces(context.inputs, scope.begin, scope.end)
+        return pieces if self.can_use_files else [Piece(ranges) for ranges, _ in pieces]
+
+    def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, Sequence[EventId | None], Mask]]:
+        """The job's input, with the id of each record, and whether it is void."""
+        context = self._context
+        for runs in context.log.read(ranges):
             for version, batch in context.as_the_job(runs):
                 ids: Sequence[EventId | None] = [None] * len(batch.origins)
                 if self._ids:
-                    truth, clean = with_ids(version), context.pipeline.topics.clean
+                    truth, clean = self._with_ids(version), context.pipeline.topics.clean
                     identified = batch  # inline, the job reads the ids itself
                     if context.listed is None:
                         identified = judge(truth, context.numbers, batch.runs, batch.origins, clean)
                     ids = ids_of(truth, identified)
                 pairs = zip(ids, batch.origins.tolist(), strict=True)
-                are_void = np.array([event in self._ids or origin in self._origins for event, origin in pairs])
-                for scope, chosen in ((anywhere, are_void), (is_touched, ~are_void)):
-                    for events in batch.events(scope, chosen):
-                        self.count(events, batch, ids, None)
+                yield batch, ids, np.array([event in self._ids or origin in self._origins for event, origin in pairs])
+
+    def _with_ids(self, version: int) -> Truth:
+        if version not in self._truths:
+            pipeline = self._context.versions_of("aggregate")[version].pipeline
+            spec = replace(pipeline.aggregate_spec(), event_id=pipeline.spec().event_id)
+            self._truths[version] = Truth(pipeline, spec=spec)
+        return self._truths[version]
 
     def count(self, events: Events, batch: Batch, ids: Sequence[EventId | None], source: Recount | None) -> None:
         """Add events that a recount has counted, or else the job."""
@@ -130,6 +168,8 @@ def judge_void(context: Context, entry: Void, window: Window, sheet: Sheet, outp
         change.add(output.stated.tally)
     lacks_input = context.may_lack_input(context.recount_of(window[0], window[2]), window[2])
     lacks_outputs = context.may_lack_outputs(window)
+    is_counted = entry.id not in context.counted_before
+    taken = taken if is_counted else change.negated()
     wrong = compared("it differs from the void records", taken.negated(), change, fields, additive(fields))
     is_unknown = entry.id in context.foreign or bool(wrong and lacks_input)
     found.moves[window[0]]["voided"] += -change.count if is_unknown else taken.count
@@ -146,9 +186,9 @@ def judge_void(context: Context, entry: Void, window: Window, sheet: Sheet, outp
         found.judge("adjustment_differs", entry.id, window, wrong, may_be_deleted=lacks_outputs)
         as_of = context.as_of(entry.cut.outputs)
         before = context.merged([one for one in outputs if one.is_before(as_of)]).answer
-        wrong = None if wrong else _wrong_total(rest, total, before, fields)
+        wrong = None if wrong or not is_counted else _wrong_total(rest, total, before, fields)
     else:
-        wrong = _lacks_mark(rest, taken, whole.answer.unsettled, fields)
+        wrong = _lacks_mark(rest, taken, whole.answer.unsettled, fields) if is_counted else None
         if adjustment.unsettled and not any(span.has(window[0], window[2]) for span in entry.unsettled):
             found.differs_in("void_differs", entry.id, window, ("the entry does not name it as unsettled", ()))
     found.judge("void_differs", entry.id, window, wrong, may_be_deleted=lacks_input or (lacks_outputs and not total))

@@ -20,6 +20,7 @@ from surecount.audit.outputs.result_order import ResultOrder
 from surecount.audit.records import times
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan, Key
+from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.windows import windows_of
 from surecount.history.deletions.retention import ReadTimeFinder, appended_at, trimmed
 from surecount.history.scope import Scope
@@ -73,6 +74,14 @@ class Accounts:
         self._orders: dict[TopicPartition, ResultOrder] = {}
         self.differences = Differences()
 
+    def take(self, subtotal: Subtotal) -> None:
+        """Add the records of a subtotal that are in no window: its rejects, and what deduplication has dropped."""
+        self.records.update(subtotal.records)
+        self.duplicates[subtotal.version] += subtotal.duplicates
+        self.forgotten += subtotal.forgotten
+        for reject, timestamp_ms in subtotal.rejects:
+            self.expect_reject(reject, subtotal.version, timestamp_ms)
+
     def accept(self, index: int, rows: Rows, filtered: int, more_events: int, sign: int) -> None:
         """Add what counts in an aggregate, how much it filters, and how many events a transform has added."""
         self._more_events[index] += sign * more_events
@@ -84,11 +93,10 @@ class Accounts:
         totals[account] = totals[account].plus(Total.of(self._measures[index], rows.counts, rows.measures), sign)
 
     def sample(self, runs: Sequence[Run], judged: Judged, version: int, sign: int) -> None:
-        """Note how many input records each topic has, and the windows of a partition's first records."""
+        """Note the windows of a partition's first records."""
         finder, end = self.read_time_finder, 0
         for topic_partition, messages in runs:
             rows, end = slice(end, end + len(messages)), end + len(messages)
-            self.records[topic_partition[0]] += len(messages) if sign > 0 else 0
             if sign > 0 and not finder.needs_more(topic_partition):
                 continue
             if judged.events is not None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict, astuple, dataclass
+from dataclasses import asdict, astuple, dataclass, field
 from typing import Any, Self
 
 from rich.console import Console
@@ -215,6 +215,17 @@ class ViewBooks:
 
 
 @dataclass(frozen=True)
+class Basis:
+    """How many records of the aggregate job's input were in ``stored`` subtotals, and how many were ``read``."""
+
+    stored: int
+    read: int
+
+    def __str__(self) -> str:
+        return f"{self.stored:,} records from stored subtotals, {self.read:,} from Kafka"
+
+
+@dataclass(frozen=True)
 class Report:
     """The findings of an audit, for a pipeline or for one of its jobs.
 
@@ -228,6 +239,7 @@ class Report:
     - ``journal``: None if the pipeline has no entries and no adjustments
     - ``scope``: from when to when the compared windows start (RFC 3339), if these are not all
     - ``copies``: the comparison of the records that share an id, if it was asked for
+    - ``basis``: what the count rests on
     """
 
     pipeline: str
@@ -243,6 +255,7 @@ class Report:
     journal: JournalBooks | None = None
     scope: tuple[str, str] | None = None
     copies: CopyBooks | None = None
+    basis: Basis | None = field(default=None, compare=False)
 
     @property
     def balanced(self) -> bool:
@@ -325,6 +338,7 @@ class Report:
             **({"journal": self.journal.to_dict()} if self.journal else {}),
             **({"from": self.scope[0], "to": self.scope[1]} if self.scope else {}),
             "views": [asdict(one) for one in self.views],
+            **({"subtotals": asdict(self.basis)} if self.basis and self.basis.stored else {}),
             "notes": list(self.notes),
             "seconds": round(self.seconds, 3),
         }
@@ -344,6 +358,8 @@ class Report:
         tables += tables_of([(books.aggregate, books) for books in self.books], accounts, console.width)
         for table in tables:
             console.print(table, "", sep="\n")
+        if self.basis and self.basis.stored:
+            console.print(Text(f"{self.basis}; --fresh reads them all", style="dim"))
         for note in self.notes:
             console.print(Text(f"note: {note}", style="yellow"))
         for line in self.unproven():
@@ -385,4 +401,5 @@ def joined(reports: Sequence[Report], more: Sequence[Difference] = (), notes: Se
         spools=tuple(books for report in reports for books in report.spools),
         journal=next((report.journal for report in reports if report.journal), None),
         copies=next((report.copies for report in reports if report.copies), None),
+        basis=next((report.basis for report in reports if report.basis), None),
     )

@@ -4,6 +4,8 @@
 2. :meth:`CopyCheck.compare` gets each part of that spill, with the records that deduplication has kept.
 3. :meth:`CopyCheck.books` reads a few records again, to describe them.
 
+With inline deduplication, it gets only the records that :mod:`.screen` leaves in doubt.
+
 All records are compared by the present rules, so that an upgrade between two copies makes no difference.
 """
 
@@ -84,33 +86,42 @@ class CopyCheck:
         self._id_texts = pipeline.spec().id_texts
         # An earlier release may have dropped records for their empty id.
         self._truth = Truth(pipeline, spec=replace(pipeline.spec(), takes_empty_ids=True))
-        self._plans = [plan for plan in self._truth.plans if plan.name in question.aggregates]
+        self.plans = [plan for plan in self._truth.plans if plan.name in question.aggregates]
         self._arrivals = Arrivals(pipeline)
-        self._has_present_rules = [version.pipeline.spec() == self._truth.spec for version in versions]
+        self.has_present_rules = [version.pipeline.spec() == self._truth.spec for version in versions]
         self._numbers = PathwayPartitions()
-        self._dropped = 0
+        self.dropped = 0
         self._counted_twice = _Found()
         self._other_values = _Found()
         self._other_window = _Found()
 
     def take(self, version: int, runs: Sequence[Run], judged: Judged, ids: Rows, origins: Origins) -> None:
         """Add records, with the verdicts of the version that has read them."""
-        present = judged if self._has_present_rules[version] else self._judged(runs)
-        found = contributions(present, self._plans, self._question)
+        present = judged if self.has_present_rules[version] else self._judged(runs)
+        rows = self._rows(version, runs, present, ids, origins, judged.times)
+        self._by_id.add(_TABLE, rows.compress(judged.wanted.any(axis=0)))
+
+    def take_known(self, version: int, runs: Sequence[Run], events: Rows) -> None:
+        """Add accepted records, of which ``events`` has the ids, origins and times."""
+        self._by_id.add(_TABLE, self._rows(version, runs, self._judged(runs), events, events["origin"], events["time"]))
+
+    def _rows(
+        self, version: int, runs: Sequence[Run], present: Judged, ids: Rows, origins: Origins, times: Ints
+    ) -> Rows:
+        found = contributions(present, self.plans, self._question)
         positions = [offsets_of(run).view(np.uint64) + np.uint64(self._first(*run.topic_partition)) for run in runs]
-        rows = rows_of(
+        return rows_of(
             ACCEPTED,
             len(origins),
             id=ids["id"],
             check=ids["check"],
             origin=origins,
             position=np.concatenate(positions),
-            time=judged.times,
+            time=times,
             timestamp=self._arrivals.timestamps(runs),
             is_valid=present.wanted.any(axis=0) & self._have_ids(version, present),
             **found._asdict(),
         )
-        self._by_id.add(_TABLE, rows.compress(judged.wanted.any(axis=0)))
 
     def compare(self, part: Mapping[str, Rows], events: Rows | None, void: U64) -> None:
         """Compare the records of a part of the spill. ``events`` says which were kept; ``void`` ids are left out."""
@@ -124,7 +135,7 @@ class CopyCheck:
         self._counted_twice.add(shared.records, shared.counted_twice(self._truth.spec.horizon_ms))
         dropped = shared.dropped()
         has_other_values = shared.differ_in("values", dropped)
-        self._dropped += len(dropped.rows)
+        self.dropped += len(dropped.rows)
         self._other_values.add(shared.records, dropped.only(has_other_values))
         self._other_window.add(shared.records, dropped.only(shared.differ_in("windows", dropped) & ~has_other_values))
 
@@ -134,7 +145,7 @@ class CopyCheck:
         with closing(KafkaLog(self._pipeline.kafka, timeout_s=timeout_s)) as log:
             cases = [self._cases(found, log) for found in (self._counted_twice, self._other_values, self._other_window)]
         counted_twice, other_values, other_window = cases
-        return CopyBooks(self._dropped, counted_twice, other_values, other_window, not (lost or flow.outputs_deleted))
+        return CopyBooks(self.dropped, counted_twice, other_values, other_window, not (lost or flow.outputs_deleted))
 
     def _have_ids(self, version: int, present: Judged) -> Mask:
         if not (self._id_texts and self._versions[version].has_earlier_ids):
@@ -151,7 +162,7 @@ class CopyCheck:
         return [
             Recounted(
                 partial(self._has_read, entry),
-                [partial(self._decides, entry, plan) for plan in self._plans],
+                [partial(self._decides, entry, plan) for plan in self.plans],
                 is_of_earlier_release(entry, self._versions),
             )
             for entry in self._journal.recounts
@@ -186,7 +197,7 @@ class CopyCheck:
         with suppress(DeletedError):
             if runs := [*log.read({(topic, partition): (offset, offset + 1)})]:
                 judged = self._judged(runs)
-        return examples.shown(f"{topic}:{partition}:{offset}", judged, self._truth.spec.event_id, self._plans)
+        return examples.shown(f"{topic}:{partition}:{offset}", judged, self._truth.spec.event_id, self.plans)
 
 
 def _are_kept(origins: Origins, clean: Origins) -> Mask:

@@ -13,7 +13,6 @@ from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.windows import windows_of
-from surecount.engine.spec import Field
 
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
 
@@ -29,24 +28,19 @@ class Contributions(NamedTuple):
     is_asked: Mask
 
 
-def fields_of(plan: AggregatePlan) -> list[Field]:
-    """The key and the measured fields of an aggregate."""
-    return [*dict.fromkeys([*plan.keys, *(measure.field for measure in plan.measures)])]
-
-
 def contributions(judged: Judged, plans: Sequence[AggregatePlan], question: CopyQuestion) -> Contributions:
     """Digest the verdicts on some records. The digests of a record's events are added, so their order is free."""
     size = len(judged.times)
     found = Contributions(np.zeros(size, np.uint64), np.zeros(size, np.uint64), np.zeros(size, bool))
     events = judged.counted
-    used = {field for plan in plans for field in fields_of(plan)}
+    used = {field for plan in plans for field in plan.fields}
     # Python gives -1 and -2 one hash, but not their texts.
     hashes = {field: np.fromiter(map(hash, map(repr, events.columns[field])), np.int64) for field in used}
     for plan in plans:
         rows = np.flatnonzero(events.wanted[plan.number])
         records = rows if judged.events is None else judged.of_events[rows]
         digests = _mixed(np.full(len(rows), plan.number + 1, np.uint64))
-        for field in fields_of(plan):
+        for field in plan.fields:
             digests = _mixed(digests ^ hashes[field][rows].view(np.uint64))
         starts = windows_of(plan).start_of(events.times[rows])
         np.add.at(found.values, records, digests)

@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from surecount.audit.copies.contributions import fields_of
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import format_rfc3339
@@ -37,7 +36,7 @@ def shown(where: str, judged: Judged | None, id_fields: Sequence[Field], plans: 
     parts["aggregates"] = ", ".join(plan.name for plan in wanting) or _NONE
     for plan in wanting:
         rows = np.flatnonzero(events.wanted[plan.number]).tolist()
-        for field in fields_of(plan):
+        for field in plan.fields:
             parts[field.name] = _text(field, [events.columns[field][row] for row in rows])
     event_id = " ".join(_text(field, judged.columns[field]) for field in id_fields)
     return Shown(where, event_id, parts)

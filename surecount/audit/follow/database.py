@@ -12,7 +12,7 @@ from typing import Any
 from surecount.errors import SurecountError
 from surecount.versions import version_of
 
-VERSION = 1
+VERSION = 2
 _BUSY_S = 60.0
 
 

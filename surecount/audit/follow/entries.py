@@ -13,6 +13,7 @@ from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.follow.proven import Proven
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.follow.state import Watch
+from surecount.audit.subtotals.store import Subtotals
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Close, Entry, Rebuild, Recount, Void
@@ -44,7 +45,9 @@ class Entries:
         on_period: Callable[[Close], Proven] = lambda _: Proven(),
         *,
         is_indexed: bool = False,
+        subtotals: Subtotals | None = None,
     ) -> None:
+        self._subtotals = subtotals
         self._pipeline, self._log, self._recount = pipeline, log, recount
         self._on_period, self._is_indexed = on_period, is_indexed
 
@@ -130,11 +133,11 @@ class Entries:
             is_part=True,
             again=again,
         )
-        proof = proving(scope=scope)
+        proof = proving(scope=scope, subtotals=self._subtotals)
         if scope and len(proof.journal.entries) > entries:
             return []  # the next check has a scope for the newest entry, too
-        if scope and proof.found.differences.count:
-            proof = proving(scope=scope.unindexed)
+        if (scope or self._subtotals) and proof.found.differences.count:
+            proof = proving(scope=scope and scope.unindexed)
         new, covered = [entry for entry in proof.journal.own if entry.number > state.proven], set[str]()
         doubted = {one.entry for one in proof.books.unproven} if proof.books else set()
         for close in (one for one in new if isinstance(one, Close) and one.id in doubted - proof.found.wrong):

@@ -16,6 +16,7 @@ from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.follow.entries import Entries
 from surecount.audit.follow.ingest import IngestFollower
+from surecount.audit.follow.keeping import Keeping
 from surecount.audit.follow.proven import ALIVE_MS, SUFFIX, Proofs, Proven, check, digests_of
 from surecount.audit.follow.reading import read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
@@ -24,6 +25,7 @@ from surecount.audit.follow.state import Status, Store, Watch
 from surecount.audit.inline.listed import Listed
 from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.records.times import format_rfc3339
+from surecount.audit.subtotals.times import united
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut, find_cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage
@@ -104,6 +106,9 @@ class Follower:
         self._ingest: IngestFollower | None = None
         self._proofs: Proofs | None = None
         self._ingest_at, self._ingest_problem = -math.inf, ""
+        self._keeping = Keeping(pipeline)
+        self._cut: Cut | None = None
+        """That of the last whole step."""
         self._pipeline, self._store, self._share = pipeline, store, share
         self._timeout_s, self._past, self._on_progress = timeout_s, past, on_progress
         self._open_reader = open_reader or self._open_topics
@@ -150,7 +155,7 @@ class Follower:
                 on_turn()
                 follow()
                 if not self._problem:
-                    self._follow_ingest(on_problem)
+                    self._take_turn(on_problem)
                     self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
                     self._keep_proofs()
                 clock.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
@@ -178,28 +183,45 @@ class Follower:
                 outputs = {at: ends for at, ends in cut.outputs.items() if at[0] != self._newest.topics.rejects}
                 self._proofs.read(Log(self._pipeline, self._timeout_s), outputs, partial(self._latest_ms, cut))
 
+    def _take_turn(self, on_problem: Callable[[str], None]) -> None:
+        """At times, store the subtotals, and judge deduplication."""
+        if self._listed is None and clock.monotonic() - self._ingest_at >= _TURN_S:
+            self._follow_ingest(on_problem)
+        if (cut := self._cut) is None or not self._keeping.is_due:
+            return
+        self._keeping.begin_turn()
+        if self._listed is not None:
+            self._follow_ingest(on_problem)
+        if notes := self._keeping.end_turn(cut):
+            self._notes += notes
+            self._save(behind=0)
+
     def _follow_ingest(self, on_problem: Callable[[str], None]) -> None:
-        """Judge ingest at times. While it does not run, the aggregate job is still followed."""
-        if self._ingest is None or clock.monotonic() - self._ingest_at < _TURN_S:
+        """Judge deduplication. While an ingest job does not run, the aggregate job is still followed."""
+        if self._ingest is None:
             return
         try:
-            versions = self._ingest_past().versions
-            newest = (
-                versions[-1].pipeline.model_copy(update={"kafka": self._pipeline.kafka}) if versions else self._pipeline
-            )
-            stage = self._stage(newest) if newest.is_inline else ingest_stage(newest)
-            cut = find_cut(
-                stage, bounded=False, timeout_s=min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000)
-            )
-            if cut.has_group and versions == self._ingest_past().versions:
-                self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
-                self._ingest.step(newest, cut, versions, self._take_ingest)
+            if self._listed is None:
+                self._follow_ingest_job(self._ingest)
+            elif self._cut is not None:
+                self._ingest.step(self._newest, self._cut, self._versions, self._take_ingest, self._keeping.store)
             self._ingest_problem = ""
         except _PASSING as error:
             if error.message != self._ingest_problem:
                 on_problem(f"{'deduplication' if self._listed else 'ingest'}: {error.message}")
             self._ingest_problem = error.message
         self._ingest_at = clock.monotonic()
+
+    def _follow_ingest_job(self, ingest: IngestFollower) -> None:
+        versions = self._ingest_past().versions
+        newest = self._pipeline
+        if versions:
+            newest = versions[-1].pipeline.model_copy(update={"kafka": self._pipeline.kafka})
+        stage = ingest_stage(newest)
+        cut = find_cut(stage, bounded=False, timeout_s=min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000))
+        if cut.has_group and versions == self._ingest_past().versions:
+            self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
+            ingest.step(newest, cut, versions, self._take_ingest)
 
     def _take_ingest(self, report: Report, passed: Mapping[str, list[int]]) -> None:
         self._recount.report_all(Differences.of(report.differences, report.difference_count))
@@ -219,7 +241,8 @@ class Follower:
         inputs = {topic: ends for topic, ends in read.items() if topic not in outputs}
         if self._ingest is not None:
             ingest = self._ingest.head
-            doubted[""], inputs = max(doubted[""], ingest.doubted), ingest.positions | inputs
+            doubted[""] = united([*doubted.get("", ()), *ingest.unproven])
+            inputs = ingest.positions | inputs
             if self._listed is not None:  # both proofs read the same input
                 of_ids = offsets(ingest.positions)
                 inputs = positions((at, min(end, of_ids.get(at, 0))) for at, end in offsets(inputs).items())
@@ -249,7 +272,12 @@ class Follower:
 
         before = asdict(self._recount.journal)
         entries = Entries(
-            self._newest, self._log, lambda: self._recount, self._check_period, is_indexed=self._is_indexed
+            self._newest,
+            self._log,
+            lambda: self._recount,
+            self._check_period,
+            is_indexed=self._is_indexed,
+            subtotals=self._keeping.store,
         )
         notes = entries.check(versions, now_ms)
         self._notes += notes
@@ -279,8 +307,10 @@ class Follower:
     def step(self, cut: Cut) -> None:
         """Read up to a cut, judge, and save. Raises SurecountError if Kafka does not answer, or records are deleted."""
         past, pattern = self._past(), self._newest.aggregate_job.pattern
+        self._cut = None
         if past.versions and past.versions != self._versions:
             self._save(behind=0)  # a step that failed may have found something
+            self._keeping.detach()
             self._versions = past.versions
             self._recount = RunningRecount(
                 self._pipeline, past.versions, self._recount.state, self._share, listed=self._listed
@@ -291,6 +321,8 @@ class Follower:
             return  # an upgrade has added a topic, and the next cut will have it
         self._is_judged = False
         self._pass_deleted(cut, past)
+        if self._share.sample >= 1 and self._share.shard == 1:
+            self._keeping.attach(self._recount, past, cut)
         reached = self._recount.positions
         sources, outputs = (
             {one: (reached.get(one, begin), end) for one, (begin, end) in ranges.items()}
@@ -304,6 +336,7 @@ class Follower:
             read_through = {one: end for one, (_, end) in sources.items()}
             self._recount.judge(read_through, cut.at_ms, is_final=cut.quiet)
             self._is_judged = True
+            self._cut = cut
         self._save(behind=0)
 
     def _pass_deleted(self, cut: Cut, past: Past) -> None:
@@ -323,6 +356,7 @@ class Follower:
             recount.report(difference)
         gaps = {one: begin for one, (begin, _) in (*cut.sources.items(), *cut.outputs.items()) if before[one] < begin}
         if gaps:
+            self._keeping.detach()
             latest_ms = self._latest_ms(cut)
             until = format_rfc3339(latest_ms)
             notes += [

@@ -18,7 +18,6 @@ import pyarrow.compute as pc
 import pyarrow.json
 
 from surecount.audit.adjustments.spelling import entry_of
-from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import SHORT_INT, Columns, ints
 from surecount.audit.measures.base import REMAINDER, mask
 from surecount.audit.measures.extremes import TIME, times_of
@@ -33,6 +32,7 @@ from surecount.audit.outputs.results import (
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.audit.windows import windows_of
 
 MAX_COUNT = 1 << 50

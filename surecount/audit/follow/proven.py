@@ -13,6 +13,7 @@ from surecount.audit.books.differences import Difference
 from surecount.audit.follow.database import Database
 from surecount.audit.follow.window_digests import Digest, Window, add_digest, add_output, mismatches
 from surecount.audit.records.times import NEVER, format_rfc3339
+from surecount.audit.subtotals.times import Times, as_times, meets
 from surecount.journal.entries import Close, Positions, offsets, positions
 from surecount.kafka.reader import Ranges, offset_of
 
@@ -33,7 +34,7 @@ class ProofsHead:
     - ``outputs``: the digests have the results and corrections before these offsets, but may lack some of the windows
       that start by ``lacking``. Only the first of the ``shards`` has digests.
     - ``judged``: the outputs before these offsets are compared with the input, up to ``inputs`` of all jobs.
-    - ``doubted``: by aggregate, or "" for all, the last start of a window that is not proven.
+    - ``doubted``: by aggregate, or "" for all, the starts of the windows that are not proven.
     - ``waiting``: by aggregate, the starts of the windows without a verdict.
     - ``entries``: the ids of the proven entries of the journal.
     """
@@ -44,10 +45,13 @@ class ProofsHead:
     topic_ids: dict[str, str] = field(default_factory=dict)
     judged: Positions = field(default_factory=dict)
     inputs: Positions = field(default_factory=dict)
-    doubted: dict[str, int] = field(default_factory=dict)
+    doubted: dict[str, Times] = field(default_factory=dict)
     waiting: dict[str, list[int]] = field(default_factory=dict)
     entries: list[str] = field(default_factory=list)
     at_ms: int = 0
+
+    def __post_init__(self) -> None:
+        self.doubted = {name: as_times(starts) for name, starts in self.doubted.items()}
 
 
 class Proofs:
@@ -148,7 +152,8 @@ def check(
         has_lost = any(inputs.get(at, 0) < low for at, (low, _) in kept.items() if at not in frozen)
         if has_lost or not read_between(head.judged, close.positions, unjudged):
             judged.clear()
-        judged -= {name for name in judged if max(head.doubted.get(one, NEVER) for one in (name, "")) >= close.begin}
+        doubted = {name for name, starts in head.doubted.items() if meets(starts, close.begin, close.end)}
+        judged -= judged if "" in doubted else doubted
         behind |= {name for name, start, _ in unjudged if has(start)}
         behind |= {name for name, starts in head.waiting.items() if any(map(has, starts))}
 
@@ -160,14 +165,14 @@ def check(
         read_between(own.outputs, close.positions, digests) and read_between(close.positions, own.outputs, digests, -1)
     ):
         return proven
-    unproven, differences = {*close.aggregates} if own.lacking >= close.begin else set(), []
+    unproven, differences = close.aggregates.keys() - judged if own.lacking >= close.begin else set(), []
     for window in sorted({*digests, *rows}):
         name, start, key = window
         shape = close.aggregates.get(name)
-        if shape and has(start) and start > own.lacking and json.loads(key) == [one["name"] for one in shape["key"]]:
+        if shape and has(start) and json.loads(key) == [one["name"] for one in shape["key"]]:
             found = dict(mismatches(digests.get(window, {}), rows.get(window, {}), _rounded(shape, has_exact_floats)))
             unproven |= {name} if found else set()
-            if certain := [measure for measure, is_fault in found.items() if is_fault]:
+            if certain := [measure for measure, is_fault in found.items() if is_fault and start > own.lacking]:
                 detail = f"the {' and the '.join(certain)} of its rows: not what `audit --follow` has read"
                 differences.append(Difference("period_differs", detail, aggregate=name, start=format_rfc3339(start)))
     return replace(proven, rows=frozenset(close.aggregates.keys() - unproven), differences=differences)

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
+from contextlib import closing
+from typing import NamedTuple
 
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
+from surecount.audit.subtotals.choice import size
+from surecount.audit.subtotals.collector import Collector
+from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.store import Subtotals
+from surecount.audit.subtotals.subtotal import within
 from surecount.garbage import rare_garbage_collection
 from surecount.history.log import OnProgress, Reader
 from surecount.kafka.alignment import Run
@@ -22,6 +29,21 @@ _LARGE_BYTES = 16 << 20
 """Each aggregate costs a fixed time in each batch. So batches grow with the aggregates, until they are so large."""
 
 
+class Stored(NamedTuple):
+    """Subtotals to use and to add to. In the ``skipped`` partitions, earlier records do no harm."""
+
+    subtotals: Subtotals
+    skipped: Collection[TopicPartition]
+
+
+class _Progress(NamedTuple):
+    """How far the input is, as a reader would tell it."""
+
+    offsets_read: int = 0
+    clock: int | None = None
+    done: bool = False
+
+
 def read(
     recount: RunningRecount,
     sources: Ranges,
@@ -29,31 +51,85 @@ def read(
     open_reader: OpenReader,
     now_ms: int,
     on_batch: OnProgress,
+    stored: Stored | None = None,
 ) -> None:
     """Read input and outputs side by side, so that few windows are open at once. Both were written before ``now_ms``.
 
     Raises SurecountError if Kafka does not answer, or records are deleted.
     """
-    sources, outputs = (
-        {one: ends for one, ends in ranges.items() if ends[0] < ends[1]} for ranges in (sources, outputs)
-    )
-    if not (sources or outputs):
+    outputs = _not_empty(outputs)
+    total = size(_not_empty(sources)) + size(outputs)
+    if not total:
         return
-    total = sum(end - begin for begin, end in (*sources.values(), *outputs.values()))
-    records = _BATCH * (1 + recount.aggregates // _AGGREGATES_PER_BATCH)
-    with rare_garbage_collection(), open_reader(sources) as inputs, open_reader(outputs) as written:
+    steps = _input(recount, sources, open_reader, stored)
+    inputs = _Progress()
+    with rare_garbage_collection(), closing(steps), open_reader(outputs) as written:
         while not (inputs.done and written.done):
             if input_is_next(inputs, written, recount.spread_ms):
-                reader, clocks = inputs, recount.take_input(_batch(inputs, records))
+                inputs = next(steps, inputs._replace(done=True))
+                recount.pass_time(None if inputs.done else inputs.clock)
             else:
-                reader, clocks = written, recount.take_outputs(_batch(written, records), now_ms)
-            for topic_partition, clock_ms in clocks.items():
-                reader.advance(topic_partition, clock_ms)
-            if reader is inputs and not inputs.done:
-                recount.pass_time(inputs.clock)
+                clocks = recount.take_outputs(_batch(written, _records_at_once(recount)), now_ms)
+                for topic_partition, clock_ms in clocks.items():
+                    written.advance(topic_partition, clock_ms)
             on_batch(inputs.offsets_read + written.offsets_read, total)
-    for topic_partition, (_, end) in (*sources.items(), *outputs.items()):
+    for topic_partition, (_, end) in (*_not_empty(sources).items(), *outputs.items()):
         recount.skip(topic_partition, end)  # the last offsets may be of transaction markers
+
+
+def _input(
+    recount: RunningRecount, sources: Ranges, open_reader: OpenReader, stored: Stored | None
+) -> Generator[_Progress]:
+    """Give the input to a recount: from files where they have it, else from Kafka. What is counted is kept."""
+    if stored is None:
+        yield from _counted(recount, sources, open_reader, 0)
+        return
+    store = stored.subtotals
+    before = 0
+    for ranges, file in store.pieces(sources, stored.skipped):
+        subtotal = file and store.read(file, with_ids=recount.needs_ids)
+        if file is None or subtotal is None:
+            recount.collector = Collector(store, recount.inputs, {at: begin for at, (begin, _) in ranges.items()})
+            yield from _counted(recount, ranges, open_reader, before)
+            recount.collector.flush({at: end for at, (_, end) in ranges.items()})
+            recount.collector = None
+        elif recount.can_take(subtotal):
+            recount.take_subtotal(subtotal if size(ranges) == size(file.ranges) else within(subtotal, ranges))
+            recount.stored += file.records
+            del subtotal
+            yield _Progress(before + size(ranges), _clock_of(file))
+        else:
+            yield from _counted(recount, ranges, open_reader, before)
+        before += size(ranges)
+
+
+def _counted(recount: RunningRecount, ranges: Ranges, open_reader: OpenReader, before: int) -> Iterator[_Progress]:
+    with open_reader(_not_empty(ranges)) as reader:
+        while not reader.done:
+            for topic_partition, clock_ms in recount.take_input(_batch(reader, _records_at_once(recount))).items():
+                reader.advance(topic_partition, clock_ms)
+            yield _Progress(before + reader.offsets_read, None if reader.done else reader.clock)
+
+
+def batches(ranges: Ranges, open_reader: OpenReader) -> Iterator[list[Run]]:
+    """The records of some ranges, in batches that are worth judging."""
+    if ranges := _not_empty(ranges):
+        with open_reader(ranges) as reader:
+            while not reader.done:
+                yield _batch(reader, _BATCH)
+
+
+def _clock_of(file: File) -> int | None:
+    """The end of a file's longest stretch of times. Shorter ones are of late or early events."""
+    return max(reversed(file.times), key=lambda times: times[1] - times[0])[1] if file.times else None
+
+
+def _not_empty(ranges: Ranges) -> Ranges:
+    return {at: ends for at, ends in ranges.items() if ends[0] < ends[1]}
+
+
+def _records_at_once(recount: RunningRecount) -> int:
+    return _BATCH * (1 + recount.aggregates // _AGGREGATES_PER_BATCH)
 
 
 def read_given_up(given_up: Mapping[RecordId, Reject], open_reader: OpenReader, *recounts: RunningRecount) -> None:
@@ -64,27 +140,23 @@ def read_given_up(given_up: Mapping[RecordId, Reject], open_reader: OpenReader, 
     ranges: dict[TopicPartition, tuple[int, int]] = {}
     for topic, partition, offset in sorted(given_up):
         ranges[topic, partition] = ranges.get((topic, partition), (offset,))[0], offset + 1
-    if not ranges:
-        return
-    with open_reader(ranges) as reader:
-        while not reader.done:
-            runs = _batch(reader, _BATCH)
-            for recount in recounts:
-                recount.take_given_up(runs, given_up)
+    for runs in batches(ranges, open_reader):
+        for recount in recounts:
+            recount.take_given_up(runs, given_up)
 
 
 def _batch(reader: Reader, records: int) -> list[Run]:
     """Read a batch of records. It is empty if none are there yet."""
     runs: list[Run] = []
-    count = size = 0
-    while count < (records if size < _LARGE_BYTES else _BATCH) and not reader.done and (more := reader.poll()):
+    count = n_bytes = 0
+    while count < (records if n_bytes < _LARGE_BYTES else _BATCH) and not reader.done and (more := reader.poll()):
         runs += more
         count += sum(len(run.messages) for run in more)
-        size += sum(run.size for run in more) if records > _BATCH else 0
+        n_bytes += sum(run.size for run in more) if records > _BATCH else 0
     return runs
 
 
-def input_is_next(sources: Reader, outputs: Reader, spread_ms: int) -> bool:
+def input_is_next(sources: Reader | _Progress, outputs: Reader, spread_ms: int) -> bool:
     """Whether to read input next. It is read ahead of the outputs by the event time in which results follow."""
     if sources.done or outputs.done:
         return not sources.done

@@ -22,6 +22,8 @@ from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.subtotal import Rows as Rows
+from surecount.audit.subtotals.times import Times, times_of
 from surecount.audit.windows import windows_of
 from surecount.history.deletions.retention import Reach
 
@@ -49,25 +51,6 @@ Forget = Literal["never", "safely", "eagerly"]
 ``safely`` drops it if its measures are cancellable. ``eagerly`` always does, and may then find the rest of a right
 window uneven; it misses no wrong one. With ``never``, a difference has the totals of the whole window.
 """
-
-
-class Rows(NamedTuple):
-    """Records or outputs of one aggregate: window starts in ms, the key fields, numbers of records, and measures."""
-
-    starts: Ints
-    keys: Sequence[pa.Array]
-    counts: Ints
-    measures: Sequence[Columns]
-
-    def only(self, chosen: Mask) -> Rows:
-        """The chosen rows."""
-        wanted = pa.array(chosen)
-        keys = [key.filter(wanted) for key in self.keys]
-        measures = [
-            {name: one.filter(wanted) if isinstance(one, pa.Array) else one[chosen] for name, one in columns.items()}
-            for columns in self.measures
-        ]
-        return Rows(self.starts[chosen], keys, self.counts[chosen], measures)
 
 
 @dataclass(frozen=True)
@@ -106,7 +89,7 @@ class Verdict:
     - ``named``: the first of these by start and key, as ``(start, key, expected, found)``
     - ``mismatches``: for each of those, the measures that differ besides sums, and whether nothing else does
     - ``unproven``: by measure, those whose value may be right, but is not proven; ``unproven_windows`` counts all
-    - ``doubted``: the last start of a closed window that is not proven, in ms
+    - ``doubted``: the starts of the closed windows that are not proven
     """
 
     open: Account
@@ -117,7 +100,7 @@ class Verdict:
     mismatches: list[tuple[list[Mismatch], bool]] = field(default_factory=list)
     unproven: dict[str, Account] = field(default_factory=dict)
     unproven_windows: int = 0
-    doubted: int = NEVER
+    doubted: Times = ()
 
 
 def window_hashes(starts: Ints, keys: Sequence[pa.Array]) -> Any:
@@ -305,7 +288,7 @@ class ResidualTable:
         deleted = ~before_cut & may_lack_outputs & (may_lack_input | (lacking > 0))
         accounts = self._account(_chosen(rows, before_cut), _FOUND, _EXPECTED), self._account(_chosen(rows, deleted))
         verdict, is_explained = Verdict(still_open, *accounts, np.zeros(0, np.uint64)), before_cut | deleted
-        verdict.doubted = int(starts.max(initial=NEVER))
+        verdict.doubted = times_of(starts)
         if self.has_sets:
             for batch in _chosen(rows, is_explained).to_batches():
                 WindowSets(self.sets, ints(batch[_START]), batch.select(self._keys[1:]).columns).doubt_windows()

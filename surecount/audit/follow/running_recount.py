@@ -19,14 +19,13 @@ from confluent_kafka import Message
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.verdicts import unproven_notes, window_differences
-from surecount.audit.follow.inputs import Inputs, messages_of, record_id
 from surecount.audit.follow.open_rejects import OpenRejects
 from surecount.audit.follow.output_columns import Outputs, WindowReader
 from surecount.audit.follow.residual_table import Forget, ResidualTable, Rows, Verdict
 from surecount.audit.follow.share import ALL, Selection
 from surecount.audit.follow.state import JournalState, State
 from surecount.audit.follow.watermark import KnownWatermark
-from surecount.audit.inline.listed import COPY, FORGOTTEN, Listed, rows_with
+from surecount.audit.inline.listed import Listed
 from surecount.audit.inline.proof import ListProof
 from surecount.audit.measures.value_sets import PARTS, ValueSets
 from surecount.audit.offsets.version_plans import Plans, spread_ms
@@ -36,10 +35,13 @@ from surecount.audit.outputs.marks import MarkRules
 from surecount.audit.outputs.rejects import Reject, is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, is_kafka_time
-from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
+from surecount.audit.subtotals.collector import Collector
+from surecount.audit.subtotals.count import Inputs, messages_of, record_id
+from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.times import Times, united
 from surecount.audit.windows import windows_of
 from surecount.history.versions import ConfigVersion
 from surecount.kafka.alignment import Run
@@ -92,6 +94,11 @@ class RunningRecount:
         proof: ListProof | None = None,
     ) -> None:
         self._listed, self._proof = listed, proof
+        self.collector: Collector | None = None
+        """Gets all that is counted."""
+        self.needs_ids = proof is not None
+        self.stored = 0
+        """The number of records that stored subtotals stood for."""
         self.versions = versions or [ConfigVersion(pipeline)]
         self._state = replace(state or State(), tables={})
         self._share, self._accounts, self._left_out = share, accounts, left_out
@@ -100,7 +107,7 @@ class RunningRecount:
         self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
         self._plans = Plans(self.versions)
         self.spread_ms = spread_ms(pipeline, self._plans)
-        self._inputs = Inputs(self.versions, self._plans, listed)
+        self.inputs = Inputs(self.versions, self._plans, listed)
         self._identities = list(map(identity, self._plans.all))
         # Residuals of aggregates that no version has stay as they are.
         self._others = dict(state.tables) if state else {}
@@ -141,12 +148,16 @@ class RunningRecount:
             tables |= {name: table.rows, **{f"{name} {part}": one for part, one in table.sets.tables.items()}}
         return replace(self._state, tables=tables)
 
-    def doubts(self) -> tuple[dict[str, int], dict[str, list[int]]]:
-        """By aggregate, the last start of a window that is not proven, and the starts of those without a verdict."""
-        reach, waiting = self._state.reach, dict[str, list[int]]()
+    def doubts(self) -> tuple[dict[str, Times], dict[str, list[int]]]:
+        """By aggregate, the starts of the windows that are not proven, and of those without a verdict."""
+        waiting: dict[str, list[int]] = {}
         for plan, table in zip(self._plans.all, self._tables, strict=True):
             waiting.setdefault(plan.name, []).extend(table.starts())
-        return self._state.doubted | {"": max(self._state.doubted.get("", NEVER), reach.input, reach.outputs)}, waiting
+        return {**self._state.doubted}, waiting
+
+    def _doubt(self, name: str, starts: Times) -> None:
+        if starts:
+            self._state.doubted[name] = united([*self._state.doubted.get(name, ()), *starts])
 
     @property
     def aggregates(self) -> int:
@@ -198,7 +209,13 @@ class RunningRecount:
         self._state.positions[topic_partition] = begin
 
     def allow_for(self, *, input_ms: int = NEVER, outputs_ms: int = NEVER) -> None:
-        """Compare windows up to these times on one side only, as their input or their outputs may be deleted."""
+        """Compare windows up to these times on one side only, as their input or their outputs may be deleted.
+
+        Windows that are closed already stay proven, unless a late record or its correction makes one uneven.
+        """
+        for plan, name in zip(self._plans.all, self._identities, strict=True):
+            closed, latest = self._state.closed_through.get(name, 0), max(input_ms, outputs_ms)
+            self._doubt(plan.name, ((closed, latest + 1),) if closed <= latest else ())
         reach = self._state.reach
         self._state.reach = replace(reach, input=max(input_ms, reach.input), outputs=max(outputs_ms, reach.outputs))
 
@@ -221,31 +238,41 @@ class RunningRecount:
     def take_input(self, runs: Sequence[Run]) -> Clocks:
         """Count input records."""
         clocks: dict[TopicPartition, int] = {}
-        for version, several, messages, timestamps, judged in self._inputs.judged(runs, self._proof):
-            if self._left_out:
-                judged.leave_out(np.array([record_id(message) in self._left_out for message in messages]))
-            self._count(several, judged, version, 1)
-            if self._listed is not None:
-                self._take_dropped(judged, version)
-            for row, reason in judged.rejected.items():
-                if reason in (COPY, FORGOTTEN):
-                    continue
-                reject = self._inputs.reject_of(messages[row], reason)
-                self.rejects.expect(reject, timestamps[row])
-                if self._accounts:
-                    self._accounts.expect_reject(reject, version, timestamps[row])
+        with_ids = self.needs_ids or self.collector is not None
+        for counted in self.inputs.counted(runs, self._left_out, with_ids=with_ids):
+            several, timestamps, judged, subtotal = counted
+            self.take_subtotal(subtotal)
+            if self._accounts:
+                self._accounts.sample(several, judged, subtotal.version, 1)
             counts = judged.wanted.any(axis=0)
             self._advance(several, np.where(counts, judged.times, timestamps), clocks)
             if self._forget == "safely" and any(table.has_sets for table in self._tables):
                 self._watermark.note_input(several, np.where(counts, np.minimum(judged.times, timestamps), NEVER))
+            if self.collector is not None:
+                self.collector.add(counted)
         return clocks
 
-    def _take_dropped(self, judged: Judged, version: int) -> None:
-        if forgotten := rows_with(judged, FORGOTTEN):
-            self.allow_for(input_ms=int(judged.times[forgotten].max()))
+    def can_take(self, stored: Subtotal) -> bool:
+        """Whether a stored count will do for its records.
+
+        The first records that Kafka has kept tell what it may have deleted. And a reject for age is compared only while
+        the list of dropped records has its record.
+        """
+        finder = self._accounts and self._accounts.read_time_finder
+        if finder is not None and any(map(finder.needs_more, finder.topic_partitions)):
+            return False
+        return self._listed is None or not any(self._listed.has_forgotten(reject) for reject, _ in stored.rejects)
+
+    def take_subtotal(self, subtotal: Subtotal) -> None:
+        """Expect the outputs and the rejects of some records."""
+        self._count(subtotal, 1)
+        self.allow_for(input_ms=subtotal.forgotten_ms)
+        for reject, timestamp_ms in subtotal.rejects:
+            self.rejects.expect(reject, timestamp_ms)
         if self._accounts:
-            self._accounts.duplicates[version] += len(rows_with(judged, COPY))
-            self._accounts.forgotten += len(forgotten)
+            self._accounts.take(subtotal)
+        if self._proof is not None:
+            self._proof.take(subtotal)
 
     def pass_time(self, clock_ms: int | None) -> None:
         """Note how far all input is, in ms of event time. An eager recount then drops old sets, if they are large.
@@ -264,11 +291,13 @@ class RunningRecount:
 
         def is_given_up(run: Run, message: Message) -> bool:
             reject = given_up.get((*run.topic_partition, offset_of(message)))
-            return reject is not None and reject == self._inputs.reject_of(message, reject.reason)
+            return reject is not None and reject == self.inputs.reject_of(message, reject.reason)
 
         chosen = [Run(run.topic_partition, [one for one in run.messages if is_given_up(run, one)]) for run in runs]
-        for version, several, messages, _, judged in self._inputs.judged([run for run in chosen if run.messages]):
-            self._count(several, judged, version, -1)
+        for version, several, messages, _, judged in self.inputs.judged([run for run in chosen if run.messages]):
+            self._count(self.inputs.subtotal(version, several, judged), -1)
+            if self._accounts:
+                self._accounts.sample(several, judged, version, -1)
             for row, message in enumerate(messages):
                 reject, verdict = given_up[record_id(message)], judged.rejected.get(row)
                 if verdict is not None and self.rejects.is_surplus(reject[:3]):
@@ -279,22 +308,19 @@ class RunningRecount:
                 if self._accounts:
                     self._accounts.give_up(reject, version, verdict)
 
-    def _count(self, runs: Sequence[Run], judged: Judged, version: int, sign: int) -> None:
+    def _count(self, subtotal: Subtotal, sign: int) -> None:
         """Expect accepted records in outputs. With the ``sign`` -1, they are found, as the job has failed on them."""
-        counted = judged.counted
-        for own, plan in self._plans.by_version[version]:
-            filtered = counted.filtered(plan.number)
+        for own, plan in self._plans.by_version[subtotal.version]:
+            filtered = subtotal.filtered[plan.number]
             self._state.filtered += sign * filtered
-            for index, rows in self._inputs.rows(counted, own, plan):
+            for index, rows in self.inputs.placed(subtotal.windows[plan.number], own, plan):
                 if self._accounts:
-                    others = (filtered, judged.more_events) if index == own else (0, 0)
+                    others = (filtered, subtotal.more_events) if index == own else (0, 0)
                     self._accounts.accept(index, rows, *others, sign)
                 if sign > 0:
                     self._tables[index].expect(self._shared(index, rows))
                 else:
                     self._tables[index].give_up(self._shared(index, rows))
-        if self._accounts:
-            self._accounts.sample(runs, judged, version, sign)
 
     def _shared(self, index: int, rows: Rows) -> Rows:
         chosen = self._share.has_windows(index, rows.starts, rows.keys)
@@ -350,7 +376,7 @@ class RunningRecount:
             return -1
         try:
             reject = parse_reject(headers, message.key(), message.value())
-            if (limit := self._inputs.reject_limit(reject[:3])) is not None:
+            if (limit := self.inputs.reject_limit(reject[:3])) is not None:
                 reject = parse_reject(headers, message.key(), message.value(), limit)
             timestamp_ms = header_ms(headers, "timestamp")
         except MalformedError as error:
@@ -361,7 +387,7 @@ class RunningRecount:
         if not (is_forgotten := self._listed is not None and self._listed.has_forgotten(reject)):
             self.rejects.find(reject, timestamp_ms)
         if self._accounts:
-            version = self._inputs.version_of(reject[:3])
+            version = self.inputs.version_of(reject[:3])
             self._accounts.find_reject(reject, version, timestamp_ms, is_forgotten=is_forgotten)
         return timestamp_ms if is_kafka_time(timestamp_ms) else -1
 
@@ -409,8 +435,7 @@ class RunningRecount:
     def _report_windows(self, plan: AggregatePlan, verdict: Verdict) -> None:
         self._state.unjudged += verdict.before_cut.windows + verdict.outputs_deleted.windows + verdict.unproven_windows
         self._state.differences += len(verdict.uneven)
-        if verdict.doubted > self._state.doubted.get(plan.name, NEVER):
-            self._state.doubted[plan.name] = verdict.doubted
+        self._doubt(plan.name, verdict.doubted)
         self._found.count += len(verdict.uneven) - len(verdict.named)
         for difference in window_differences(plan, verdict, is_whole=self._keeps_all):
             self._found.add(difference)

@@ -20,12 +20,14 @@ import pyarrow as pa
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
+from surecount.audit.records.times import NEVER
+from surecount.audit.subtotals.times import Times, as_times
 from surecount.errors import SurecountError
 from surecount.history.deletions.retention import Reach
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
-VERSION = 5
+VERSION = 6
 _STATUS_VERSION = 1
 _HEADER = b"surecount"
 _BEGIN_AGAIN = "choose another --state: the audit then begins again"
@@ -96,7 +98,7 @@ class State:
     - ``differences``, ``unjudged``: windows, rejects and other outputs that differ, and those that cannot be judged
     - ``filtered``: records that the job has filtered, once for each aggregate
     - ``verdict_ms``: the time of the last verdict, in ms since 1970; 0 before the first one
-    - ``doubted``: by the name of an aggregate, or "" for all, the last start of a closed window that is not proven
+    - ``doubted``: by the name of an aggregate, or "" for all, the starts of the windows that are not proven
     """
 
     positions: dict[TopicPartition, int] = field(default_factory=dict)
@@ -116,7 +118,7 @@ class State:
     forgotten: dict[str, int] = field(default_factory=dict)
     watermarks: list[int] = field(default_factory=list)
     journal: JournalState = field(default_factory=JournalState)
-    doubted: dict[str, int] = field(default_factory=dict)
+    doubted: dict[str, Times] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -317,6 +319,10 @@ def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
     given: dict[str, Any] = {**offsets, **others, "tables": tables, "rejects": rejects}
     if "doubted" not in content and (content["differences"] or content["unjudged"]):
         given["doubted"] = {"": max(content["closed_through"].values(), default=0)}
+    if content["version"] < 6:
+        last_starts = given.get("doubted", {})
+        given["doubted"] = last_starts | {"": max(last_starts.get("", NEVER), *content["reach"])}
+    given["doubted"] = {name: as_times(starts) for name, starts in given["doubted"].items() if as_times(starts)}
     journal = content.get("journal", {})
     watched = {entry: Watch(**one) for entry, one in journal.get("watched", {}).items()}
     return State(**given, reach=Reach(*content["reach"]), journal=JournalState(**journal | {"watched": watched}))

@@ -1,4 +1,4 @@
-"""Prove the list of dropped records, from the verdicts that the count of windows needs anyway.
+"""Prove the list of dropped records, from the rows of ids that subtotals have.
 
 - The list covers each record that the job has read, and drops only accepted ones.
 - Kept records and duplicates follow the rules in :mod:`surecount.audit.ingest`, where kept is clean.
@@ -20,30 +20,30 @@ from confluent_kafka import Message
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Report
-from surecount.audit.copies.check import CopyCheck
-from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, EventJudge, PathwayAccounts
+from surecount.audit.copies.screen import CopyScreen
+from surecount.audit.events import CLEAN, EVENTS, NOWHERE, REJECTS, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks, near_rule
-from surecount.audit.inline.arrivals import Arrivals
-from surecount.audit.intake import ids_of
+from surecount.audit.inline.kept_events import WITH_CONTENT, as_events, events_of
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
+from surecount.audit.offsets.matching import are_repeated
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.outputs.contents import header, headers_of
 from surecount.audit.outputs.rejects import parse_reject
 from surecount.audit.outputs.results import MalformedError
-from surecount.audit.records.judged import Judged
 from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows, Spill, rows_of
+from surecount.audit.subtotals.id_rows import ACCEPTED, INVALID
+from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.upstream import Earlier
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import trimmed
-from surecount.history.dropped import DUPLICATE, KEPT, TOO_OLD, UNKNOWN, UNREAD, Fates
+from surecount.history.dropped import DUPLICATE, KEPT, TOO_OLD, UNKNOWN, UNREAD
 from surecount.history.log import KafkaLog
 from surecount.history.versions import ConfigVersion
 from surecount.journal.reading import read_journal
-from surecount.kafka.alignment import Run
 
 if TYPE_CHECKING:
     from surecount.config import Pipeline
@@ -53,7 +53,7 @@ _TOO_OLD = np.dtype([("id", "<u8"), ("origin", "<u8"), ("needed", "<i8"), ("wate
 
 
 class ListProof:
-    """Takes the input and the rejects of a cut, in any order. Its methods raise SurecountError."""
+    """Takes the subtotals and the rejects of a cut, in any order. Its methods raise SurecountError."""
 
     def __init__(
         self,
@@ -67,12 +67,11 @@ class ListProof:
         self._versions = versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
         self._sources = [version.pipeline.source for version in versions]
         self._kept_ms: list[int] = [source.remember or source.horizon for source in self._sources]
-        self._arrivals = [Arrivals(version.pipeline) for version in versions]
         self._numbers, self._differences, self._by_id = self._earlier.pathway_partitions, Differences(), Spill("id")
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
-        self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "events"))
-        self._copies = CopyCheck(copies, pipeline, versions, journal, self._by_id) if copies else None
+        self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))
+        self._copies = CopyScreen(copies, pipeline, versions, journal) if copies else None
         self._accounts = PathwayAccounts(self._numbers)
         self._failed: list[int] = []
         self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER
@@ -81,29 +80,23 @@ class ListProof:
     def close(self) -> None:
         """Delete the temporary file."""
         self._by_id.close()
-
-    def take_markers(self, runs: Sequence[Run]) -> None:
-        """Note the markers among some input."""
-        for run in runs:
-            if run.topic_partition[0] == self._pipeline.topics.replay:
-                self._markers.without(run)
-
-    def take(self, version: int, runs: Sequence[Run], timestamps: Sequence[int], judged: Judged, fates: Fates) -> None:
-        """Add records with the verdicts of a configuration before deduplication."""
-        (codes, watermarks), accepted, times = fates, judged.wanted.any(axis=0), judged.times
-        origins = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
-        ids, end = ids_of(self._sources[version].id_fields, judged, origins), 0
-        replayed, is_invalid = np.zeros((2, len(origins)), bool)
-        is_invalid[[*judged.rejected]] = True
-        for run in runs:
-            rows, end = slice(end, end + len(run.messages)), end + len(run.messages)
-            replayed[rows] = run.topic_partition[0] == self._pipeline.topics.replay
-            self._markers.note_ids(run, origins[rows], ids["id"][rows])
         if self._copies is not None:
-            self._copies.take(version, runs, judged, ids, origins)
+            self._copies.close()
+
+    def take(self, subtotal: Subtotal) -> None:
+        """Add the records of a subtotal."""
+        self._newest_ms = max(self._newest_ms, subtotal.newest_ms)
+        if subtotal.ids is None or not len(rows := subtotal.ids.rows):
+            return
+        replay = self._pipeline.topics.replay
+        events = events_of(subtotal.ids, self._numbers, replay, self._kept_ms[subtotal.version])
+        origins, codes = events["origin"], rows["fate"]
+        accepted = rows["verdict"] == ACCEPTED
+        is_invalid = rows["verdict"] == INVALID
+        if (is_void := self._markers.are_void(rows["id"])).any():
+            self._markers.note_places(subtotal.ids.only(is_void).places(), origins[is_void], rows["id"][is_void])
         listed, reached = (self._pipeline.dropped_topic, 0), self._earlier.reached
-        reached[listed] = max(reached.get(listed, NEVER), int(watermarks.max()))
-        self._newest_ms = max(self._newest_ms, max(timestamps), int(times[accepted].max(initial=NEVER)))
+        reached[listed] = max(reached.get(listed, NEVER), int(rows["watermark"].max()))
 
         if self._cut.has_group:  # otherwise, the cut may have records that the job has not read
             self._report("unlisted", origins[codes == UNREAD], "is not covered by the list of dropped records")
@@ -121,18 +114,14 @@ class ListProof:
             self._accounts.add(account, origins[chosen])
 
         if is_too_old.any():
-            needed = np.where(replayed, FOREVER, self._needed_watermarks(version, times))
-            old = rows_of(_TOO_OLD, len(origins), id=origins, origin=origins, needed=needed, watermark=watermarks)
+            needed = np.where(events["replayed"], FOREVER, self._needed_watermarks(subtotal.version, rows["time"]))
+            old = rows_of(
+                _TOO_OLD, len(origins), id=origins, origin=origins, needed=needed, watermark=rows["watermark"]
+            )
             self._by_id.add("too_old", old[is_too_old])
-        # The list has the watermark at the end of a checkpoint. When the job kept a record, that was not yet too old.
-        watermarks = np.where(replayed, watermarks, np.minimum(watermarks, times + self._kept_ms[version]))
-        # A record that the list lacks may have counted, so it explains duplicates as a recount's marker does.
-        found = np.select([codes == KEPT, codes == DUPLICATE], [CLEAN, DUPLICATES], MARKED)
-        events = rows_of(
-            EVENTS, len(origins), id=ids["id"], check=ids["check"], time=times, watermark=watermarks, origin=origins,
-            found=found, replayed=replayed,
-        )  # fmt: skip
-        self._by_id.add("events", events.compress(accepted & ~is_too_old))
+        if self._copies is not None:
+            events["content"] = self._copies.contents(subtotal.version, rows)
+        self._by_id.add("events", events if accepted.all() else events.compress(accepted))
 
     def _needed_watermarks(self, version: int, times: Ints) -> Ints:
         """The watermarks after which events are too old. To keep ids for longer does not bring earlier ones back."""
@@ -152,7 +141,11 @@ class ListProof:
     def report(self, deleted_ms: int, since_ms: int, timeout_s: float) -> Report:
         """Judge all events. Those up to ``deleted_ms`` may be deleted, and those before ``since_ms`` skipped."""
         pipeline, versions, cut, markers = self._pipeline, self._versions, self._cut, self._markers
-        for difference in markers.checked(cut.sources, KafkaLog(pipeline.kafka, timeout_s=timeout_s), "the job"):
+        log = KafkaLog(pipeline.kafka, timeout_s=timeout_s)
+        for runs in log.scan({at: ends for at, ends in cut.sources.items() if at[0] == pipeline.topics.replay}):
+            for run in runs:
+                markers.without(run)
+        for difference in markers.checked(cut.sources, log, "the job"):
             self._differences.add(difference)
         if deleted_ms != NEVER:  # a copy may be later than its first record
             deleted_ms += max(source.horizon for source in self._sources)
@@ -170,13 +163,18 @@ class ListProof:
                 is_held = np.minimum(old["watermark"], self._newest_ms) <= old["needed"]
                 detail = "is dropped as too old, but the job must still know the ids of its event time"
                 self._report("reject_unexpected", old["origin"][is_held], detail)
-            if (events := part.get("events")) is not None:
-                events = self._without(failed, events)
-                passed = events["origin"][np.isin(events["origin"], too_late) & (events["found"] == CLEAN)]
-                self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
-                judge.judge(self._earlier.joined(events, markers))
+            rows = self._with_failed(failed, part.get("events", np.zeros(0, WITH_CONTENT)))
+            passed = rows["origin"][np.isin(rows["origin"], too_late) & (rows["found"] == CLEAN)]
+            self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
+            if not self._earlier.has_ids:  # most events have one record, which is kept
+                rows = rows.compress(are_repeated(np.ascontiguousarray(rows["id"])) | (rows["found"] != CLEAN))
+            events = np.concatenate([as_events(rows), part.get("marked", np.zeros(0, EVENTS))])
+            events = self._earlier.joined(events, markers)
+            judge.judge(events.compress((events["found"] != REJECTS) & (events["found"] != NOWHERE)))
             if self._copies is not None:
-                self._copies.compare(part, events, judge.void)
+                self._copies.screen(rows, judge.void)
+        if self._copies is not None:
+            self._copies.compare_suspects(self._numbers, judge.void, timeout_s)
         books = self._accounts.books((pathway.name for pathway in pipeline.pathways), is_inline=True)
         notes = judge.notes()
         if uncovered:
@@ -185,11 +183,11 @@ class ListProof:
             )
         if number := books.total.outputs_deleted - uncovered:
             notes.append(f"{number:,} duplicates are not proven, as the first records of their events may be deleted")
-        copies = self._copies.books(cut, books.total, timeout_s) if self._copies else None
+        copies = self._copies.check.books(cut, books.total, timeout_s) if self._copies else None
         differences = self._differences
         return Report(pipeline.name, (), differences.named, differences.count, {}, (*notes,), 0.0, books, copies=copies)
 
-    def _without(self, failed: Origins, events: Rows) -> Rows:
+    def _with_failed(self, failed: Origins, events: Rows) -> Rows:
         """Move the records that the job has failed on to the account of rejects."""
         if not len(failed):
             return events
@@ -197,7 +195,9 @@ class ListProof:
         moved = self._numbers.by_pathway(events["origin"][is_failed])
         self._accounts.records["clean"] -= moved
         self._accounts.records["rejected"] += moved
-        return events.compress(~is_failed)
+        events = events.copy()
+        events["found"][is_failed] = REJECTS
+        return events
 
     def _report(self, kind: Kind, origins: Origins, detail: str) -> None:
         self._differences.add_all(origins.tolist(), lambda origin: Difference(kind, detail, self._numbers.name(origin)))

@@ -36,6 +36,9 @@ class Added(Measure):
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:
         return {**self._inner.of_records(values, times), _SINCE: np.ones(len(values), np.int64)}
 
+    def placed(self, columns: Columns, counts: Ints) -> Columns:
+        return {**self._inner.placed(columns, counts), _SINCE: counts}
+
     def expected(self, columns: Columns, sets: WindowSets) -> Columns:
         return {**self._inner.expected(_inner(columns), sets), **_own(columns)}
 

@@ -91,6 +91,14 @@ class Measure(ABC):
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:
         """A row for each record, from the values of the field and the event times."""
 
+    def placed(self, columns: Columns, counts: Ints) -> Columns:  # noqa: ARG002
+        """Prepare the columns of a subtotal for :meth:`expected`. Its rows have ``counts`` records each."""
+        return columns
+
+    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:  # noqa: ARG002
+        """The values that a subtotal has kept, for :meth:`tally_of_records`. A measure that adds keeps none."""
+        return []
+
     def expected(self, columns: Columns, sets: WindowSets) -> Columns:  # noqa: ARG002
         """What outputs must show of some records, from :meth:`of_records`."""
         return columns

@@ -48,6 +48,10 @@ class Codes:
         """The value of a code, as an output has it."""
         return code.decode()
 
+    def value(self, code: bytes) -> Any:
+        """The exact value of a code."""
+        return self.read(self.shown(code))
+
 
 class _Bools(Codes):
     described, pattern, arrow = "a boolean", "true|false", pa.bool_()

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from surecount.engine.spec import Field
 
 _CODE = "code"
+_RECORDS = "records"
 _MOST = 10**15
 """Larger numbers are wrong. Their sum could wrap."""
 
@@ -78,10 +79,17 @@ class Distinct(Measure):
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:  # noqa: ARG002
         return {_CODE: self._codes.of_values(values)}
 
+    def placed(self, columns: Columns, counts: Ints) -> Columns:
+        return {**columns, _RECORDS: counts}
+
+    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:
+        return [(0, self._codes.value(code)) for code in columns[_CODE].drop_null().to_pylist()]
+
     def expected(self, columns: Columns, sets: WindowSets) -> Columns:
         is_new, is_unsure = sets.add(self.field.name, columns[_CODE])
-        flags = {"values": mask(columns[_CODE].is_valid()), "new": is_new, "unsure": is_unsure}
-        return {name: flag.astype(np.int64) for name, flag in flags.items()}
+        records = columns.get(_RECORDS, np.ones(len(is_new), np.int64))
+        has_value = mask(columns[_CODE].is_valid())
+        return {"values": records * has_value, "new": is_new.astype(np.int64), "unsure": records * is_unsure}
 
     def given_up(self, columns: Columns, sets: WindowSets) -> Columns:
         sets.doubt_values(self.field.name, columns[_CODE])

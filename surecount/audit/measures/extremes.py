@@ -54,6 +54,12 @@ class Max(Measure):
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:  # noqa: ARG002
         return {_BEST: self._codes.of_values(values)}
 
+    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:
+        return [*map(self._timed, columns[_BEST].drop_null().to_pylist())] if columns else []
+
+    def _timed(self, code: bytes) -> tuple[int, Any]:
+        return 0, self._codes.value(code)
+
     def given_up(self, columns: Columns, sets: WindowSets) -> Columns:  # noqa: ARG002
         return {_FAILED: columns[_BEST]}
 
@@ -190,6 +196,9 @@ class Latest(Max):
         if times.min(initial=0) < 0 or not values.is_null().equals(texts.is_null()):
             raise ValueError("a time is before 1970, or does not belong to a value")
         return {_BEST: joined(of_times(times), self._codes.of_written(values))}
+
+    def _timed(self, code: bytes) -> tuple[int, Any]:
+        return int.from_bytes(code[:8]), self._codes.value(code[8:])
 
     def _shown(self, code: bytes) -> list[Any]:
         return [self._codes.shown(code[8:]), format_rfc3339(int.from_bytes(code[:8]))]

@@ -8,12 +8,12 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit.follow.output_columns import OutputGroup
-from surecount.audit.follow.residual_table import Rows
 from surecount.audit.measures import Marks, measures_of
 from surecount.audit.measures.sums import exactly
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, appended_at
 from surecount.history.versions import ConfigVersion
 

@@ -53,6 +53,11 @@ class AggregatePlan:
         return (*(Measure("sum", field) for field in self.sums), *self.others, *self.added)
 
     @property
+    def fields(self) -> list[Field]:
+        """The key and the measured fields."""
+        return [*dict.fromkeys([*self.keys, *(measure.field for measure in self.measures)])]
+
+    @property
     def layouts(self) -> tuple[tuple[int, ...], ...]:
         """The indexes of the measures that outputs have, in their order: first, and after each upgrade."""
         return (tuple(range(len(self.sums) + len(self.others))), *self.later_layouts)

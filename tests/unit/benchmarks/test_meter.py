@@ -101,10 +101,11 @@ def test_the_rows_have_their_records_aggregates_and_jobs():
         105_000,
         3_150_000,
         3_150_000,
+        3_156_000,
     ]
-    assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1, 1]
-    assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 6
-    assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True] * 2
+    assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1, 1, 1]
+    assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 7
+    assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True] * 3
 
 
 @pytest.mark.parametrize("factor", tenfold.FACTORS)

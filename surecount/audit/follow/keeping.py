@@ -1,0 +1,86 @@
+"""The part of a continuous audit that keeps its count in the store of subtotals."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection
+from functools import partial
+from typing import TYPE_CHECKING
+
+from surecount import clock
+from surecount.audit.follow.running_recount import RunningRecount
+from surecount.audit.subtotals import upkeep
+from surecount.audit.subtotals.collector import Collector
+from surecount.audit.subtotals.manifest import Manifest
+from surecount.audit.subtotals.store import Subtotals
+from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.log import Offsets
+from surecount.history.versions import Past
+from surecount.kafka.partition import TopicPartition
+from surecount.kafka.topics import ids_of
+
+if TYPE_CHECKING:
+    from surecount.config import Pipeline
+
+SHORTEST_TURN_S = 10.0
+_LONGEST_TURN_S = 600.0
+_PAUSE_FACTOR = 50
+"""Between two turns it waits so many times as long as the last one has worked, within these limits."""
+
+
+class Keeping:
+    """Collects what a recount counts. At each *turn* it writes a file, so that ids can be checked, and tidies up."""
+
+    def __init__(self, pipeline: Pipeline) -> None:
+        self.store: Subtotals | None = None
+        self._topic_ids = partial(ids_of, pipeline.kafka)
+        self._recount: RunningRecount | None = None
+        self._partitions: Collection[TopicPartition] = ()
+        self._next_turn = -math.inf
+        self._turn_began = 0.0
+        self._told = ""
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it is time for a turn."""
+        return clock.monotonic() >= self._next_turn
+
+    def attach(self, recount: RunningRecount, past: Past, cut: Cut) -> None:
+        """Collect what a recount reads from its present positions on, unless it does already."""
+        self._partitions = cut.sources.keys()
+        if past.store is None or not past.versions or recount.collector is not None:
+            return
+        if recount is not self._recount or self.store is None:
+            manifest = self.store.manifest if self.store and self.store.manifest.folder == past.store else None
+            self.store = Subtotals(manifest or Manifest(past.store), recount.versions, self._topic_ids)
+            self.store.refresh()
+        self._recount = recount
+        recount.collector = Collector(self.store, recount.inputs, self._positions(recount))
+
+    def detach(self) -> None:
+        """Write what is collected. Call it before the recount is replaced, or skips offsets."""
+        if (recount := self._recount) is not None and recount.collector is not None:
+            recount.collector.flush(self._positions(recount))
+            recount.collector = None
+
+    def begin_turn(self) -> None:
+        """Write what is collected, and look at the store."""
+        self._turn_began = clock.monotonic()
+        self.detach()
+        if self.store is not None:
+            self.store.refresh()
+
+    def end_turn(self, cut: Cut) -> list[str]:
+        """Tidy up, and plan the next turn. Returns a note if the store has begun to fail."""
+        pause_s = _PAUSE_FACTOR * (clock.monotonic() - self._turn_began)
+        self._next_turn = clock.monotonic() + min(max(pause_s, SHORTEST_TURN_S), _LONGEST_TURN_S)
+        if (store := self.store) is None:
+            return []
+        upkeep.tidy(store, {at: begin for at, (begin, _) in cut.sources.items()})
+        is_new = bool(store.problem) and not self._told
+        self._told = store.problem
+        store.reset()
+        return [f"subtotals are not kept, so other commands count again: {self._told}"] if is_new else []
+
+    def _positions(self, recount: RunningRecount) -> Offsets:
+        return {at: recount.positions.get(at, 0) for at in self._partitions}

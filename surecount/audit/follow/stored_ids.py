@@ -1,0 +1,142 @@
+"""The ids of a job that deduplicates inline, as far as the subtotals have them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+import numpy as np
+
+from surecount.audit.events import CLEAN, EVENTS, MARKED
+from surecount.audit.follow.reading import OpenReader, batches
+from surecount.audit.inline.kept_events import as_events, events_of
+from surecount.audit.offsets.matching import U64
+from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.records.times import NEVER
+from surecount.audit.records.wide_ints import Ints
+from surecount.audit.spill import Rows
+from surecount.audit.subtotals.choice import size
+from surecount.audit.subtotals.collector import Collector
+from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.store import Subtotals
+from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.times import are_near
+from surecount.errors import SurecountError
+from surecount.history.log import Offsets
+from surecount.kafka.reader import NoAnswerError, Ranges
+
+Elsewhere = list[list[object]]
+"""Offsets whose ids are in no file, but in the follower's own database: topic, partition, begin and end."""
+
+
+def subtotals_of(
+    ranges: Ranges, store: Subtotals | None, inputs: Inputs, open_reader: OpenReader
+) -> Iterator[Subtotal]:
+    """The subtotals of some ranges. What is not stored yet is counted, and kept."""
+    for own, file in store.pieces(ranges) if store else [(ranges, None)]:
+        if store and file and (subtotal := store.read(file, with_ids=True)):
+            yield subtotal
+            continue
+        collector = store and Collector(store, inputs, {at: begin for at, (begin, _) in own.items()})
+        for runs in batches(own, open_reader):
+            for counted in inputs.counted(runs, with_ids=True):
+                if collector:
+                    collector.add(counted)
+                yield counted.subtotal
+        if collector:
+            collector.flush({at: end for at, (_, end) in own.items()})
+
+
+def with_ranges(elsewhere: Elsewhere, ranges: Ranges) -> Elsewhere:
+    """Add some ranges."""
+    found = [[*item] for item in elsewhere]
+    for (topic, partition), (begin, end) in ranges.items():
+        before = next((item for item in found if item[:2] == [topic, partition] and item[3] == begin), None)
+        if before is not None:
+            before[3] = end
+        elif begin < end:
+            found.append([topic, partition, begin, end])
+    return found
+
+
+class StoredIds:
+    """The kept records before the offsets ``until``. Its methods raise NoAnswerError if the store fails."""
+
+    def __init__(self, store: Subtotals, until: Offsets, numbers: PathwayPartitions) -> None:
+        self._store = store
+        self._ranges = {at: (0, end) for at, end in until.items()}
+        self._numbers = numbers
+        self._files: Sequence[File] = ()
+
+    def complete(
+        self, elsewhere: Elsewhere, begins: Offsets, inputs: Inputs, open_reader: OpenReader, now_ms: int
+    ) -> tuple[int, int]:
+        """Count again what is lost, as far as Kafka's ``begins`` allow.
+
+        Returns what tells which ids are gone: a time by which their records had been read, and the latest event time
+        of the files that have expired.
+        """
+        store = self._store
+        read_by = NEVER
+        pieces = store.pieces(self._ranges)
+        for number, (ranges, file) in enumerate(pieces):
+            lacking = {} if file else _without(ranges, store.manifest.expired, elsewhere)
+            in_kafka = {at: (min(max(begin, begins.get(at, end)), end), end) for at, (begin, end) in lacking.items()}
+            if size(in_kafka) < size(lacking):
+                read_by = next((later.at_ms for _, later in pieces[number:] if later), now_ms)
+            for _ in subtotals_of(in_kafka, store, inputs, open_reader):
+                pass
+            if size(in_kafka) and not all(file for _, file in store.pieces(in_kafka)):
+                read_by = now_ms  # they could not be stored
+        self._files = [file for file in store.files() if file.times and self._has_earlier(file)]
+        return read_by, store.manifest.expired_ms
+
+    def near(self, ids: U64, times: Ints, horizon_ms: int, recent_ms: int) -> list[Rows]:
+        """The records with some ids, among those that are recent, or within the horizon of each id's time."""
+        found = []
+        for file in self._files:
+            is_recent = file.times[-1][1] > recent_ms
+            wanted = ids if is_recent else ids[are_near(file.times, times, horizon_ms)]
+            if len(wanted):
+                found.append(self._kept(file, wanted))
+        return found
+
+    def anywhere(self, ids: U64) -> list[Rows]:
+        """The records with some ids."""
+        return [self._kept(file, ids) for file in self._files]
+
+    def _has_earlier(self, file: File) -> bool:
+        return any(begin < min(end, self._ranges.get(at, (0, 0))[1]) for at, (begin, end) in file.ranges.items())
+
+    def _kept(self, file: File, ids: U64) -> Rows:
+        with _as_passing():
+            version, found = self._store.with_ids(file, ids)
+        if not len(found.rows):
+            return np.zeros(0, EVENTS)
+        pipeline = self._store.rules.versions[version].pipeline
+        kept_ms = pipeline.source.remember or pipeline.source.horizon
+        earlier = found.only(found.are_in(self._ranges))
+        events = as_events(events_of(earlier, self._numbers, pipeline.topics.replay, kept_ms))
+        events["is_earlier"] = True
+        return events[np.isin(events["found"], (CLEAN, MARKED))]
+
+
+def _without(ranges: Ranges, expired: Offsets, elsewhere: Elsewhere) -> Ranges:
+    """Shorten ranges by the offsets that need no file."""
+    found = {}
+    for at, (first, end) in ranges.items():
+        begin = max(first, expired.get(at, 0))
+        for *partition, low, high in elsewhere:
+            if tuple(partition) == at and low <= begin < high:  # type: ignore[operator]
+                begin = high  # type: ignore[assignment]
+        found[at] = min(begin, end), end
+    return found
+
+
+@contextmanager
+def _as_passing() -> Iterator[None]:
+    try:
+        yield
+    except SurecountError as error:
+        raise NoAnswerError(error.message) from error

@@ -1,0 +1,9 @@
+"""What the audit has counted of a job's input, and the store that keeps it. docs/subtotals.md describes the files.
+
+- :mod:`.count` turns records into a :class:`~.subtotal.Subtotal`. Every comparison with outputs begins with one.
+- :mod:`.collector` adds subtotals up to files, in the :mod:`.file_format`. The :mod:`.manifest` lists them.
+- :mod:`.store` divides ranges of offsets into such files and what is left to count, by :mod:`.choice`.
+- :mod:`.upkeep` merges small files, and removes old ones. :mod:`.entries` remembers proofs of the journal.
+
+A file is a function of offsets and rules. So any process may write one, and any may be lost.
+"""

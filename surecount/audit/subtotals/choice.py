@@ -1,0 +1,94 @@
+"""Divide ranges of offsets into stored files and the rest, so that each record is in one piece. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from surecount.audit.subtotals.file_format import File
+from surecount.kafka.partition import TopicPartition
+from surecount.kafka.reader import Ranges
+
+_BEGIN, _END = 0, 1
+_Place = frozenset[tuple[TopicPartition, int]]
+
+
+class Piece(NamedTuple):
+    """Some offsets of each partition, and the file that has their count, if there is one."""
+
+    ranges: Ranges
+    file: File | None = None
+
+
+def size(ranges: Ranges) -> int:
+    """The number of offsets."""
+    return sum(end - begin for begin, end in ranges.values())
+
+
+def pieces(files: Iterable[File], ranges: Ranges, open_ended: Collection[TopicPartition] = ()) -> list[Piece]:
+    """The pieces of some ranges, in order. In the ``open_ended`` partitions, a file may have earlier records, too."""
+    reached = {at: begin for at, (begin, _) in ranges.items()}
+    found = []
+
+    def add_gap(until: dict[TopicPartition, int]) -> None:
+        gap = {at: (begin, max(begin, until[at])) for at, begin in reached.items()}
+        if size(gap):
+            found.append(Piece(gap))
+
+    for file in in_a_row(file for file in files if _fits(file, ranges, open_ended)):
+        own = {at: _clipped(file.ranges.get(at, (0, 0)), bounds) for at, bounds in ranges.items()}
+        add_gap({at: begin for at, (begin, _) in own.items()})
+        found.append(Piece(own, file))
+        reached = {at: max(reached[at], end) for at, (_, end) in own.items()}
+    add_gap({at: end for at, (_, end) in ranges.items()})
+    return found
+
+
+def in_a_row(files: Iterable[File]) -> list[File]:
+    """Choose files that follow each other in all partitions. Where writers overlap, the longest chain wins."""
+    chains: dict[_Place, int] = {}
+    ranked = []
+    for file in sorted(files, key=lambda file: (-_total(file, _BEGIN), file.name)):
+        length = size(file.ranges) + chains.get(_place(file, _END), 0)
+        chains[_place(file, _BEGIN)] = max(length, chains.get(_place(file, _BEGIN), 0))
+        ranked.append((length, size(file.ranges), file))
+    row: list[File] = []
+    for *_, file in sorted(ranked, key=lambda item: item[:2], reverse=True):
+        at = bisect_left(row, _total(file, _BEGIN), key=lambda other: _total(other, _BEGIN))
+        if (at == 0 or _precedes(row[at - 1], file)) and (at == len(row) or _precedes(file, row[at])):
+            row.insert(at, file)
+    return row
+
+
+def are_adjacent(first: File, second: File) -> bool:
+    """Whether the second file begins where the first ends."""
+    return _place(first, _END) == _place(second, _BEGIN)
+
+
+def _fits(file: File, ranges: Ranges, open_ended: Collection[TopicPartition]) -> bool:
+    """Whether a file has some of the ranges, and nothing that it may not have."""
+    shared = 0
+    for at, (begin, end) in file.ranges.items():
+        first, after = ranges.get(at, (0, 0))
+        if begin < end and (end > after or (begin < first and at not in open_ended)):
+            return False
+        shared += max(0, min(end, after) - max(begin, first))
+    return shared > 0
+
+
+def _clipped(own: tuple[int, int], bounds: tuple[int, int]) -> tuple[int, int]:
+    begin, end = (min(max(offset, bounds[0]), bounds[1]) for offset in own)
+    return begin, end
+
+
+def _precedes(first: File, second: File) -> bool:
+    return all(end <= second.ranges.get(at, (0, 0))[_BEGIN] for at, (_, end) in first.ranges.items())
+
+
+def _total(file: File, side: int) -> int:
+    return sum(ends[side] for ends in file.ranges.values())
+
+
+def _place(file: File, side: int) -> _Place:
+    return frozenset((at, ends[side]) for at, ends in file.ranges.items() if ends[side])

@@ -1,0 +1,197 @@
+"""The count: judge input records, each by the configuration with which the job read it, and make subtotals."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from functools import cache
+from operator import itemgetter
+from typing import NamedTuple
+
+import numpy as np
+from confluent_kafka import Message
+
+from surecount.audit.events import ids_of
+from surecount.audit.inline.arrivals import Arrivals
+from surecount.audit.inline.listed import COPY, FORGOTTEN, Listed, drop, rows_with
+from surecount.audit.measures import measures_of
+from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.offsets.version_plans import Plans
+from surecount.audit.outputs.contents import envelope_of
+from surecount.audit.outputs.given_up import RecordId
+from surecount.audit.outputs.rejects import Reject, content_under, with_origin
+from surecount.audit.records.judged import Judged
+from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.times import NEVER
+from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals.id_rows import IdRows, id_rows
+from surecount.audit.subtotals.subtotal import Rows, Subtotal, own_measures, single_records
+from surecount.audit.subtotals.times import times_of
+from surecount.audit.windows import windows_of
+from surecount.history.dropped import Fates
+from surecount.history.versions import ConfigVersion, ConfigVersions
+from surecount.kafka.alignment import Run
+from surecount.kafka.reader import offset_of, partition_of
+
+
+class Counted(NamedTuple):
+    """Some records of one version: their runs, Kafka timestamps and verdicts, and their subtotal."""
+
+    runs: list[Run]
+    timestamps: list[int]
+    judged: Judged
+    subtotal: Subtotal
+
+
+class Inputs:
+    """Says what the input records of one job should become: rows of windows, or rejects.
+
+    With inline deduplication, markers are left out. So are the records that are ``listed`` as dropped.
+    """
+
+    def __init__(self, versions: Sequence[ConfigVersion], plans: Plans, listed: Listed | None = None) -> None:
+        self._listed = listed
+        self._arrivals = [Arrivals(one.pipeline) for one in versions] if versions[-1].pipeline.is_inline else []
+        self._version_at, self._plans = ConfigVersions(versions), plans
+        self._truths = list(map(_truth, versions))
+        self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
+        self._measures = list(map(measures_of, plans.all))
+        self._own_measures = cache(own_measures)
+        self._id_fields = [version.pipeline.source.id_fields for version in versions]
+        self._numbers = PathwayPartitions()
+
+    def counted(
+        self, runs: Sequence[Run], left_out: Collection[RecordId] = (), *, with_ids: bool = False
+    ) -> Iterator[Counted]:
+        """Count records, version by version. Those that are ``left_out`` count in no window."""
+        for version, several, messages, timestamps, judged in self._before_deduplication(runs):
+            newest_ms = max(max(timestamps), int(judged.times[judged.wanted.any(axis=0)].max(initial=NEVER)))
+            ids = None
+            if self._listed is not None:
+                fates = self._listed.fates(several)
+                ids = self._id_rows(version, several, messages, judged, fates) if with_ids else None
+                drop(judged, fates)
+            if left_out:
+                judged.leave_out(np.array([record_id(message) in left_out for message in messages]))
+            rejects = [
+                (self.reject_of(messages[row], reason), timestamps[row])
+                for row, reason in judged.rejected.items()
+                if reason not in (COPY, FORGOTTEN)
+            ]
+            subtotal = replace(self.subtotal(version, several, judged), rejects=rejects, newest_ms=newest_ms, ids=ids)
+            yield Counted(several, timestamps, judged, subtotal)
+
+    def judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
+        """For each version of the configuration: its runs, and their records, Kafka timestamps and verdicts."""
+        for version, several, messages, timestamps, judged in self._before_deduplication(runs):
+            if self._listed is not None:
+                drop(judged, self._listed.fates(several))
+            yield version, several, messages, timestamps, judged
+
+    def subtotal(self, version: int, runs: Sequence[Run], judged: Judged) -> Subtotal:
+        """The windows and the accounts of some judged records, without their rejects and ids."""
+        events = judged.counted
+        plans = self._plans.by_version[version]
+        records: Counter[str] = Counter()
+        for (topic, _), messages in runs:
+            records[topic] += len(messages)
+        forgotten = rows_with(judged, FORGOTTEN)
+        return Subtotal(
+            version=version,
+            records=records,
+            windows=[self._own_rows(events, own, plan) for own, plan in plans],
+            filtered=[events.filtered(plan.number) for _, plan in plans],
+            more_events=judged.more_events,
+            rejects=(),
+            times=times_of(np.concatenate([events.times[events.wanted.any(axis=0)], judged.times[forgotten]])),
+            newest_ms=NEVER,
+            ids=None,
+            duplicates=len(rows_with(judged, COPY)),
+            forgotten=len(forgotten),
+            forgotten_ms=int(judged.times[forgotten].max(initial=NEVER)),
+        )
+
+    def nothing(self, version: int) -> Subtotal:
+        """The subtotal of offsets without records."""
+        plans = self._truths[version].plans
+        return self.subtotal(version, (), Judged(0, len(plans), [field for plan in plans for field in plan.fields]))
+
+    def rows(self, counted: Judged, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
+        """The rows of a version's plan with the index ``own``, by the index of the plan that has their windows."""
+        return self.placed(self._own_rows(counted, own, plan), own, plan)
+
+    def placed(self, rows: Rows, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
+        """Like :meth:`rows`, for those of a subtotal."""
+        for index, chosen in self._plans.homes(own, plan, rows.starts):
+            # The version may lack measures that a later one adds.
+            columns = dict(zip(self._plans.all[index].indexes_of(plan), rows.measures, strict=True))
+            measures = [
+                measure.placed(columns[at], rows.counts) if at in columns else {}
+                for at, measure in enumerate(self._measures[index])
+            ]
+            at_home = rows._replace(measures=measures)
+            yield index, at_home if chosen is None else at_home.only(chosen)
+
+    def _own_rows(self, counted: Judged, own: int, plan: AggregatePlan) -> Rows:
+        times = counted.times[counted.wanted[plan.number]]
+        measures = [one.of_records(plan.column(counted, one.field), times) for one in self._own_measures(plan)]
+        return single_records(windows_of(self._plans.all[own]).start_of(times), plan.key_columns(counted), measures)
+
+    def _id_rows(
+        self, version: int, runs: Sequence[Run], messages: Sequence[Message], judged: Judged, fates: Fates
+    ) -> IdRows:
+        positions = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
+        ids = ids_of(self._id_fields[version], judged, positions)
+        truth = self._truths[version]
+        values = [] if truth.needs_envelopes(messages) else [*map(Message.value, messages)]
+        return IdRows(id_rows(ids, positions, judged, truth.plans, fates, values), self._numbers.names)
+
+    def _before_deduplication(
+        self, runs: Sequence[Run]
+    ) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
+        parts: dict[int, list[Run]] = {}
+        for run in self._arrivals[-1].records(runs) if self._arrivals else runs:
+            for version, part in self._version_at.split(run):
+                parts.setdefault(version, []).append(part)
+        for version, several in sorted(parts.items()):
+            messages, truth = messages_of(several), self._truths[version]
+            if self._arrivals:
+                timestamps, judged = self._arrivals[version].judge(truth, several, messages)
+            else:
+                timestamps = list(map(itemgetter(1), map(Message.timestamp, messages)))
+                envelopes = list(map(envelope_of, messages)) if truth.needs_envelopes(messages) else []
+                judged = truth.judge_columns(list(map(Message.value, messages)), timestamps, envelopes)
+            yield version, several, messages, timestamps, judged
+
+    def version_of(self, record: RecordId) -> int:
+        """The number of the version with which the job read a record."""
+        return self._version_at.at(record[:2], record[2])
+
+    def reject_limit(self, record: RecordId) -> int | None:
+        """The size limit of a record's reject, in bytes."""
+        return self._reject_limits[self.version_of(record)]
+
+    def reject_of(self, message: Message, reason: str) -> Reject:
+        """The reject that an input record should have."""
+        record = record_id(message)
+        content = content_under(self.reject_limit(record), reason, message.key(), message.value(), {})
+        if self._arrivals:
+            content = with_origin(content, *self._arrivals[self.version_of(record)].origin(message))
+        return Reject(*record, reason, content)
+
+
+def messages_of(runs: Sequence[Run]) -> list[Message]:
+    """The records of all runs."""
+    return runs[0].messages if len(runs) == 1 else [message for run in runs for message in run.messages]
+
+
+def record_id(message: Message) -> RecordId:
+    """The topic, partition and offset of a record."""
+    return message.topic() or "", partition_of(message), offset_of(message)
+
+
+def _truth(version: ConfigVersion) -> Truth:
+    pipeline = version.pipeline
+    limit = version.limit_of(pipeline.topics.results, pipeline.topics.corrections)
+    return Truth(pipeline, spec=replace(pipeline.aggregate_spec(), max_result_bytes=limit))

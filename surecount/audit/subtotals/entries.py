@@ -1,0 +1,55 @@
+"""Remember which voids and recounts the audit has counted and found right, so that it need not count them again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+
+from surecount.audit.subtotals.manifest import checked_json, parse_checked
+from surecount.audit.subtotals.rules import digest_of
+from surecount.errors import SurecountError
+from surecount.history.stores import Folder
+from surecount.journal.entries import Entry, Positions, Span, encode
+
+
+@dataclass(frozen=True)
+class KeptProof:
+    """What the count of a recount has added to the books, by aggregate and account.
+
+    If it has taken in records, a later one may count them again: none did before ``taken_in_until``.
+    """
+
+    moves: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    taken_in_until: Positions | None = None
+
+
+class ProvenEntries:
+    """A small file for each proof. That of a recount holds for certain ``spans``. A failure costs only time."""
+
+    def __init__(self, folder: Folder) -> None:
+        self._folder = folder
+        self.used: set[str] = set()
+
+    def get(self, entry: Entry, spans: Sequence[Span] = ()) -> KeptProof | None:
+        """What is known of an entry, if it was proven."""
+        name = _name(entry, spans)
+        with suppress(SurecountError, ValueError, TypeError):
+            proof = KeptProof(**parse_checked(self._folder.read(name)))
+            self.used.add(name)
+            return proof
+        return None
+
+    def add(self, entry: Entry, spans: Sequence[Span], proof: KeptProof) -> None:
+        """Remember a proof."""
+        with suppress(SurecountError):
+            self._folder.write(_name(entry, spans), checked_json(asdict(proof)))
+
+    def discard_used(self) -> None:
+        """Delete the proofs that were used. Raises SurecountError."""
+        for name in self.used:
+            self._folder.delete(name)
+
+
+def _name(entry: Entry, spans: Sequence[Span]) -> str:
+    return f"{digest_of(encode(entry), sorted(spans))}.json"

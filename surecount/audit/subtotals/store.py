@@ -1,0 +1,169 @@
+"""The stored subtotals of one job, as far as they fit its configurations and its present topics."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from surecount import clock
+from surecount.audit.offsets.matching import U64
+from surecount.audit.subtotals import choice
+from surecount.audit.subtotals.choice import Piece
+from surecount.audit.subtotals.entries import ProvenEntries
+from surecount.audit.subtotals.file_format import File, encode
+from surecount.audit.subtotals.id_rows import ACCEPTED, IdRows
+from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
+from surecount.audit.subtotals.rules import Rules, digest_of
+from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.errors import SurecountError
+from surecount.history.versions import ConfigVersion, Past
+from surecount.kafka.partition import TopicPartition
+from surecount.kafka.reader import Ranges
+from surecount.kafka.topics import ids_of
+
+if TYPE_CHECKING:
+    from surecount.config import Pipeline
+
+TopicIds = Callable[[Collection[str]], Mapping[str, str]]
+
+
+class Subtotals:
+    """Reads and writes the files of a manifest. A store that fails costs only time, and ``problem`` says why."""
+
+    def __init__(self, manifest: Manifest, versions: Sequence[ConfigVersion], topic_ids: TopicIds) -> None:
+        self.manifest = manifest
+        self.rules = Rules(versions)
+        self.entries = ProvenEntries(manifest.folder.folder("entries"))
+        self.problem = ""
+        self.used: dict[str, File] = {}
+        """The files of other processes whose amounts were read."""
+        self._ask_ids = topic_ids
+        self._topic_ids: dict[str, str | None] = {}
+        self._holding: dict[str, File | None] = {}
+        self._written: set[str] = set()
+        pipeline = versions[-1].pipeline
+        self._lists = [pipeline.dropped_topic] if pipeline.is_inline else []
+
+    @classmethod
+    def of(cls, pipeline: Pipeline, past: Past) -> Subtotals | None:
+        """Those of a pipeline's aggregate job. None without a run ledger, which knows the rules of each record."""
+        if past.store is None or not past.versions:
+            return None
+        subtotals = cls(Manifest(past.store), past.versions, partial(ids_of, pipeline.kafka))
+        subtotals.refresh()
+        return subtotals
+
+    def refresh(self) -> None:
+        """Take in what other processes have written and removed."""
+        try:
+            self.manifest.refresh()
+        except SurecountError as error:
+            self.problem = error.message
+
+    def files(self) -> list[File]:
+        """The files that hold. Raises SurecountError if Kafka does not answer."""
+        known = self.manifest.files
+        self._look_up({topic for file in known.values() for topic in file.topic_ids})
+        self._holding = {name: self._holding.get(name) or self._held(file) for name, file in known.items()}
+        return [file for file in self._holding.values() if file is not None]
+
+    def pieces(self, ranges: Ranges, open_ended: Collection[TopicPartition] = ()) -> list[Piece]:
+        """Divide ranges as :func:`~.choice.pieces` does."""
+        return choice.pieces(self.files(), ranges, open_ended)
+
+    def read(self, file: File, *, with_ids: bool) -> Subtotal | None:
+        """The content of a file, or None if it is lost."""
+        version = self._version_of(file)
+        try:
+            with self.manifest.opened(file.name) as opened:
+                subtotal = opened.subtotal(version, self.rules.plans(version), with_ids=with_ids)
+        except LostFileError:
+            return None
+        except SurecountError as error:
+            self.problem = error.message
+            return None
+        self._note_use(file)
+        return subtotal
+
+    def with_ids(self, file: File, ids: U64) -> tuple[int, IdRows]:
+        """The version of a file, and its rows with some ids. Raises SurecountError, such as LostFileError."""
+        version = self._version_of(file)
+        with self.manifest.opened(file.name) as opened:
+            rows = opened.with_ids(np.sort(ids))
+        self._note_use(file)
+        return version, rows
+
+    def write(self, subtotal: Subtotal, ranges: Ranges, *, level: int = 0, at_ms: int | None = None) -> bool:
+        """Keep the count of some ranges. Returns whether that has worked."""
+        try:
+            topics = {*(topic for topic, _ in ranges), *self._lists}
+            self._look_up(topics)
+            topic_ids = {topic: known for topic in sorted(topics) if (known := self._topic_ids[topic])}
+            if topic_ids.keys() != topics:  # nothing would tell that a topic was made anew
+                return False
+            rules = self.rules.digests[subtotal.version]
+            file = File(
+                name=digest_of(rules, ranges, topic_ids) + SUFFIX,
+                rules=rules,
+                ranges=dict(sorted(ranges.items())),
+                topic_ids=topic_ids,
+                records=subtotal.records.total(),
+                uncounted=0 if subtotal.ids is None else int((subtotal.ids.rows["verdict"] != ACCEPTED).sum()),
+                has_forgotten=subtotal.forgotten > 0,
+                times=subtotal.times,
+                newest_ms=subtotal.newest_ms,
+                level=level,
+                at_ms=clock.now_ms() if at_ms is None else at_ms,
+            )
+            self.manifest.add(file, encode(file, subtotal))
+        except SurecountError as error:
+            self.problem = error.message
+            return False
+        self._written.add(file.name)
+        return True
+
+    @property
+    def is_used(self) -> bool:
+        """Whether anything was read that another process has stored."""
+        return bool(self.used or self.entries.used)
+
+    def discard_used(self) -> None:
+        """Delete what was used, since the topics tell otherwise."""
+        with suppress(SurecountError):
+            self.entries.discard_used()
+            for name in self.used:
+                self.manifest.remove(name)
+
+    def reset(self) -> None:
+        """Forget the problem, and what was used and written, which would pile up in a long run."""
+        self.problem = ""
+        self.used.clear()
+        self.entries.used.clear()
+        self._written.clear()
+
+    def _note_use(self, file: File) -> None:
+        if file.name not in self._written:
+            self.used[file.name] = file
+
+    def _look_up(self, topics: Iterable[str]) -> None:
+        if new := sorted({*topics} - self._topic_ids.keys()):
+            found = self._ask_ids(new)
+            self._topic_ids |= {topic: found.get(topic) for topic in new}
+
+    def _held(self, file: File) -> File | None:
+        """A file does not hold once a topic of its records is deleted, or made anew."""
+        gone = {topic for topic, was in file.topic_ids.items() if self._topic_ids[topic] != was}
+        ranges = {at: ends for at, ends in file.ranges.items() if at[0] not in gone}
+        if gone.intersection(self._lists) or choice.size(ranges) < choice.size(file.ranges):
+            return None
+        return None if self.rules.version_of(file.rules, ranges) is None else replace(file, ranges=ranges)
+
+    def _version_of(self, file: File) -> int:
+        version = self.rules.version_of(file.rules, file.ranges)
+        assert version is not None
+        return version

@@ -1,0 +1,159 @@
+"""What some input records of a job should have become, and how two such counts add up. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+import numpy as np
+import pyarrow as pa
+
+from surecount.audit.measures import KINDS, Columns, Measure, ints
+from surecount.audit.outputs.rejects import Reject
+from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals import id_rows
+from surecount.audit.subtotals.id_rows import IdRows
+from surecount.audit.subtotals.times import Times, united
+from surecount.history.dropped import DUPLICATE
+from surecount.kafka.reader import Ranges
+
+_START = "start"
+_COUNT = "count"
+_KEY = "key"
+
+
+class Rows(NamedTuple):
+    """Records or outputs of one aggregate: window starts in ms, the key fields, numbers of records, and measures."""
+
+    starts: Ints
+    keys: Sequence[pa.Array]
+    counts: Ints
+    measures: Sequence[Columns]
+
+    def only(self, chosen: Mask) -> Rows:
+        """The chosen rows."""
+        wanted = pa.array(chosen)
+        keys = [key.filter(wanted) for key in self.keys]
+        measures = [
+            {name: one.filter(wanted) if isinstance(one, pa.Array) else one[chosen] for name, one in columns.items()}
+            for columns in self.measures
+        ]
+        return Rows(self.starts[chosen], keys, self.counts[chosen], measures)
+
+
+@dataclass(frozen=True)
+class Subtotal:
+    """The count of some records that the job has read with one ``version`` of its configuration.
+
+    - ``records``: their number, by topic
+    - ``windows``, ``filtered``: for each aggregate of the version, its rows, and how much it filters
+    - ``more_events``: the events that a transform has made beyond the first of each record
+    - ``rejects``: what the rejects topic must have, each with the Kafka timestamp of its record
+    - ``times``: those of the events that count, or may have
+    - ``newest_ms``: the latest event time or Kafka timestamp
+
+    With inline deduplication:
+
+    - ``ids``: a row for each record
+    - ``duplicates``: the number of records that the job has listed as copies
+    - ``forgotten``, ``forgotten_ms``: the number of those whose part of the list is deleted, and their latest time
+    """
+
+    version: int
+    records: Counter[str]
+    windows: Sequence[Rows]
+    filtered: Sequence[int]
+    more_events: int
+    rejects: Sequence[tuple[Reject, int]]
+    times: Times
+    newest_ms: int
+    ids: IdRows | None
+    duplicates: int
+    forgotten: int
+    forgotten_ms: int
+
+
+def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subtotal:
+    """Add up one or more subtotals of a version with these aggregates."""
+    ids = [one.ids for one in subtotals if one.ids is not None]
+    return Subtotal(
+        version=subtotals[0].version,
+        records=sum((one.records for one in subtotals), Counter()),
+        windows=[_merged([one.windows[plan.number] for one in subtotals], plan) for plan in plans],
+        filtered=[sum(one.filtered[plan.number] for one in subtotals) for plan in plans],
+        more_events=sum(one.more_events for one in subtotals),
+        rejects=[reject for one in subtotals for reject in one.rejects],
+        times=united(interval for one in subtotals for interval in one.times),
+        newest_ms=max(one.newest_ms for one in subtotals),
+        ids=id_rows.joined(ids) if ids else None,
+        duplicates=sum(one.duplicates for one in subtotals),
+        forgotten=sum(one.forgotten for one in subtotals),
+        forgotten_ms=max(one.forgotten_ms for one in subtotals),
+    )
+
+
+def within(subtotal: Subtotal, ranges: Ranges) -> Subtotal:
+    """Leave out the rejects and the ids before some ranges. Windows and filtered records have no offsets, and stay."""
+    rejects = [pair for pair in subtotal.rejects if pair[0].offset >= ranges[pair[0][:2]][0]]
+    if subtotal.ids is None:
+        return replace(subtotal, rejects=rejects)
+    ids = subtotal.ids.only(subtotal.ids.are_in(ranges))
+    duplicates = (ids.rows["fate"] == DUPLICATE) & (ids.rows["verdict"] == id_rows.ACCEPTED)
+    return replace(subtotal, rejects=rejects, ids=ids, duplicates=int(duplicates.sum()))
+
+
+def own_measures(plan: AggregatePlan) -> list[Measure]:
+    """The measures of an aggregate as one version has it."""
+    return [KINDS[one.kind](one.field) for one in plan.measures]
+
+
+def table_of(rows: Rows) -> pa.Table:
+    """Rows as a table with the columns ``start``, ``count``, ``key0`` …, and those of measures, such as ``1:best``."""
+    columns = {_START: rows.starts, _COUNT: rows.counts}
+    columns |= {f"{_KEY}{index}": key for index, key in enumerate(rows.keys)}
+    for index, of_measure in enumerate(rows.measures):
+        columns |= {f"{index}:{name}": column for name, column in of_measure.items()}
+    return pa.table(columns)
+
+
+def rows_in(table: pa.Table, plan: AggregatePlan) -> Rows:
+    """The rows in such a table."""
+    measures: list[dict[str, object]] = [{} for _ in plan.measures]
+    for full_name in table.column_names:
+        index, _, name = full_name.partition(":")
+        if name:
+            column = table[full_name].combine_chunks()
+            measures[int(index)][name] = ints(column) if column.type == pa.int64() else column
+    keys = [table[f"{_KEY}{index}"].combine_chunks() for index in range(len(plan.keys))]
+    return Rows(ints(table[_START]), keys, ints(table[_COUNT]), measures)
+
+
+def _merged(several: Sequence[Rows], plan: AggregatePlan) -> Rows:
+    """One row for each window, key and distinct value, in this order."""
+    tables = [table_of(rows) for rows in several if len(rows.starts)]
+    if not tables:
+        return several[0]
+    table = pa.concat_tables(tables, promote_options="default")
+    measures = own_measures(plan)
+    groups = [_START, *(f"{_KEY}{index}" for index in range(len(plan.keys)))]
+    merges = {_COUNT: "sum"}
+    for full_name in table.column_names:
+        index, _, name = full_name.partition(":")
+        if name and measures[int(index)].needs_sets:
+            groups.append(full_name)
+        elif name:
+            merges[full_name] = measures[int(index)].merge(name)
+    grouped = table.group_by(groups, use_threads=False).aggregate([*merges.items()])
+    columns = {name: grouped[name] for name in groups}
+    columns |= {name: grouped[f"{name}_{merge}"] for name, merge in merges.items()}
+    rows = rows_in(pa.table(columns).sort_by([(name, "ascending") for name in groups]), plan)
+    pairs = zip(measures, rows.measures, strict=True)
+    return rows._replace(measures=[its if one.needs_sets else one.tidy(its) for one, its in pairs])
+
+
+def single_records(starts: Ints, keys: Sequence[pa.Array], measures: Sequence[Columns]) -> Rows:
+    """Rows of one record each."""
+    return Rows(starts, keys, np.ones(len(starts), np.int64), measures)

@@ -1,0 +1,61 @@
+"""A short description of many event times: a few intervals that have them all. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import numpy as np
+
+from surecount.audit.records.times import NEVER
+from surecount.audit.records.wide_ints import Ints, Mask
+
+Times = tuple[tuple[int, int], ...]
+"""Ascending intervals, each with its first ms since 1970 and the one after its last."""
+
+_STEP_MS = 60_000
+_MOST = 8
+
+
+def times_of(times: Ints) -> Times:
+    """Intervals that have some times."""
+    starts = np.unique(times // _STEP_MS) * _STEP_MS
+    gaps = np.diff(starts)
+    longest = np.argsort(-gaps, kind="stable")[: _MOST - 1]
+    parts = np.split(starts, np.sort(longest[gaps[longest] > _STEP_MS]) + 1)
+    return tuple((int(part[0]), int(part[-1]) + _STEP_MS) for part in parts if len(part))
+
+
+def as_times(stored: Iterable[Sequence[int]] | int) -> Times:
+    """Read intervals from JSON. Earlier releases have stored only the last time."""
+    if isinstance(stored, int):
+        return ((NEVER, stored + 1),) if stored > NEVER else ()
+    return tuple((begin, end) for begin, end in stored)
+
+
+def united(intervals: Iterable[tuple[int, int]]) -> Times:
+    """Few intervals that have all of some others. The shortest gaps are filled."""
+    apart: list[tuple[int, int]] = []
+    for begin, end in sorted(intervals):
+        if apart and begin <= apart[-1][1]:
+            apart[-1] = apart[-1][0], max(end, apart[-1][1])
+        else:
+            apart.append((begin, end))
+    if len(apart) <= _MOST:
+        return tuple(apart)
+    by_gap = sorted(range(1, len(apart)), key=lambda at: apart[at - 1][1] - apart[at][0])
+    firsts = [0, *sorted(by_gap[: _MOST - 1])]
+    afters = [*firsts[1:], len(apart)]
+    return tuple((apart[first][0], apart[after - 1][1]) for first, after in zip(firsts, afters, strict=True))
+
+
+def meets(intervals: Times, begin: int, end: int) -> bool:
+    """Whether they have a time from ``begin`` to before ``end``."""
+    return any(first < end and begin < after for first, after in intervals)
+
+
+def are_near(intervals: Times, times: Ints, distance_ms: int) -> Mask:
+    """Whether each time is within a distance of the intervals."""
+    is_near: Mask = np.zeros(len(times), bool)
+    for begin, end in intervals:
+        is_near |= (begin - distance_ms <= times) & (times < end + distance_ms)
+    return is_near

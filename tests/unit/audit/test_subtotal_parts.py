@@ -1,0 +1,70 @@
+"""The pure parts of the store: intervals of times, and the choice among files."""
+
+import random
+from itertools import pairwise
+
+import numpy as np
+import pytest
+
+from surecount.audit.subtotals.choice import pieces
+from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.times import are_near, meets, times_of, united
+
+PARTITIONS = [("in", 0), ("in", 1), ("other", 0)]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_few_intervals_have_all_times(seed):
+    chance = np.random.default_rng(seed)
+    several = [chance.integers(0, 10 ** chance.integers(3, 12), chance.integers(0, 50)) for _ in range(4)]
+    intervals = united(interval for times in several for interval in times_of(times))
+    assert len(intervals) <= 8
+    assert all(first[1] < second[0] for first, second in pairwise(intervals))
+    assert are_near(intervals, np.concatenate(several), 0).all()
+    assert all(meets(intervals, time, time + 1) for time in several[0].tolist())
+
+
+def test_a_late_event_does_not_fill_the_months_after_it():
+    assert not meets(times_of(np.array([0, 10**10, 10**10 + 1])), 10**6, 10**9)
+
+
+def cuts(chance, count):
+    places = [dict.fromkeys(PARTITIONS, 0)]
+    for _ in range(count):
+        places.append({at: offset + chance.choice([0, 1, 5, 9]) for at, offset in places[-1].items()})
+    return places
+
+
+def chain(name, places):
+    return [
+        File(f"{name}{number}", "", {at: (begin[at], end[at]) for at in PARTITIONS}, {}, 0, 0, False, (), 0, 0, 0)
+        for number, (begin, end) in enumerate(pairwise(places))
+    ]
+
+
+def offsets_in(ranges):
+    return [(at, offset) for at, (begin, end) in ranges.items() for offset in range(begin, end)]
+
+
+@pytest.mark.parametrize("seed", range(100))
+def test_each_offset_is_in_one_piece_whatever_writers_have_left(seed):
+    chance = random.Random(seed)
+    files = [file for name in "abc" for file in chain(name, cuts(chance, 8)) if chance.random() < 0.8]
+    ranges = {at: (begin := chance.randrange(10), begin + chance.randrange(40)) for at in PARTITIONS}
+    open_ended = chance.sample(PARTITIONS, chance.randrange(4))
+
+    found = pieces(files, ranges, open_ended)
+
+    assert sorted(one for piece in found for one in offsets_in(piece.ranges)) == sorted(offsets_in(ranges))
+    for own, file in (piece for piece in found if piece.file):
+        more = {*offsets_in(file.ranges)} - {*offsets_in(own)}
+        assert {*offsets_in(own)} <= {*offsets_in(file.ranges)}
+        assert all(at in open_ended and offset < ranges[at][0] for at, offset in more)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_a_whole_chain_wins_over_larger_files_of_other_writers(seed):
+    places = cuts(random.Random(seed), 12)
+    beyond = {at: offset + 1 for at, offset in places[6].items()}
+    files = [*chain("follower", places), *chain("close", [places[2], beyond])]
+    assert all(piece.file for piece in pieces(files, {at: (0, end) for at, end in places[-1].items()}))

@@ -1,0 +1,300 @@
+"""The audit keeps what it has counted. Commands read only what is missing, and a stored count hides no fault."""
+
+import json
+import shutil
+from collections import Counter
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+import pytest
+
+from surecount.amend import void_measures
+from surecount.audit.subtotals import rules, upkeep
+from surecount.explain.search import Steps
+from surecount.explain.trail import Trail
+from surecount.history.log import KafkaLog
+from surecount.history.stores import SUBTOTALS
+from surecount.kafka import topics
+from surecount.kafka.reader import TopicReader
+from surecount.outputs.totals import Total
+from tests.simulation.histories.rules import DAY
+from tests.simulation.meter import JANUARY, Meter
+from tests.support.examples import full_suite_only
+from tests.unit.simulation.test_bills import KEPT
+from tests.unit.simulation.test_inline_audit import kinds, misjudge
+
+pytestmark = full_suite_only
+
+REASON = ("--reason", "a test", "--yes")
+INLINE = '[source]\ndeduplicate = "inline"\nremember = "400 d"'
+WITH_SETS = 'max = ["amount"]\ndistinct = ["amount"]'
+
+
+def make(simulate, more=KEPT, source=INLINE):
+    def edited(toml):
+        return simulate(toml.replace("[source]", source).replace('max = ["amount"]', WITH_SETS))
+
+    return Meter(edited, more)
+
+
+@pytest.fixture
+def meter(simulate):
+    """On January 1, it has counted e0 and e1, dropped a copy, and filtered and rejected a record."""
+    meter = make(simulate)
+    meter.run.world.advance(DAY // 2)
+    meter.send(5, at="2025-01-01")
+    meter.send(7)
+    meter.send(5, at="2025-01-01", id="e0")
+    meter.send(1, env="test")
+    meter.send("many")
+    return meter
+
+
+def files(meter):
+    return sorted((meter.run.stack.savepoints_dir / SUBTOTALS).glob("*/*.zip"))
+
+
+@contextmanager
+def raw_reads(monkeypatch):
+    """Count the raw records that a block reads, by their month. A sample counts as one."""
+    read, poll, runs_of = Counter(), TopicReader.poll, KafkaLog._runs
+
+    def counted(run, is_sample=False):
+        raw = run.messages[: 1 if is_sample else None] if run.topic_partition[0] == "shop.in" else ()
+        read.update(f"{datetime.fromtimestamp(one.timestamp()[1] / 1000, UTC):%Y-%m}" for one in raw)
+        return run
+
+    with monkeypatch.context() as patch:
+        patch.setattr(TopicReader, "poll", lambda *arguments: [*map(counted, poll(*arguments))])
+        patch.setattr(
+            KafkaLog, "_runs", lambda *arguments, **how: (counted(run, **how) for run in runs_of(*arguments, **how))
+        )
+        yield read
+
+
+def follow_until(meter, *dates):
+    for date in dates:
+        meter.live_until(date)
+        assert meter.follow() == []
+
+
+def numbers(report):
+    return {name: value for name, value in report.items() if name not in ("seconds", "subtotals")}
+
+
+def test_a_second_audit_reads_only_what_is_new_and_has_the_same_books(meter, monkeypatch):
+    assert "subtotals" not in meter.ask("audit")
+    meter.live_until("2025-01-03")
+    with raw_reads(monkeypatch) as read:
+        second = meter.ask("audit")
+
+    assert (second["subtotals"], read.total()) == ({"stored": 5, "read": 1}, 1)
+    assert numbers(second) == numbers(fresh := meter.ask("audit", "--fresh"))
+    assert "subtotals" not in fresh
+
+
+def test_the_follower_reads_each_record_once(meter, monkeypatch):
+    with raw_reads(monkeypatch) as read:
+        assert meter.follow() == []
+    assert read.total() == 5
+    assert meter.ask("audit")["subtotals"] == {"stored": 5, "read": 0}
+
+
+@pytest.mark.parametrize("amendments", ["", "void", "void recount"])
+def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, amendments):
+    follow_until(meter, "2025-01-20", "2025-02-01")
+    if "void" in amendments:
+        meter.command("void", "--id", "e1", *REASON)
+        assert meter.follow() == []
+    if "recount" in amendments:
+        meter.upgrade('["live"]', '["live", "test"]')
+        meter.command("recount", *JANUARY, *REASON)
+    follow_until(meter, "2025-02-20")
+
+    with raw_reads(monkeypatch) as read:
+        closed = meter.close()
+
+    assert read["2025-01"] == 0
+    assert (closed["audit"]["proof"], closed["audit"]["unproven"]) == ("subtotals", [])
+    assert closed["audit"]["copies"]["dropped"] == 1
+    assert closed["totals"]["monthly"]["sum"] == {"amount": {"": 12, "void": 5, "void recount": 6}[amendments]}
+    ranged = [meter.ask("audit", *JANUARY, *fresh)["books"] for fresh in ((), ("--fresh",))]
+    assert ranged[0] == ranged[1]
+
+
+def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, monkeypatch):
+    monkeypatch.setitem(Trail.__init__.__kwdefaults__, "steps", Steps(leaf=2, whole=4))  # as for a large topic
+    meter.send(6)
+    totals = []
+    for event, months in (("e0", ["2025-02"]), ("e1", ["2025-05", "2025-08", "2025-11", "2026-02"])):
+        follow_until(meter, *(f"{month}-05" for month in months))
+        with raw_reads(monkeypatch) as read:
+            meter.command("void", "--id", event, *REASON)
+        with raw_reads(monkeypatch) as proof:
+            assert meter.follow() == []
+        totals.append((read, proof))
+    assert totals[1][1].total() <= 2 * totals[0][1].total()
+    assert totals[1][0].total() <= 2 * totals[0][0].total()
+
+
+@pytest.mark.parametrize("member", ["head.json", "windows-1.parquet", "rejects.parquet", "ids-0.parquet"])
+def test_a_file_with_a_changed_byte_is_counted_again(meter, member):
+    first = meter.ask("audit")
+    (file,) = files(meter)
+    right = file.read_bytes()
+    at = right.index(member.encode()) + 60
+    file.write_bytes(right[:at] + bytes([right[at] ^ 1]) + right[at + 1 :])
+
+    again = meter.ask("audit")
+
+    assert "subtotals" not in again
+    assert numbers(again) == numbers(first)
+    assert meter.ask("audit")["subtotals"]["stored"] == 5
+
+
+def test_files_of_another_version_of_the_count_are_not_used(meter, monkeypatch):
+    meter.ask("audit")
+    monkeypatch.setattr(rules, "COUNT_VERSION", rules.COUNT_VERSION + 1)
+    assert "subtotals" not in meter.ask("audit")
+
+
+def test_records_before_and_after_an_upgrade_keep_their_rules(meter):
+    meter.ask("audit")
+    meter.upgrade('["live"]', '["live", "test"]')
+    meter.send(2, env="test")
+    meter.ask("audit")
+    stored = meter.ask("audit")
+    assert stored["subtotals"] == {"stored": 6, "read": 0}
+    assert numbers(stored) == numbers(meter.ask("audit", "--fresh"))
+
+
+def test_a_wrong_stored_count_is_no_difference_and_is_replaced(meter, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("surecount.audit.subtotals.subtotal.ints", lambda column: column.to_numpy() * 2)
+        meter.ask("audit")
+    meter.live_until("2025-01-03")
+
+    assert any("did not agree" in note for note in meter.ask("audit")["notes"])
+    meter.ask("audit")
+    assert meter.ask("audit")["subtotals"] == {"stored": 6, "read": 0}
+
+
+def test_an_output_that_comes_after_its_window_was_followed_is_found(meter):
+    follow_until(meter, "2025-02-02")
+    results = KafkaLog(meter.kafka).messages(topics.offsets(meter.kafka, ["shop.results"]))
+    result, *_ = results
+    meter.run.produce("shop.results", result.value(), key=result.key())
+
+    assert "the audit finds a difference" in meter.refusal("close", *JANUARY, "--name", "jan")
+
+
+def test_a_stored_wrong_verdict_of_deduplication_is_found_each_time(meter, monkeypatch):
+    meter.ask("audit")
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(7, id="e1")
+    for _ in range(2):
+        assert "clean_doubled" in kinds(meter.ask("audit", expect=1)["differences"])
+
+
+def test_a_copy_that_differs_is_found_in_subtotals_and_shown_from_kafka(meter):
+    meter.send(70, id="e1")
+    follow_until(meter, "2025-02-02")
+    refusal = meter.refusal("close", *JANUARY, "--name", "jan")
+    assert "1 dropped copies differ in a key or an amount" in refusal
+    assert "70" in refusal
+
+
+def test_a_copy_that_counts_after_its_void_was_proven_is_found(meter, monkeypatch):
+    meter.command("void", "--id", "e1", *REASON)
+    meter.ask("audit")
+    meter.ask("audit")
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(7, id="e1")
+    assert "void_counts" in kinds(meter.ask("audit", expect=1)["differences"])
+
+
+def with_a_wrong_max(change):
+    def wrong(void, others, written):
+        right = change(void, others, written)
+        if others and len(others) == 2:
+            right.total.parts.update(Total.of_events([others[0], others[0]]).parts)
+        return right
+
+    return wrong
+
+
+@pytest.mark.parametrize("is_wrong", [False, True])
+def test_the_proof_of_a_void_takes_the_other_values_from_subtotals(meter, monkeypatch, is_wrong):
+    assert meter.follow() == []
+    meter.send(6)
+    follow_until(meter, "2025-02-02")
+    if is_wrong:
+        monkeypatch.setattr(void_measures, "change", with_a_wrong_max(void_measures.change))
+    meter.command("void", "--id", "e1", *REASON)
+
+    with raw_reads(monkeypatch) as read:
+        report = meter.ask("audit", expect=int(is_wrong))
+
+    assert kinds(report["differences"]) == ({"void_differs"} if is_wrong else set())
+    assert is_wrong or read.total() == 5
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_the_follower_finds_a_copy_that_passes_by_the_ids_in_subtotals(meter, monkeypatch, is_lost):
+    follow_until(meter, "2025-01-01", "2025-01-20")
+    if is_lost:
+        shutil.rmtree(meter.run.stack.savepoints_dir / SUBTOTALS)
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(7, id="e1", at="2025-01-01")
+    assert "clean_doubled" in kinds(meter.follow())
+
+
+def test_ids_that_are_lost_with_their_records_are_named(meter):
+    follow_until(meter, "2025-01-02")
+    shutil.rmtree(meter.run.stack.savepoints_dir / SUBTOTALS)
+    meter.run.delete_before("shop.in", 6)
+    meter.send(3, at="2025-01-01")
+    done = meter.run.attempt("audit", "--follow", "--json", "--state", "follow", kill_after_ms=30_000)
+    notes = [note for line in done.out.splitlines() for note in json.loads(line)["notes"]]
+    assert "1 kept records are not proven: subtotals with earlier ids are lost" in notes
+
+
+def test_a_store_that_cannot_be_written_costs_only_time(simulate, tmp_path, monkeypatch):
+    (tmp_path / "file").touch()
+    meter = make(simulate, f'{KEPT}[audit]\nstore = "{tmp_path}/file/below"\n')
+    meter.send(5)
+    assert any("subtotals are not kept" in note for note in meter.ask("audit")["notes"])
+    assert meter.follow() == []
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(5, id="e0")
+    assert "clean_doubled" in kinds(meter.follow())
+
+
+def test_small_files_are_merged_and_old_ones_removed(simulate, monkeypatch):
+    monkeypatch.setattr(upkeep, "AT_ONCE", 3)
+    meter = make(simulate, "", '[source]\ndeduplicate = "inline"')
+    for _ in range(3):
+        meter.send(1)
+        meter.ask("audit")
+    (merged,) = files(meter)
+    assert meter.ask("audit")["subtotals"] == {"stored": 3, "read": 0}
+
+    meter.keep(1, "in")
+    meter._is_followed = True
+    meter.live_until("2025-01-25")
+
+    assert merged not in files(meter)
+    assert 1 <= len(files(meter)) <= 4
+
+
+def test_a_gap_in_march_leaves_january_proven(simulate):
+    meter = make(simulate)
+    meter.send(5)
+    follow_until(meter, "2025-01-15", "2025-02-10", "2025-02-20")
+    meter.keep(1, "in")
+    meter.live_until("2025-03-10")
+    follow_until(meter, "2025-03-11", "2025-04-02")
+
+    assert meter.close("--audit", "follow")["audit"]["unproven"] == []
+    march = meter.ask("close", "--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar", "--audit", "follow")
+    assert march["audit"]["unproven"]
