@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from surecount import clock, config
@@ -43,10 +44,11 @@ def from_kafka(
     pipeline: Pipeline, period: Period, cut: Cut, on_progress: Callable[[int, int], object], timeout_s: float
 ) -> Iterator[dict[str, Any]]:
     """The rows up to a cut."""
+    spelled = lru_cache(maxsize=4096)(to_rfc3339)
     for written in read_totals(pipeline, cut, period.spans, on_progress=on_progress, timeout_s=timeout_s):
         if not (merged := written.merged()).is_open:
             cell = written.cell
-            times = {"start": to_rfc3339(cell.start), "end": to_rfc3339(cell.end)}
+            times = {"start": spelled(cell.start), "end": spelled(cell.end)}
             identity = {"aggregate": cell.aggregate, "key": parse(cell.key), **times}
             yield {**identity, "late": merged.late, **merged.total.members()}
 
