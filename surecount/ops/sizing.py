@@ -17,12 +17,12 @@ from surecount.config.describe import window_text
 from surecount.engine.placement import EVEN
 from surecount.engine.spec import Aggregate, Place
 from surecount.flink.subtasks import Subtasks, subtasks_of
-from surecount.ops import cpu_model, measure_sizes
+from surecount.ops import audit_sizes, cpu_model, measure_sizes
 
 MIB = 1 << 20
 
 Unit = Literal["", "B", "B/s"]
-Group = Literal["Flink", "memory of a TaskManager", "disk", "Kafka"]
+Group = Literal["Flink", "memory of a TaskManager", "disk", "Kafka", "audit"]
 
 # Seconds of one slot for a record of a backlog, by docs/results.md: 2 shared cores, which also ran the broker.
 START_S = 3.7
@@ -175,6 +175,7 @@ def estimate(pipeline: Pipeline, load: Load) -> Estimate:
         *_disk(pipeline, load),
         Need("Kafka", "partitions", partitions, "", "of a source topic: twice the parallelism"),
         *_network(pipeline, load),
+        *_audit(pipeline, load),
     ]
     overloads = (warning for job in work for warning in _overload(work[job], parallelism[job]))
     warnings = (*_warnings(pipeline, load, parallelism), *overloads)
@@ -387,9 +388,31 @@ def _disk(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     if remembered:
         yield Need("disk", "of which remembered ids", id_state_bytes(0, remembered), "B", "beyond the horizon")
     yield Need("disk", "checkpoints", _KEPT_CHECKPOINTS * state, "B", "three kept, one being written")
-    kept_s, time = (365 * 86_400, "each year") if load.retention_ms < 0 else (load.retention_ms / 1000, "retention")
+    kept_s, time = _kept(load)
     for topic, rate in _written(pipeline, load).items():
         yield Need("disk", topic, round(rate * kept_s * load.replicas), "B", f"rate × {time} × replicas")
+
+
+def _kept(load: Load) -> tuple[float, str]:
+    """Return the seconds for which topics are kept, and what to call them."""
+    return (365 * 86_400, "each year") if load.retention_ms < 0 else (load.retention_ms / 1000, "retention")
+
+
+def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
+    kept_s, time = _kept(load)
+    values = 0.0
+    for aggregate in _with_distinct(pipeline):
+        records = load.rate * aggregate.window.longest_ms / 1000
+        windows = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
+        values += windows * len(aggregate.with_sets) * min(records, load.values or records)
+    sizes = audit_sizes.of(pipeline, load.rate, kept_s, _most_counting(pipeline.spec().aggregates), values)
+    yield Need("audit", "subtotals", sizes.subtotals, "B", f"rate × {time}")
+    if sizes.ids:
+        yield Need("audit", "ids of ingest", sizes.ids, "B", "in the folder of --state")
+    yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging")
+    yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
+    if sizes.temporary:
+        yield Need("audit", "temporary file of close", sizes.temporary, "B", "for a month's ids")
 
 
 def _written(pipeline: Pipeline, load: Load) -> dict[str, float]:

@@ -14,7 +14,7 @@ from surecount.history.dropped import UNREAD
 from surecount.history.log import Offsets
 from surecount.kafka.reader import Ranges, offset_of
 
-MOST_RECORDS = 2_000_000
+MOST_RECORDS = 1_000_000
 """A file has about so many records at most, and half as many rows of windows. Both are in memory at once."""
 _LOOSE_ROWS = 200_000
 """So many new rows of windows wait before they are merged, or as many as are merged already."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from random import Random
 
 from surecount.config import Kafka
 from surecount.config.generations import default_topic
+from surecount.history.stores import SUBTOTALS
 from tests.simulation import commands, losses
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
@@ -19,6 +21,7 @@ _IDLE_MS = 8_000
 _TRANSACTION_MS = 75_000
 """After so long, Kafka has aborted what a killed command has left open."""
 _A_WHILE_MS = 20_000
+_TROUBLE_OF_FOLLOWER = 0.1
 
 
 class SimulatedStage:
@@ -58,7 +61,25 @@ class SimulatedStage:
         return done
 
     def run_for_a_while(self, command: str, arguments: Sequence[str]) -> Done:
-        done = self._run(command, arguments, kill_after_ms=_A_WHILE_MS)
+        chance = Random(f"{self._world.seed} {self._world.now_ms} {len(self._world.trace)}")
+        if "--follow" in arguments and chance.random() < _TROUBLE_OF_FOLLOWER:
+            self._trouble_the_follower(chance, command, arguments)
+        return self._for_a_while(command, arguments)
+
+    def _trouble_the_follower(self, chance: Random, command: str, arguments: Sequence[str]) -> None:
+        """Kill it at a write. While Kafka has all records, some of its files may be lost, too."""
+
+        def prepare(process: Process) -> None:
+            process.kill_at = chance.randint(1, 3)
+
+        if not self.trimmed().keys() & {"in", "dropped"}:
+            files = sorted(self._cluster.installation.stack.savepoints_dir.glob(f"{SUBTOTALS}/**/*.*"))
+            for file in (file for file in files if file.is_file() and chance.random() < 0.5):
+                file.unlink()
+        self._for_a_while(command, arguments, prepare=prepare)
+
+    def _for_a_while(self, command: str, arguments: Sequence[str], **options: object) -> Done:
+        done = self._run(command, arguments, kill_after_ms=_A_WHILE_MS, **options)
         for lock in self.folder.glob("follow/**/*.lock"):  # the system frees those of a real process
             lock.unlink()
         return done

@@ -1,0 +1,43 @@
+"""Estimate what the audit needs. docs/sizing.md says which factors are measured. Sizes are in bytes."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from surecount.config import Pipeline
+
+_ROW_BYTES = 4
+_INLINE_ID_BYTES = 22
+_INGEST_ID_BYTES = 62
+_WRITES = 3
+_FOLLOWER_BYTES = 1 << 30
+_VALUE_BYTES = 24
+_INLINE_SPILL_BYTES = 45
+_INGEST_SPILL_BYTES = 100
+_MONTH_S = 31 * 86_400
+
+
+class AuditSizes(NamedTuple):
+    """``writes`` are bytes a second. ``temporary`` is for closing a month."""
+
+    subtotals: int
+    ids: int
+    writes: float
+    memory: int
+    temporary: int
+
+
+def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, distinct_values: float) -> AuditSizes:
+    """The sizes for ``rate`` records a second, each of which counts in so many ``aggregates``."""
+    source = pipeline.source
+    ids_kept_s = (2 * source.horizon + (source.remember or source.horizon)) / 1000
+    of_subtotals = rate * (_ROW_BYTES * aggregates + _INLINE_ID_BYTES * pipeline.is_inline)
+    of_ids = rate * _INGEST_ID_BYTES * pipeline.has_ingest
+    spill = _INLINE_SPILL_BYTES * pipeline.is_inline + _INGEST_SPILL_BYTES * pipeline.has_ingest
+    return AuditSizes(
+        subtotals=round(of_subtotals * (max(kept_s, ids_kept_s) if pipeline.is_inline else kept_s)),
+        ids=round(of_ids * ids_kept_s),
+        writes=_WRITES * (of_subtotals + of_ids),
+        memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * distinct_values),
+        temporary=round(rate * _MONTH_S * spill),
+    )
