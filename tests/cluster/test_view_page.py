@@ -147,8 +147,7 @@ def test_numbers_are_exact_and_corrections_are_shown_as_such(browser: Browser, p
     large = 123 * 10**37 + 1
     fill(pipeline, pipeline.view, [record("new", 59, 3, large), record("new", 59, 2, -5, late_ms=1_500)])
     with opened(browser, pipeline) as page:
-        page.get_by_role("combobox", name="Show").select_option("sum of amount")
-        expect(section(page, "Top keys").get_by_role("button").first).to_have_text("new")
+        expect(section(page, "Top keys").get_by_role("button").first).to_have_text("new")  # by its sum
         assert cells(page, "Top keys")[0][:3] == ["new", "5", f"{large - 5:,}"]
         page.get_by_role("button", name="new").click()
         expect(section(page, "One key").get_by_role("table")).to_contain_text("correction")
@@ -159,6 +158,10 @@ def test_numbers_are_exact_and_corrections_are_shown_as_such(browser: Browser, p
         [[name, results, corrections, rejected]] = cells(page, "Books")
         assert (name, rejected) == ("per_customer", "2") and int(corrections) > 100 < int(results.replace(",", ""))
         assert [row[:2] for row in cells(page, "Rejects")] == [["mistyped_field", "1"], ["not_json", "1"]]
+        section(page, "Rejects").get_by_text(REJECTS[0].header("detail"), exact=True).click()
+        expect(section(page, "Rejects").locator("pre").first).to_have_text(REJECTS[0].value.decode())
+        expect(section(page, "Over time")).to_contain_text("Covers the time from 2026-01-31 09:00")
+        page.screenshot(path=KEPT_LOGS / "view-page" / "rejects.png", full_page=True)
 
 
 def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser: Browser, tmp_path: Path) -> None:
@@ -182,6 +185,7 @@ def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser:
         ]
         assert cells(page, "Books") == [["per_customer", "3", "-2", "2", "0"]]
         assert section(page, "One key").get_by_role("table").get_by_role("button").count() == 0
+        page.get_by_role("combobox", name="Show").select_option("records")
         expect(page.locator(".u-legend")).to_contain_text("changed since the result")
         assert "late" not in section(page, "Over time").text_content()
 
@@ -333,8 +337,10 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
         assert [one["name"] for one in get(f"{url}/v1/periods.json").json()["periods"]] == ["first"]
 
     with opened(browser, pipeline) as page:
+        expect(section(page, "Closed periods")).to_contain_text("+5 amount")
         [statement] = cells(page, "Closed periods")
-        assert [statement[0], *statement[4:]] == ["first", "not proven", "2", "20"]  # there is no run ledger
+        assert [statement[0], *statement[4:]] == ["first", "not proven", "2", "20", "+5 amount"]  # it has no run ledger
+        page.screenshot(path=KEPT_LOGS / "view-page" / "periods.png", full_page=True)
         page.get_by_role("button", name="first").click()
         since = "Since first was closed"
         assert cells(page, since) == [["statement", "2", "20"], ["adjustments", "+1", "+5"], ["now", "3", "25"]]
@@ -413,7 +419,7 @@ def test_new_results_appear_and_the_keyboard_focus_stays(browser: Browser, pipel
         bob = page.get_by_role("button", name="bob")
         before = cells(page, "Top keys")
         bob.focus()
-        fill(pipeline, pipeline.view, [record("bob", 59, 1_000_000, 1)])
+        fill(pipeline, pipeline.view, [record("bob", 59, 1_000_000, 1_000_000)])
         expect(section(page, "Top keys").get_by_role("button").first).to_have_text("bob")
         assert cells(page, "Top keys") != before
         expect(bob).to_be_focused()
@@ -429,7 +435,7 @@ def test_new_results_appear_and_the_keyboard_focus_stays(browser: Browser, pipel
 
 def test_keys_are_text(browser: Browser, pipeline: Pipeline) -> None:
     odd = ["<img src=x onerror=alert(1)>", "\u202eevil\u0000", "a&b=c#d", ""]
-    fill(pipeline, pipeline.view, [record(key, 59, 10_000_000 - at, 1) for at, key in enumerate(odd)])
+    fill(pipeline, pipeline.view, [record(key, 59, 10_000_000 - at, 10_000_000 - at) for at, key in enumerate(odd)])
     with opened(browser, pipeline) as page:
         expect(section(page, "Top keys").get_by_role("button").first).to_have_text(odd[0])
         shown = [row[0] for row in cells(page, "Top keys")][: len(odd)]
@@ -445,7 +451,7 @@ def test_null_boolean_and_empty_keys_are_shown(browser: Browser, tmp_path: Path)
 
     def filled(key: list[Any], *keys: dict[str, Any]) -> Pipeline:
         found = shop(view, key=key, sum=sums, window="1 min")
-        records = [json.loads(record("", 0, 900 - at, 1)) | {"key": one} for at, one in enumerate(keys)]
+        records = [json.loads(record("", 0, 900 - at, 900 - at)) | {"key": one} for at, one in enumerate(keys)]
         fill(found, found.view, [json.dumps(one).encode() for one in records])
         return found
 
@@ -599,6 +605,7 @@ def test_calendar_windows_begin_in_their_zone_and_another_one_is_refused(browser
         page.goto(f"{listener.url}/")
         zone = page.get_by_role("combobox", name="Time zone")
         expect(zone).to_have_value("Europe/Berlin")
+        expect(page.get_by_role("banner")).to_contain_text("event time 2026-04-01 00:00 Europe/Berlin")
         assert page.locator("#span option:enabled").all_inner_texts() == ["window", "month", "year"]
         page.get_by_role("button", name="ada").click()
         assert [row[0] for row in cells(page, "One key")] == ["2026-03-01 00:00", "2026-02-01 00:00"]

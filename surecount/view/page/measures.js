@@ -1,4 +1,5 @@
 // The measures of an aggregate, and how their values and marks are shown.
+import { localTime, shownZone } from "./clock.js";
 import { element, keyText, number, shortened, visible } from "./show.js";
 
 const KINDS = ["sum", "min", "max", "avg", "latest", "distinct"];
@@ -33,7 +34,7 @@ export function cellOf(row, measure) {
   const text = textOf(row, measure);
   const exact = measure.kind === "avg" && row.avg_of[measure.name];
   const time = measure.kind === "latest" && row.latest_time[measure.name];
-  const title = exact ? `${number(exact.sum)} / ${number(exact.count)}` : time ? `${text} at ${time}` : "";
+  const title = exact ? `${number(exact.sum)} / ${number(exact.count)}` : time ? `${text} at ${localTime(time)} ${shownZone()}` : "";
   const className = ["lower_bound", "partial_measures", "unsettled"].some((mark) => has(row, mark, measure)) ? "warn" : "";
   return { node: element("span", { textContent: measure.isNumber ? text : shortened(text), title, className }), text: text + title };
 }

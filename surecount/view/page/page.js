@@ -7,7 +7,7 @@ import { COUNT, cellOf, marksIn, measuresOf } from "./measures.js";
 import { showPeriods } from "./periods.js";
 import { aggregate, keyHeads, measure, measureCells, measureHeads, question, range, spanMs, state, withOpen, zone } from "./question.js";
 import { canExplain, explain, followRecords, windowCell } from "./records.js";
-import { PARTIAL, element, find, isPartial, iso, keyText, marked, number, shortened, show, signed, time, visible } from "./show.js";
+import { PARTIAL, element, find, isPartial, iso, keyText, marked, number, shortened, show, signed, visible } from "./show.js";
 import { showSoFar } from "./so_far.js";
 
 const EVERY_MS = 5000;
@@ -25,7 +25,9 @@ async function showSeries() {
   find("series").setAttribute("aria-label", `Bars: ${shown.text} of ${one.name} for each ${span}. The table below has the numbers.`);
   const areWindows = span === "window";
   draw(rows, { measure: shown, spanMs: spanMs(), withLate, onClick: areWindows && canExplain(one) ? (row) => explain(one, key, row) : null });
-  const bounds = ["from", "to"].filter((name) => covers[name]).map((name) => `${name} ${localTime(covers[name])}`).join(" ");
+  // Unless a first day is chosen, nothing is said of the time before the first bar.
+  const covered = { ...covers, ...(rows.length && !find("first").value && rows[0].start > covers.from && { from: rows[0].start }) };
+  const bounds = ["from", "to"].filter((name) => covered[name]).map((name) => `${name} ${localTime(covered[name])}`).join(" ");
   find("covers").textContent = error ?? [
     key.length && `Only the key ${key.map(([, value]) => shortened(keyText(value))).join(", ")}.`,
     bounds && `Covers the time ${bounds} ${shownZone()}.`,
@@ -76,7 +78,7 @@ function problemsOf(about) {
   return [
     (asOf.age_s == null || asOf.age_s > STALE_S) && "These numbers are not current.",
     asOf.missing && `The database lacks ${number(asOf.missing)} ${asOf.missing === 1 ? "record" : "records"}.`,
-    asOf.incomplete_until && `Windows until ${asOf.incomplete_until.slice(0, 10)} may be incomplete: Kafka had deleted outputs.`,
+    asOf.incomplete_until && `Windows until ${localTime(asOf.incomplete_until)} may be incomplete: Kafka had deleted outputs.`,
     about.health?.audit?.state === "fail" && "The audit has found differences.",
     ...(about.health?.jobs ?? []).filter((job) => job.state !== "RUNNING")
       .map((job) => `The job ${job.name} is ${job.state}: newer input is not counted.`),
@@ -85,9 +87,9 @@ function problemsOf(about) {
 
 function showState(about) {
   const asOf = about.as_of ?? {};
-  const closed = asOf.watermark ? `Windows are closed up to event time ${time(asOf.watermark)} UTC.` : "No window is closed.";
+  const closed = asOf.watermark ? `Windows are closed up to event time ${localTime(asOf.watermark)} ${shownZone()}.` : "No window is closed.";
   find("state").textContent = about.error ? "" : [
-    asOf.complete_until ? `${closed} Results were read at ${time(asOf.complete_until)} UTC.` : "The database is being filled.",
+    asOf.complete_until ? `${closed} Results were read at ${localTime(asOf.complete_until)} ${shownZone()}.` : "The database is being filled.",
     asOf.store === "alternate" && "The alternate store answers.",
     !about.health?.jobs && "Whether the job runs is unknown.",
   ].filter(Boolean).join(" ");
@@ -95,6 +97,13 @@ function showState(about) {
 }
 
 const mark = (state, isGood) => ({ node: element("span", { className: isGood ? "ok" : ["warn", "unknown"].includes(state) ? "warn" : "fail", textContent: state }), text: state });
+
+// The record as it was sent, below where and when.
+function sampleOf({ topic, partition, offset, when, detail, value }) {
+  const place = [topic && `${topic}:${partition}:${offset}`, /Z$/.test(when) && !Number.isNaN(Date.parse(when)) && `${localTime(when)} ${shownZone()}`, detail].filter(Boolean).join(" · ");
+  const text = typeof value === "string" ? value : value?.base64 ? `not UTF-8; in Base64: ${value.base64}` : "";
+  return element("div", {}, element("p", { className: "note", textContent: visible(place) }), element("pre", { textContent: visible(text || "(empty)") }));
+}
 
 function showBooks(about) {
   const books = about.books ?? [];
@@ -108,9 +117,9 @@ function showBooks(about) {
   find("books-adjusted").hidden = !books.some((row) => row.adjusted || row.voided);
   show("rejects", ["reason", "#records", "newest"], rejects.map((row) => {
     const samples = element("details", {}, element("summary", { textContent: visible(row.samples[0]?.detail || "sample") }),
-      ...row.samples.slice(0, 3).map((sample) => element("pre", { textContent: visible(JSON.stringify(sample, null, 1).replace(/\n */g, " ")) })));
+      ...row.samples.slice(0, 3).map(sampleOf));
     samples.dataset.id = row.name;
-    return { cells: [row.name, row.records, { node: samples, text: JSON.stringify(row.samples) }] };
+    return { cells: [row.name, row.records, { node: samples, text: JSON.stringify([row.samples, shownZone()]) }] };
   }), "No rejects");
 }
 
@@ -119,7 +128,7 @@ function showHealth(health, problems) {
   show("jobs", ["job", "state", "#records/s", "#waiting", "#checkpoint", "#restarts"], (health.jobs ?? []).map((job) => ({
     cells: [job.name, mark(job.state, job.state === "RUNNING"), job.rate, job.waiting, job.checkpoint_age_s == null ? "" : `${job.checkpoint_age_s} s ago`, job.restarts],
   })), health.error);
-  show("pathways", ["pathway", "state", "newest event (UTC)"], (health.pathways ?? []).map((one) => ({ cells: [one.name, one.state, time(one.newest)] })), health.error);
+  show("pathways", ["pathway", "state", `newest event (${shownZone()})`], (health.pathways ?? []).map((one) => ({ cells: [one.name, one.state, localTime(one.newest)] })), health.error);
   const checks = [
     ...problems.map((told) => ({ id: "these numbers", state: "warn", told })),
     ...(health.audit && health.audit.state !== "ok" ? [{ id: "audit", ...health.audit }] : []),
@@ -144,7 +153,8 @@ function fillChoices(about) {
 function fillAggregate() {
   const one = aggregate();
   const columns = [COUNT, ...measuresOf(one)].filter(({ isNumber }) => isNumber);
-  find("column").replaceChildren(...columns.map(({ id, text }) => element("option", { value: id, textContent: text })));
+  const billed = columns.find(({ kind }) => kind === "sum") ?? COUNT;
+  find("column").replaceChildren(...columns.map(({ id, text }) => element("option", { value: id, textContent: text, selected: id === billed.id })));
   find("zone").value = find("zone").placeholder = one.zone;
   fillZone();
   for (const id of ["so-far", "top", "history"]) find(id).parentElement.classList.toggle("wide", measuresOf(one).length > 3);
@@ -190,9 +200,9 @@ async function refresh() {
   state.asOf = about.as_of ?? state.asOf;
   state.adjusted = JSON.stringify((about.books ?? []).filter((row) => row.adjusted || row.voided).map((row) => [row.adjusted, row.voided]));
   state.explains = about.explain;
+  fillChoices(about); // first, as it sets the zone
   showHealth(about.health ?? { error: "Start the view with --flink, or beside a local stack, to see this." }, problemsOf(about));
   showState(about);
-  fillChoices(about);
   showBooks(about);
   showPeriods();
   if (about.as_of) await Promise.all([showSoFar(), showSeries(), showTop(), showKey(), followRecords()]);

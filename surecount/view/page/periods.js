@@ -5,8 +5,10 @@ import { aggregate, state, zone } from "./question.js";
 import { element, find, iso, keyText, link, number, sentence, shortened, show, signed, visible } from "./show.js";
 
 const ROWS = 200;
-const [paceList, paceOne] = [paced(20), paced(20)];
-const known = { periods: [], error: "Reading the journal …", chosen: null, read: "" };
+const [paceList, paceOne, paceLater] = [paced(20), paced(20), paced(50)];
+const NEWEST = 12;
+// `later` has what came since, by aggregate and period. Only the newest periods are asked without a click.
+const known = { later: new Map(), periods: [], error: "Reading the journal …", chosen: null, read: "" };
 
 const sumsIn = (rows) => [...new Set(rows.flatMap((row) => Object.keys(row?.sum ?? {})))];
 const numberHeads = (sums) => ["#records", ...sums.map((name) => `#${name}`)];
@@ -18,8 +20,32 @@ export function showPeriods() {
     const { periods = [], error } = await askRows("v1/periods.json");
     Object.assign(known, { periods: periods.reverse(), error });
     list();
+    readLater();
   });
   if (known.chosen) showAdjustments();
+}
+
+function readLater() {
+  const { name } = aggregate();
+  const periods = known.periods.filter(({ totals }) => totals[name]).slice(0, NEWEST).map((period) => period.name);
+  paceLater(JSON.stringify([name, periods, state.adjusted]), async (isWanted) => {
+    for (const period of periods) {
+      const answer = await askRows(`v1/${name}`, [["period", period], ["adjustments", "true"], ["limit", 1]]);
+      if (!isWanted()) return;
+      known.later.set(JSON.stringify([name, period]), answer);
+      list();
+    }
+  });
+}
+
+// The change of the first sum, or else of the count.
+function laterCell(name, period, [sum]) {
+  const answer = known.later.get(JSON.stringify([name, period]));
+  if (!answer) return "";
+  const changes = answer.totals?.adjustments;
+  const change = changes && (sum ? `${signed(changes.sum?.[sum] ?? 0)} ${visible(sum)}` : `${signed(changes.count)} records`);
+  const text = !changes ? "unknown" : `${changes.rows ? change : "nothing"}${answer.complete ? "" : ", incomplete"}`;
+  return { node: element("span", { className: text === "nothing" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
 function auditCell({ audit, accepted }) {
@@ -31,10 +57,11 @@ function auditCell({ audit, accepted }) {
 function list() {
   const { name } = aggregate();
   const sums = sumsIn(known.periods.map(({ totals }) => totals[name]));
-  show("periods", ["statement", `from (${shownZone()})`, "to", "closed", "audit", ...numberHeads(sums)], known.periods.map((period) => ({
+  show("periods", ["statement", `from (${shownZone()})`, "to", "closed", "audit", ...numberHeads(sums), "came later"], known.periods.map((period) => ({
     cells: [
       link(visible(period.name), () => choose(period.name), period.name, "List what has come since"),
       ...[period.from, period.to, period.closed_at].map(localTime), auditCell(period), ...numbers(period.totals[name], sums),
+      laterCell(name, period.name, sums),
     ],
   })), known.error ?? "None. `surecount close` freezes a period for billing.");
 }

@@ -25,7 +25,6 @@ export const number = (value) => {
 };
 export const signed = (value) => (Number(value) > 0 ? "+" : "") + number(value);
 export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
-export const time = (text) => (text ?? "").replace("T", " ").replace(/(:00)?(\.\d+)?Z$/, "");
 export const isPartial = (row) => Boolean(row.partial && !row.partial_measures);
 export const marked = (row, start = localTime(row.start)) => start + (isPartial(row) ? " (partial)" : "") + (row.open ? " (so far)" : "");
 export const iso = (ms) => new Date(ms).toISOString();
