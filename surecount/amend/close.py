@@ -116,7 +116,13 @@ class Closer:
             obstacle = partial(recount_plan.obstacle, pipeline, cut, self.flink, journal, self.history)
             self.on_step("reading rejects")
             rejects = outstanding(
-                pipeline, journal, period.aggregates, period.begin, period.end, on_progress=self.on_progress
+                pipeline,
+                journal,
+                period.aggregates,
+                period.begin,
+                period.end,
+                on_progress=self.on_progress,
+                history=self.history,
             )
             has_rejects = any(reason != close_doubts.TOO_OLD for reason in rejects.reasons)
             changed = other_rules(pipeline, self.history, journal, period.spans, has_rejects=has_rejects)

@@ -6,10 +6,11 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, cached_property
 from itertools import chain
+from typing import TypeVar
 
 from surecount import clock
 from surecount.config import Pipeline
@@ -27,7 +28,8 @@ from surecount.journal.entries import Recount, Span, offsets
 from surecount.journal.log import Journal
 from surecount.kafka import consumer_groups
 from surecount.kafka.partition import TopicPartition
-from surecount.rejects.duplicates import parts
+from surecount.kafka.reader import Ranges
+from surecount.rejects.duplicates import COUNTED, IN_CLEAN, Duplicates, open_duplicates, parts
 from surecount.rejects.event_ids import decoded, stated_ms
 from surecount.rejects.event_windows import EventWindows
 from surecount.rejects.origins import as_rejected
@@ -36,6 +38,7 @@ from surecount.rejects.recounted import BY_LIMITS
 from surecount.rejects.replay_evidence import Evidence
 
 _TIME = re.compile(r"event time ([0-9]{1,18}),")
+T = TypeVar("T")
 
 
 @dataclass
@@ -63,11 +66,13 @@ def outstanding(
     *,
     only_too_old: bool = False,
     on_progress: OnProgress = no_progress,
+    history: History | None = None,
 ) -> Outstanding:
     """Look for the rejects of the windows that start from ``begin`` to before ``end``. Raises SurecountError.
 
     A reject belongs to the windows of its event time, or else of its Kafka timestamp. ``only_too_old`` decodes nothing,
-    since these rejects state their event time.
+    since these rejects state their event time. With a ``history``, too old ones are left out if their event counts
+    already. That reads the raw topics, unless Kafka remembers a replay that has dealt with them.
     """
     found, ranges = Outstanding(), committed_ranges(pipeline)
     ranges = Scope.of(begin, end, [pipeline]).ranges(pipeline, KafkaLog(pipeline.kafka), ranges)
@@ -78,7 +83,8 @@ def outstanding(
         timed = ((one, _stated_times(one)) for one in rejects if one.reason == reasons.BEYOND_HORIZON)
     else:
         timed = _with_times(pipeline, map(recounted.begin_part, parts(rejects)))
-    for reject, times in timed:
+    copies = _OldCopies(pipeline, history, ranges, begin, end, on_progress)
+    for reject, times in copies.closed_after(timed):
         windows = [_window(aggregate, time) for aggregate in aggregates for time in times]
         lacking = [
             window
@@ -90,6 +96,8 @@ def outstanding(
         # A replay also leaves out what a recount has taken into other aggregates.
         recounts = (one for one in journal.recounts for _, first, after in one.spans if first <= times[0] < after)
         if replays.has_passed(reject) and not any(recounted.has_counted(one, reject) for one in recounts):
+            continue
+        if not replays.has_passed(reject) and copies.has(reject):
             continue
         found.reasons[reject.reason] += 1
         if reject.reason == reasons.BEYOND_HORIZON:
@@ -139,6 +147,39 @@ def _with_times(pipeline: Pipeline, in_parts: Iterator[list[Reject]]) -> Iterato
             for row, time in zip(columns.rows.tolist(), columns.time_ms.tolist(), strict=True):
                 times[rows[first + row]].append(time)
         yield from ((reject, own or _stated_times(reject)) for reject, own in zip(part, times, strict=True))
+
+
+class _OldCopies:
+    """The rejects for age whose events count. The search begins at the first question."""
+
+    def __init__(
+        self, pipeline: Pipeline, history: History | None, ranges: Ranges, begin: int, end: int, on_progress: OnProgress
+    ) -> None:
+        self._pipeline = pipeline
+        self._history = history
+        self._ranges = ranges
+        self._times = range(begin, end)
+        self._on_progress = on_progress
+        self._files = ExitStack()
+
+    def closed_after(self, items: Iterator[T]) -> Iterator[T]:
+        """Pass on some items, and then delete the temporary file."""
+        with self._files:
+            yield from items
+
+    def has(self, reject: Reject) -> bool:
+        """Whether a reject is one of them."""
+        is_asked = self._history is not None and self._is_chosen(reject)
+        return is_asked and self._duplicates.explain(reject) in (IN_CLEAN, COUNTED)
+
+    def _is_chosen(self, reject: Reject) -> bool:
+        return reject.reason == reasons.BEYOND_HORIZON and _stated_times(reject)[0] in self._times
+
+    @cached_property
+    def _duplicates(self) -> Duplicates:
+        duplicates = self._files.enter_context(open_duplicates(self._pipeline, self._history))
+        duplicates.search(read(self._pipeline.kafka, self._ranges, no_progress), self._is_chosen, self._on_progress)
+        return duplicates
 
 
 class _Recounts:

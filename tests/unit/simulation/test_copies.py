@@ -177,3 +177,17 @@ def test_a_statement_says_if_copies_may_be_deleted(make):
     audit = meter.close("--dry-run")["audit"]
     assert not audit["copies"]["complete"]
     assert any("not all copies were compared" in note for note in audit["notes"])
+
+
+@pytest.mark.parametrize("mode", ["inline", "ingest"])
+def test_a_too_old_copy_of_a_counted_event_needs_no_replay_that_kafka_remembers(simulate, mode):
+    source = f'[source]\ndeduplicate = "{mode}"'
+    meter = Meter(lambda toml: simulate(toml.replace("[source]", source)), '[topics]\nretention = "400 d"\n')
+    meter.live_until("2025-01-02")
+    event = meter.send(5, at="2025-01-01")
+    meter.live_until("2025-02-02")
+    meter.send(5, at="2025-01-01", id=event)
+    assert meter.close("--dry-run")["totals"]["monthly"]["sum"] == {"amount": 5}
+
+    meter.send(7, at="2025-01-01")
+    assert "1 events of the period were rejected" in meter.refusal("close", *JANUARY, "--name", "jan")
