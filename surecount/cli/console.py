@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import inspect
 import json
 import os
@@ -136,6 +137,11 @@ def run(app: typer.Typer) -> None:
         if stopped_by:  # whatever the type: confluent_kafka turns an interrupt in a constructor into a TypeError
             err.print("interrupted")
             sys.exit(128 + stopped_by[0])
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            where = error.filename or "a file"
+            error = SurecountError(
+                f"{where} cannot be written: {error.strerror}", "make room, or set TMPDIR to a larger folder"
+            )
         if not isinstance(error, SurecountError):
             raise
         err.print(f"error: {error}", style="red", soft_wrap=True)

@@ -31,7 +31,8 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "rights",
-        "the rights that `surecount acls` lists for jobs and operators, if clients log in",
+        "the rights that `surecount acls` lists for jobs and operators, if clients log in; and that their "
+        "certificates last for 14 more days",
         "without them a job fails at its start, or cannot commit its offsets",
         "grant the rights that `surecount acls PIPELINE` prints",
         kafka_rules.rights,

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import wraps
 
 from surecount.config import format_duration
+from surecount.doctor import certificates
 from surecount.doctor.facts import Facts, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.doctor.findings import Finding, Rule, unchecked
 from surecount.doctor.formatting import first_few, rough_duration, topic_partitions
@@ -122,7 +123,12 @@ def outage(facts: Facts) -> Iterator[Finding]:
 
 
 def rights(facts: Facts) -> Iterator[Finding]:
-    """The user of ``kafka.security`` has the rights that jobs and operators need."""
+    """The user of ``kafka.security`` has the rights that jobs and operators need, and certificates that last."""
+    for file, end_ms in certificates.ends(facts.pipeline):
+        if (left_ms := end_ms - facts.now_ms) < certificates.WARNING_MS:
+            when = f"expires in {rough_duration(left_ms)}" if left_ms > 0 else "has expired"
+            fix = "renew it on all machines; jobs read it when they start, so then stop and start them"
+            yield Finding("warn" if left_ms > 0 else "fail", f"{file} {when}", fix)
     found = require(facts.lacking)
     if found is None:
         yield Finding("ok", "clients do not log in (no kafka.security)")

@@ -113,7 +113,7 @@ class Answers:
             "; ".join(
                 f"{one.breaker.reason}, since {one.breaker.since}" for one in self._members if one.breaker.reason
             ),
-            "start `surecount view PIPELINE`, or see `surecount doctor PIPELINE`",
+            "submit the pipeline if it is new, and start `surecount view PIPELINE`; or see `surecount doctor PIPELINE`",
         )
 
     def _best(self, members: Sequence[_Member], work: Work) -> Answer | None:
