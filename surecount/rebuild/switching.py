@@ -345,9 +345,9 @@ class _Rebuild:
             return self._proof[1]
         self._to.step("auditing")
         pipeline, timeout_s = self._pipeline, self._options.timeout_s
-        report = audit(
-            pipeline, history=history(pipeline, self._flink), timeout_s=timeout_s, on_progress=self._to.progress
-        )
+        past = history(pipeline, self._flink)
+        # The generation's continuous audit will store the subtotals.
+        report = audit(pipeline, history=past, timeout_s=timeout_s, on_progress=self._to.progress, fresh=True)
         if not report.balanced:
             if self._journal().entries != journal.entries:
                 raise OvertakenError("another command has written to the journal during the audit")

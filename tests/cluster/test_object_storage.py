@@ -110,6 +110,8 @@ def check_books(run: Running, feeding: Load) -> None:
     assert report.balanced, report.summary()
     assert report.books[0].records_in == sent.records
     assert report.books[0].results > 0
+    again = audit(run.pipeline, history=history(run.pipeline, run.flink))
+    assert (again.balanced, again.basis.read, again.notes) == (True, 0, report.notes)  # its subtotals are on S3, too
 
 
 def check_secrets(run: Running, s3: S3Server, *texts: str) -> None:

@@ -39,7 +39,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.subtotals.collector import Collector
-from surecount.audit.subtotals.count import Inputs, messages_of, record_id
+from surecount.audit.subtotals.count import Detail, Inputs, messages_of, record_id
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.subtotals.times import Times, united
 from surecount.audit.windows import windows_of
@@ -238,8 +238,8 @@ class RunningRecount:
     def take_input(self, runs: Sequence[Run]) -> Clocks:
         """Count input records."""
         clocks: dict[TopicPartition, int] = {}
-        with_ids = self.needs_ids or self.collector is not None
-        for counted in self.inputs.counted(runs, self._left_out, with_ids=with_ids):
+        detail = Detail.NONE if self._proof is None else self._proof.detail
+        for counted in self.inputs.counted(runs, self._left_out, Detail.DIGESTS if self.collector else detail):
             several, timestamps, judged, subtotal = counted
             self.take_subtotal(subtotal)
             if self._accounts:

@@ -40,7 +40,7 @@ def subtotals_of(
             continue
         collector = store and Collector(store, inputs, {at: begin for at, (begin, _) in own.items()})
         for runs in batches(own, open_reader):
-            for counted in inputs.counted(runs, with_ids=True):
+            for counted in inputs.counted(runs):
                 if collector:
                     collector.add(counted)
                 yield counted.subtotal
@@ -82,6 +82,8 @@ class StoredIds:
         pieces = store.pieces(self._ranges)
         for number, (ranges, file) in enumerate(pieces):
             lacking = {} if file else _without(ranges, store.manifest.expired, elsewhere)
+            if size(lacking) and store.problem:  # the files may still be there
+                raise NoAnswerError(store.problem)
             in_kafka = {at: (min(max(begin, begins.get(at, end)), end), end) for at, (begin, end) in lacking.items()}
             if size(in_kafka) < size(lacking):
                 read_by = next((later.at_ms for _, later in pieces[number:] if later), now_ms)

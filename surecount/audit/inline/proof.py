@@ -35,6 +35,7 @@ from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows, Spill, rows_of
+from surecount.audit.subtotals.count import Detail
 from surecount.audit.subtotals.id_rows import ACCEPTED, INVALID
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.upstream import Earlier
@@ -72,6 +73,8 @@ class ListProof:
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))
         self._copies = CopyScreen(copies, pipeline, versions, journal) if copies else None
+        self.detail = Detail.DIGESTS if copies else Detail.IDS
+        """What it needs of a subtotal."""
         self._accounts = PathwayAccounts(self._numbers)
         self._failed: list[int] = []
         self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER

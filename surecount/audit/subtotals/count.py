@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from enum import IntEnum
 from functools import cache
 from operator import itemgetter
 from typing import NamedTuple
@@ -25,7 +26,7 @@ from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
-from surecount.audit.subtotals.id_rows import IdRows, id_rows
+from surecount.audit.subtotals.id_rows import IdRows, add_digests, id_rows
 from surecount.audit.subtotals.subtotal import Rows, Subtotal, own_measures, single_records
 from surecount.audit.subtotals.times import times_of
 from surecount.audit.windows import windows_of
@@ -33,6 +34,14 @@ from surecount.history.dropped import Fates
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import offset_of, partition_of
+
+
+class Detail(IntEnum):
+    """What a subtotal has of each record of an inline job. One that is stored needs all."""
+
+    NONE = 0
+    IDS = 1
+    DIGESTS = 2
 
 
 class Counted(NamedTuple):
@@ -62,7 +71,7 @@ class Inputs:
         self._numbers = PathwayPartitions()
 
     def counted(
-        self, runs: Sequence[Run], left_out: Collection[RecordId] = (), *, with_ids: bool = False
+        self, runs: Sequence[Run], left_out: Collection[RecordId] = (), detail: Detail = Detail.DIGESTS
     ) -> Iterator[Counted]:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
@@ -70,7 +79,11 @@ class Inputs:
             ids = None
             if self._listed is not None:
                 fates = self._listed.fates(several)
-                ids = self._id_rows(version, several, messages, judged, fates) if with_ids else None
+                ids = self._id_rows(version, several, judged, fates) if detail >= Detail.IDS else None
+                if ids is not None and detail == Detail.DIGESTS:
+                    truth = self._truths[version]
+                    values = [] if truth.needs_envelopes(messages) else [*map(Message.value, messages)]
+                    add_digests(ids.rows, judged, truth.plans, values)
                 drop(judged, fates)
             if left_out:
                 judged.leave_out(np.array([record_id(message) in left_out for message in messages]))
@@ -138,14 +151,10 @@ class Inputs:
         measures = [one.of_records(plan.column(counted, one.field), times) for one in self._own_measures(plan)]
         return single_records(windows_of(self._plans.all[own]).start_of(times), plan.key_columns(counted), measures)
 
-    def _id_rows(
-        self, version: int, runs: Sequence[Run], messages: Sequence[Message], judged: Judged, fates: Fates
-    ) -> IdRows:
+    def _id_rows(self, version: int, runs: Sequence[Run], judged: Judged, fates: Fates) -> IdRows:
         positions = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
         ids = ids_of(self._id_fields[version], judged, positions)
-        truth = self._truths[version]
-        values = [] if truth.needs_envelopes(messages) else [*map(Message.value, messages)]
-        return IdRows(id_rows(ids, positions, judged, truth.plans, fates, values), self._numbers.names)
+        return IdRows(id_rows(ids, positions, judged, fates), self._numbers.names)
 
     def _before_deduplication(
         self, runs: Sequence[Run]

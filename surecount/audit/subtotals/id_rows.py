@@ -83,15 +83,8 @@ class IdRows(NamedTuple):
         return np.array(self.rows["position"] & _OFFSET_MASK)
 
 
-def id_rows(
-    ids: Rows,
-    positions: Origins,
-    judged: Judged,
-    plans: Sequence[AggregatePlan],
-    fates: Fates,
-    values: Sequence[bytes | None],
-) -> Rows:
-    """The rows of some records, from the verdicts before deduplication. ``values`` may be empty."""
+def id_rows(ids: Rows, positions: Origins, judged: Judged, fates: Fates) -> Rows:
+    """The rows of some records, from the verdicts before deduplication. They have no digests yet."""
     is_accepted = judged.wanted.any(axis=0)
     verdicts = np.where(is_accepted, ACCEPTED, FILTERED)
     verdicts[[*judged.rejected]] = INVALID
@@ -103,11 +96,17 @@ def id_rows(
         position=positions,
         time=judged.times * is_accepted,
         watermark=fates.watermarks,
-        content=_contents(judged, plans) * is_accepted,
-        value=_value_digests(values) * is_accepted if values else 0,
         fate=fates.codes,
         verdict=verdicts,
     )
+
+
+def add_digests(rows: Rows, judged: Judged, plans: Sequence[AggregatePlan], values: Sequence[bytes | None]) -> None:
+    """Set ``content``, and ``value`` unless ``values`` is empty."""
+    is_accepted = rows["verdict"] == ACCEPTED
+    rows["content"] = _contents(judged, plans) * is_accepted
+    if values:
+        rows["value"] = _value_digests(values) * is_accepted
 
 
 def joined(several: Sequence[IdRows]) -> IdRows:
