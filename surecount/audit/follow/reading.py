@@ -87,7 +87,7 @@ def _input(
     store = stored.subtotals
     before = 0
     for ranges, file in store.pieces(sources, stored.skipped):
-        subtotal = file and store.read(file, with_ids=recount.needs_ids)
+        subtotal = store.read(file, with_ids=recount.needs_ids) if file else None
         if file is None or subtotal is None:
             recount.collector = Collector(store, recount.inputs, {at: begin for at, (begin, _) in ranges.items()})
             yield from _counted(recount, ranges, open_reader, before)

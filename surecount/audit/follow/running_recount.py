@@ -258,7 +258,7 @@ class RunningRecount:
         The first records that Kafka has kept tell what it may have deleted. And a reject for age is compared only while
         the list of dropped records has its record.
         """
-        finder = self._accounts and self._accounts.read_time_finder
+        finder = self._accounts.read_time_finder if self._accounts else None
         if finder is not None and any(map(finder.needs_more, finder.topic_partitions)):
             return False
         return self._listed is None or not any(self._listed.has_forgotten(reject) for reject, _ in stored.rejects)
