@@ -274,4 +274,6 @@ class Questions:
     def _is_compared(self, output: Row) -> bool:
         """Whether the audit has to notice a copy. Where input is deleted, outputs may have more than it."""
         unproven_until = self._desk.read_by(self._deletions.doubted_until(INPUT))
+        if self._deletions.has_lost(INPUT):  # a deleted output cannot prove when the job had read that input
+            unproven_until = max(unproven_until, self._deletions.doubted_until(OUTPUTS))
         return bool(output["count"]) and ms_of(output["start"]) > unproven_until
