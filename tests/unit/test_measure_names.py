@@ -30,7 +30,7 @@ OTHER_MEANINGS = {
     "the latest version of a schema": ({"latest"}, "registry/client"),
     "the latest event time of some records": (
         {"latest"},
-        "audit/books/accounts audit/books/report audit/books/verdicts audit/ingest",
+        "audit/books/accounts audit/books/report audit/books/verdicts audit/events",
     ),
     "the same, and a function of Arrow": ({"latest", "max"}, "audit/follow/residual_table"),
     "minutes": ({"min"}, "config/units doctor/formatting draft/guess"),
