@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from surecount.audit.subtotals import id_rows
 from surecount.audit.subtotals.choice import size
-from surecount.audit.subtotals.count import Counted, Inputs
+from surecount.audit.subtotals.count import CountedBatch, Inputs
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal, added
@@ -38,7 +38,7 @@ class Collector:
         self._inputs = inputs
         self._restart(begin)
 
-    def add(self, counted: Counted) -> None:
+    def add(self, counted: CountedBatch) -> None:
         """Add the next records. A file is written once they are many."""
         subtotal = counted.subtotal
         read = {at: (offset_of(messages[0]), offset_of(messages[-1]) + 1) for at, messages in counted.runs}
@@ -60,7 +60,7 @@ class Collector:
             self.flush(self._end)
 
     def flush(self, end: Offsets) -> None:
-        """Write what was added, as the count of all records before ``end``. Go on from there."""
+        """Write what was added, as the count of all records before ``end``. Continue from there."""
         ranges = {at: (self._begin.get(at, 0), offset) for at, offset in end.items()}
         for version in range(len(self._store.rules.versions)) if self._is_final else ():
             if size(own := self._store.rules.part(version, ranges)):

@@ -44,7 +44,7 @@ class Detail(IntEnum):
     DIGESTS = 2
 
 
-class Counted(NamedTuple):
+class CountedBatch(NamedTuple):
     """Some records of one version: their runs, Kafka timestamps and verdicts, and their subtotal."""
 
     runs: list[Run]
@@ -72,7 +72,7 @@ class Inputs:
 
     def counted(
         self, runs: Sequence[Run], left_out: Collection[RecordId] = (), detail: Detail = Detail.DIGESTS
-    ) -> Iterator[Counted]:
+    ) -> Iterator[CountedBatch]:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
             newest_ms = max(max(timestamps), int(judged.times[judged.wanted.any(axis=0)].max(initial=NEVER)))
@@ -93,7 +93,7 @@ class Inputs:
                 if reason not in (COPY, FORGOTTEN)
             ]
             subtotal = replace(self.subtotal(version, several, judged), rejects=rejects, newest_ms=newest_ms, ids=ids)
-            yield Counted(several, timestamps, judged, subtotal)
+            yield CountedBatch(several, timestamps, judged, subtotal)
 
     def judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
         """For each version of the configuration: its runs, and their records, Kafka timestamps and verdicts."""

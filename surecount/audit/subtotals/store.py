@@ -104,7 +104,7 @@ class Subtotals:
             topics = {*(topic for topic, _ in ranges), *self._lists}
             self._look_up(topics)
             topic_ids = {topic: known for topic in sorted(topics) if (known := self._topic_ids[topic])}
-            if topic_ids.keys() != topics:  # nothing would tell that a topic was made anew
+            if topic_ids.keys() != topics:  # nothing would tell that a topic was recreated
                 return False
             rules = self.rules.digests[subtotal.version]
             file = File(
@@ -156,7 +156,7 @@ class Subtotals:
             self._topic_ids |= {topic: found.get(topic) for topic in new}
 
     def _held(self, file: File) -> File | None:
-        """A file does not hold once a topic of its records is deleted, or made anew."""
+        """A file does not hold once a topic of its records is deleted or recreated."""
         gone = {topic for topic, was in file.topic_ids.items() if self._topic_ids[topic] != was}
         ranges = {at: ends for at, ends in file.ranges.items() if at[0] not in gone}
         if gone.intersection(self._lists) or choice.size(ranges) < choice.size(file.ranges):
