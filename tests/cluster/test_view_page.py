@@ -629,9 +629,12 @@ def test_long_keys_are_shortened_and_no_table_is_cut_on_a_phone(browser: Browser
         expect(first).to_have_attribute("title", key)
         first.click()
         expect(section(page, "One key").get_by_role("table")).to_contain_text(f"{10**30:,}")
-        page.screenshot(path=KEPT_LOGS / "view-page" / "long-keys.png", full_page=True)
+        # A folded table is fitted when it is opened, and each table a frame after its place has changed.
+        section(page, "Over time").get_by_text("As a table").click()
+        expect(page.locator("#series-table")).to_contain_text("09:59")
         is_cut = "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth - 16).length"
-        assert page.locator("td").evaluate_all(is_cut) == 0
+        wait_until(lambda: page.locator("td").evaluate_all(is_cut) == 0, what="tables that fit", timeout_s=30)
+        page.screenshot(path=KEPT_LOGS / "view-page" / "long-keys.png", full_page=True)
 
 
 @pytest.mark.parametrize(
