@@ -16,6 +16,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.config import Pipeline
 from surecount.engine import placement
+from surecount.jobs.schedule import closing_ms
 from surecount.private_parts import java_class, java_of
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
@@ -23,12 +24,16 @@ from surecount.udfs.rows import BYTES, DECODED
 
 @dataclass(frozen=True)
 class Shuffle:
-    """How pieces reach their buckets. ``keys`` has the Flink key of each bucket. A piece waits up to ``gather_ms``."""
+    """How pieces reach their buckets. ``keys`` has the Flink key of each bucket.
+
+    A piece waits up to ``gather_ms``, or until the watermark passes a multiple of ``closing_ms``, unless that is 0.
+    """
 
     keys: tuple[int, ...]
     is_even: bool
     key_groups: int
     gather_ms: int
+    closing_ms: int = 0
 
     @classmethod
     def of(cls, pipeline: Pipeline) -> Shuffle:
@@ -36,7 +41,8 @@ class Shuffle:
         state = pipeline.state
         chosen = state.placement or placement.HASHED
         keys = placement.keys(chosen, state.buckets, state.max_parallelism)
-        return cls(keys, chosen == placement.EVEN, state.max_parallelism, pipeline.performance.bundle_time)
+        gather_ms = pipeline.performance.bundle_time
+        return cls(keys, chosen == placement.EVEN, state.max_parallelism, gather_ms, closing_ms(pipeline))
 
     def process(
         self,
@@ -56,7 +62,7 @@ class Shuffle:
         key_type = Types.ROW([Types.INT()]).get_java_type_info()
         pieces = inputs[0].union(*inputs[1:]) if len(inputs) > 1 else inputs[0]
         placed = jvm.surecount.Placement([*self.keys], self.is_even)
-        gatherer = jvm.surecount.PieceGatherer(placed, self.gather_ms)
+        gatherer = jvm.surecount.PieceGatherer(placed, self.gather_ms).closingAt(self.closing_ms)
 
         # 1. Shuffle. PyFlink's key_by would add a Python operator, and send all data to Python and back.
         shuffled = jvm.surecount.Shuffles.by(java_of(pieces), placed, key_type)

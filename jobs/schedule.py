@@ -37,7 +37,7 @@ def of_job(pipeline: Pipeline, job: Job, batch_time_ms: int) -> Schedule:
     beat = max(shortest, min(pipeline.source.idle_after // 4, _LONGEST_MS))
     if job.kind != "aggregate":
         return Schedule(shortest, beat, 0, 0)
-    closing = gcd(*(_closing_ms(aggregate.windows) for aggregate in pipeline.aggregate))
+    closing = closing_ms(pipeline)
     if not pipeline.has_running:
         return Schedule(shortest, beat, 0, closing)
     # Rounds of running totals begin at multiples of their intervals. A batch ends in time to reach each.
@@ -48,7 +48,11 @@ def of_job(pipeline: Pipeline, job: Job, batch_time_ms: int) -> Schedule:
     return Schedule(shortest, beat, lead, closing)
 
 
-def _closing_ms(window: Window) -> int:
+def closing_ms(pipeline: Pipeline) -> int:
     """Return a time of which each window's end is a multiple."""
+    return gcd(*(_closing_ms(aggregate.windows) for aggregate in pipeline.aggregate))
+
+
+def _closing_ms(window: Window) -> int:
     length_ms = _DAY_MS if window.months else window.length_ms
     return gcd(length_ms, window.anchor_ms, _ZONE_STEP_MS if window.zone else 0)

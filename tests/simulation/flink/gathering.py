@@ -47,6 +47,9 @@ class PieceGatherer(Operator):
         self._is_of_ids = True
         return self
 
+    def closingAt(self, _closing_ms: int) -> Self:
+        return self
+
     def open(self, attempt: Attempt, state: bool | None) -> None:
         super().open(attempt, state)
         if state not in (None, self._placement.is_even):

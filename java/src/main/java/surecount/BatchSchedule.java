@@ -24,20 +24,29 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
     /** A record may wait so long for its fetch. */
     static final long FETCH_MS = 250;
 
+    /** A watermark that comes later than this after a batch follows the clock instead. */
+    static final long DECODING_MS = 1_500;
+
     /** The watermark of a task, and since when. {@link Decoded} sets it, and the {@link Batcher} before it reads it. */
     static final class Seen {
         private static final Map<StreamTask<?, ?>, Seen> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
 
         private long watermark = PartitionWatermarks.NONE;
         private long atMs;
+        private long batchEndedMs = Long.MIN_VALUE;
 
         static Seen of(StreamTask<?, ?> task) {
             return OF_TASKS.computeIfAbsent(task, any -> new Seen());
         }
 
+        void batchEnded(long nowMs) {
+            batchEndedMs = nowMs;
+        }
+
+        /** A watermark that follows a batch was reached before that was decoded. */
         void set(long watermark, long nowMs) {
             this.watermark = watermark;
-            atMs = nowMs;
+            atMs = nowMs <= batchEndedMs + DECODING_MS ? batchEndedMs : nowMs;
         }
     }
 

@@ -166,6 +166,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
             sentWholeBytes = 0;
         }
         deadline.clear();
+        seen.batchEnded(getProcessingTimeService().getCurrentProcessingTime());
         wasFull = isFull;
         recordBatches.clear();
         records = 0;

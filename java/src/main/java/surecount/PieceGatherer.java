@@ -20,8 +20,8 @@ import org.apache.flink.types.Row;
  * does not grow with the number of senders. It gets rows of a bucket and a piece, and sends rows of a key and bytes.
  *
  * <ul>
- *   <li>A <em>flush</em> sends all that is held: after some time, at a size, before a barrier, and at the end of the
- *       input. So no piece is ever in state.
+ *   <li>A <em>flush</em> sends all that is held: after some time, at a size, when a window can close, before a barrier,
+ *       and at the end of the input. So no piece is ever in state.
  *   <li>The pieces of a bucket are concatenated in their order. A <em>signal</em> stays an element of its own, in its
  *       place: an event time of 8 bytes, or markers, which begin with a negative int64.
  *   <li>A watermark follows the pieces that came before it. While none are held, it passes at once.
@@ -42,15 +42,20 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     /** A bundle ends with the flush that brings it to this size. It is in direct memory, and its output on the heap. */
     static final int MAX_SENT_BYTES = 20 << 20;
 
+    /** A watermark that moves by more is catching up, and nobody waits for the windows that it closes. */
+    static final long LIVE_STEP_MS = 30_000;
+
     private final Placement placement;
     private final long maxMs;
     private boolean isOfIds;
+    private long closingMs;
 
     private transient Map<Integer, List<byte[]>> held;
     private transient long bytes;
     private transient long sentBytes;
     private transient Deadline deadline;
     private transient Watermark heldWatermark;
+    private transient long lastWatermarkMs;
 
     private transient IdSenders idSenders;
     private transient BitSet touched;
@@ -73,6 +78,12 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         return this;
     }
 
+    /** Windows end only at multiples of {@code closingMs}. That is 0 for a job without windows. Returns this. */
+    public PieceGatherer closingAt(long closingMs) {
+        this.closingMs = closingMs;
+        return this;
+    }
+
     @Override
     public void initializeState(StateInitializationContext context) throws Exception {
         super.initializeState(context);
@@ -83,6 +94,7 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     public void open() throws Exception {
         super.open();
         held = new TreeMap<>();
+        lastWatermarkMs = PartitionWatermarks.NONE;
         deadline = new Deadline(getProcessingTimeService(), () -> flush(false));
         idSenders = new IdSenders();
         touched = new BitSet();
@@ -185,7 +197,19 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
             flush(false);
         }
         heldWatermark = watermark;
+        if (canClose(watermark.getTimestamp())) {
+            flush(false);
+        }
+        lastWatermarkMs = watermark.getTimestamp();
         sendWatermark();
+    }
+
+    /** The watermark is the lowest of all senders. So their pieces have come, and waiting would gather no more. */
+    private boolean canClose(long watermarkMs) {
+        boolean isLive = watermarkMs <= lastWatermarkMs + LIVE_STEP_MS;
+        return closingMs > 0
+                && isLive
+                && Math.floorDiv(watermarkMs + 1, closingMs) > Math.floorDiv(lastWatermarkMs + 1, closingMs);
     }
 
     /** Flink drops the watermarks of an idle output. */

@@ -35,6 +35,17 @@ class BatchScheduleTest {
     }
 
     @Test
+    void theTimeOfDecodingDoesNotDelayTheNextWindow() {
+        var schedule = new BatchSchedule(400, 4_000, 0, HOUR);
+        var seen = new BatchSchedule.Seen();
+        seen.batchEnded(8_000);
+        seen.set(HOUR - 2_001, 8_700);
+        assertEquals(10_000 + BatchSchedule.FETCH_MS, schedule.endMs(8_800, seen));
+        seen.set(HOUR - 1_001, 10_000);
+        assertEquals(11_000 + BatchSchedule.FETCH_MS, schedule.endMs(10_100, seen));
+    }
+
+    @Test
     void theRestOfABacklogDoesNotWaitForTheBeat() throws Exception {
         byte[] recordBatch = Testing.recordBatch(new RecordBatchEncoder(null, true, 5_000), utf8("x"));
         Testing.with(new Batcher(2, 1 << 20, 400).scheduled(new BatchSchedule(400, 4_000, 0, 0)), harness -> {

@@ -67,6 +67,22 @@ class PieceGathererTest {
     }
 
     @Test
+    void aWindowThatCanCloseDoesNotWaitUnlessTheJobCatchesUp() throws Exception {
+        Testing.with(gatherer().closingAt(60_000), harness -> {
+            harness.processWatermark(50_000);
+            sent(harness);
+            send(harness, 1, utf8("a"));
+            harness.processWatermark(59_998);
+            assertEquals(List.of(), sent(harness));
+            harness.processWatermark(59_999);
+            assertEquals(List.of(element(101, utf8("a"), LAST), new Watermark(59_999)), sent(harness));
+            send(harness, 1, utf8("b"));
+            harness.processWatermark(600_000);
+            assertEquals(List.of(), sent(harness));
+        });
+    }
+
+    @Test
     void signalsStayApartAndInTheirPlace() throws Exception {
         byte[] time = bytes(5L);
         byte[] markers = bytes(-1L, 7L, 8L);
