@@ -254,7 +254,8 @@ class Closer:
         """The parts come first: the entry alone decides whether the period exists."""
         self.on_step("writing the statement")
         with draft.text(self.pipeline.name, entry) as (text, digest):
-            entry = replace(entry, digest=digest, parts=write_statement(self.pipeline, text, digest))
+            parts = write_statement(self.pipeline, text, digest) | draft.index.to_parts()
+        entry = replace(entry, digest=digest, parts=parts)
         for _ in read_parts(self.pipeline, entry):
             pass
         self.on_step("writing the entry")

@@ -9,9 +9,9 @@ from __future__ import annotations
 import gzip
 import zlib
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from hashlib import sha256
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
@@ -30,6 +30,19 @@ PART_BYTES = 512 << 10
 """The size of a part before compression."""
 _TIMEOUT_S = 60
 _IN_FLIGHT = 16
+
+
+class Piece(NamedTuple):
+    """The bytes of a statement from ``begin`` to before ``end``, and their SHA-256."""
+
+    begin: int
+    end: int
+    digest: str
+
+    @property
+    def parts(self) -> range:
+        """The numbers of the parts that it is in."""
+        return range(self.begin // PART_BYTES, (self.end - 1) // PART_BYTES + 1)
 
 
 def keys_of(close: Stored) -> list[bytes]:
@@ -81,22 +94,34 @@ def read_statement(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:
 
 def read_parts(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:
     """Like :func:`read_statement`, but yield the text of each part."""
-    topic, keys = pipeline.journal_topics.periods, keys_of(close)
-    what = f"the statement of period {close.name} in {topic}"
-    digest, number = sha256(), 0
-    for message in _messages(pipeline, close):
-        if number < len(keys) and message.key() == keys[number]:
-            try:
-                part = zlib.decompressobj(wbits=31).decompress(message.value() or b"", PART_BYTES)
-            except zlib.error:
-                raise DamagedError(f"part {number + 1} of {what} is not gzip") from None
-            digest.update(part)
-            number += 1
-            yield part
-    if number < len(keys):
-        raise DamagedError(f"{what} lacks part {number + 1} of {len(keys)}")
+    digest = sha256()
+    for _, part in _parts(pipeline, close, range(close.parts["count"])):
+        digest.update(part)
+        yield part
     if digest.hexdigest() != close.digest:
+        what = _named(pipeline, close)
         raise DamagedError(f"{what} has the digest {digest.hexdigest()}, but the journal has {close.digest}")
+
+
+def read_pieces(pipeline: Pipeline, close: Stored, pieces: Sequence[Piece]) -> Iterator[bytes]:
+    """Like :func:`read_statement`, but only for some runs of whole lines, which are in order."""
+
+    def texts() -> Iterator[bytes]:
+        digests = [sha256() for _ in pieces]
+        numbers = sorted({number for piece in pieces for number in piece.parts})
+        for number, part in _parts(pipeline, close, numbers):
+            offset = number * PART_BYTES
+            for piece, digest in zip(pieces, digests, strict=True):
+                if number in piece.parts:
+                    text = part[max(piece.begin - offset, 0) : piece.end - offset]
+                    digest.update(text)
+                    yield text
+        for piece, digest in zip(pieces, digests, strict=True):
+            if digest.hexdigest() != piece.digest:
+                where = f"the bytes {piece.begin:,} to {piece.end:,} of {_named(pipeline, close)}"
+                raise DamagedError(f"{where} have the digest {digest.hexdigest()}, but the journal has {piece.digest}")
+
+    return lines_of(texts())
 
 
 def has_statement(pipeline: Pipeline, close: Stored) -> bool:
@@ -120,14 +145,35 @@ def lines_of(parts: Iterable[bytes]) -> Iterator[bytes]:
         yield rest
 
 
-def _messages(pipeline: Pipeline, close: Stored) -> Iterator[Message]:
-    """The records of the topic that may be parts of a statement."""
+def _parts(pipeline: Pipeline, close: Stored, numbers: Sequence[int]) -> Iterator[tuple[int, bytes]]:
+    """The number and the text of some parts, in order. Raises DamagedError."""
+    missing = deque(numbers)
+    for message in _messages(pipeline, close, numbers) if numbers else ():
+        if missing and message.key() == _key(close.digest, missing[0]):
+            try:
+                part = zlib.decompressobj(wbits=31).decompress(message.value() or b"", PART_BYTES)
+            except zlib.error:
+                raise DamagedError(f"part {missing[0] + 1} of {_named(pipeline, close)} is not gzip") from None
+            yield missing.popleft(), part
+    if missing:
+        raise DamagedError(f"{_named(pipeline, close)} lacks part {missing[0] + 1} of {close.parts['count']}")
+
+
+def _named(pipeline: Pipeline, close: Stored) -> str:
+    return f"the statement of period {close.name} in {pipeline.journal_topics.periods}"
+
+
+def _messages(pipeline: Pipeline, close: Stored, numbers: Sequence[int]) -> Iterator[Message]:
+    """The records of the topic that may be the parts with these numbers."""
     topic, parts = pipeline.journal_topics.periods, close.parts
     begin, end = topics.offsets(pipeline.kafka, [topic])[topic, 0]
     topic_id = topics.ids_of(pipeline.kafka, [topic]).get(topic)
     # Parts that Kafka has deleted may have been restored at the end.
     if topic_id and topic_id == parts["topic_id"] and begin <= parts["begin"]:
-        begin, end = parts["begin"], min(end, parts["end"])
+        # Each part takes an offset, and other records may be among them.
+        begin = parts["begin"] + numbers[0]
+        end = min(end, parts["end"] - (parts["count"] - 1 - numbers[-1]))
+        begin = min(begin, end)
     kafka = Admin(pipeline.kafka).current()
     with TopicReader(kafka, {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
         while not reader.done:

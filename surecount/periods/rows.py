@@ -25,6 +25,8 @@ from surecount.outputs.totals import read_sums
 from surecount.outputs.values import Amount, add, number, remainder_of
 
 Row = Mapping[str, Any]
+Order = tuple[str, int, bytes, int]
+"""What sorts rows: aggregate, start, the bytes of the key, and end."""
 
 MARKS = ("lower_bound", "partial", "partial_measures", "unsettled")
 _DECODER = json.JSONDecoder(parse_float=Decimal)
@@ -96,8 +98,8 @@ def bounds_of(window: bytes) -> tuple[int, int]:
     return ms_of(start), ms_of(end)
 
 
-def order_of(row: Row) -> tuple[str, int, bytes, int]:
-    """What sorts rows: aggregate, start, the bytes of the key, and end."""
+def order_of(row: Row) -> Order:
+    """The place of a row."""
     return row["aggregate"], ms_of(row["start"]), dumps(row["key"]), ms_of(row["end"])
 
 
@@ -151,6 +153,13 @@ class Totals:
                 self.marked[mark] += 1
         if lacks_sum:
             self.marked["without_sum"] += 1
+
+    def add_plain(self, count: int, sums: Iterable[Amount]) -> None:
+        """Add a row without late records and marks, which has all sums of the aggregate in their order."""
+        self.rows += 1
+        self.count += count
+        for summed, value in zip(self.aggregate.sums, sums, strict=True):
+            self._add_sum(summed.name, value)
 
     @classmethod
     def of_all(cls, aggregate: Aggregate, parts: Iterable[Totals]) -> Totals:

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
-from itertools import chain
 from typing import IO, Any
 
 from surecount.engine.spec import Aggregate
@@ -20,13 +19,16 @@ from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.journal.entries import Close
 from surecount.outputs.parsing import UNREADABLE
+from surecount.periods.plain_rows import PlainRow
 from surecount.periods.rows import Row, Totals, dumps, fitted, has_float_sum, loads, ms_of, order_of, read
+from surecount.periods.sections import Index
 from surecount.periods.shapes import aggregate_of, has_key_of
 from surecount.versions import version_of
 
 VERSION = 3
 """2 adds the remainders of float sums, and 3 the numbers of copies. A statement has the least version that it needs."""
 _KIND = "surecount statement"
+_ROWS_AT_ONCE = 256
 
 
 def described(close: Close) -> dict[str, Any]:
@@ -48,12 +50,15 @@ class Draft:
     """The rows of a statement that is being made, in a temporary file that no kill leaves behind.
 
     ``totals`` are by aggregate. ``left_out`` counts the rows with other key fields than their aggregate has now.
+    ``index`` is that of the last :meth:`text`.
     """
 
     def __init__(self, aggregates: Iterable[Aggregate]) -> None:
         self.totals = {aggregate.name: Totals(aggregate) for aggregate in aggregates}
         self.left_out: Counter[str] = Counter()
         self.last_end = 0
+        self.index = Index(0, 0)
+        self._bytes = 0
         self._database = sqlite3.connect("")  # SQLite unlinks this file at once
         self._database.execute("CREATE TABLE rows (aggregate, start, key, end, line)")
 
@@ -61,7 +66,7 @@ class Draft:
         """Delete the rows."""
         self._database.close()
 
-    def add(self, rows: Iterable[Row]) -> None:
+    def add(self, rows: Iterable[Row | PlainRow]) -> None:
         """Add rows in any order."""
         with _on_disk():
             self._database.executemany("INSERT INTO rows VALUES (?, ?, ?, ?, ?)", self._counted(rows))
@@ -81,13 +86,17 @@ class Draft:
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
         """The statement as a temporary file, and its digest."""
         head = dumps({"kind": _KIND, "version": self._version(close), "pipeline": pipeline, **described(close)}) + b"\n"
-        digest = sha256()
+        digest = sha256(head)
+        self.index = Index(len(head), self._bytes)
         with tempfile.TemporaryFile() as file:
             with _on_disk():
-                rows = self._database.execute("SELECT line FROM rows ORDER BY aggregate, start, key, end")
-                for (line,) in chain([(head,)], rows):
-                    digest.update(line)
-                    file.write(line)
+                file.write(head)
+                rows = self._database.execute("SELECT * FROM rows ORDER BY aggregate, start, key, end")
+                while some := rows.fetchmany(_ROWS_AT_ONCE):
+                    text = b"".join([row[-1] for row in some])
+                    self.index.add(some[0][:-1], text)
+                    digest.update(text)
+                    file.write(text)
                 file.seek(0)
             yield file, digest.hexdigest()
 
@@ -96,18 +105,30 @@ class Draft:
             return VERSION
         return 2 if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
 
-    def _counted(self, rows: Iterable[Row]) -> Iterator[tuple[Any, ...]]:
+    def _counted(self, rows: Iterable[Row | PlainRow]) -> Iterator[tuple[Any, ...]]:
         for row in rows:
-            totals = self.totals[row["aggregate"]]
-            if not row["count"]:
+            if isinstance(row, PlainRow):
+                order, line, count, sums = row
+                self.totals[order[0]].add_plain(count, sums)
+            elif (members := self._fitted(row)) is not None:
+                self.totals[row["aggregate"]].add(members)
+                order = order_of(members)
+                line = dumps(members) + b"\n"
+            else:
                 continue
-            if not has_key_of(totals.aggregate, row["key"]):
-                self.left_out[row["aggregate"]] += 1
-                continue
-            totals.add(members := fitted(totals.aggregate, row))
-            order = order_of(members)
             self.last_end = max(self.last_end, order[-1])
-            yield *order, dumps(members) + b"\n"
+            self._bytes += len(line)
+            yield *order, line
+
+    def _fitted(self, row: Row) -> Row | None:
+        """None for a row that is left out."""
+        aggregate = self.totals[row["aggregate"]].aggregate
+        if not row["count"]:
+            return None
+        if not has_key_of(aggregate, row["key"]):
+            self.left_out[aggregate.name] += 1
+            return None
+        return fitted(aggregate, row)
 
 
 @contextmanager

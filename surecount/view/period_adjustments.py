@@ -17,7 +17,6 @@ from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.journal.entries import Close, Span, offsets
 from surecount.journal.log import Journal
-from surecount.journal.parts import read_statement
 from surecount.kafka.partition import named
 from surecount.kafka.reader import offset_of, partition_of
 from surecount.outputs.measures import KINDS, REMAINDER
@@ -31,7 +30,7 @@ from surecount.spreadsheet import Cell
 from surecount.view import period_source
 from surecount.view.database import UnavailableError
 from surecount.view.period_answers import Adjustments, as_of
-from surecount.view.period_store import key_of, lines_for
+from surecount.view.period_store import key_of, read_for
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.snapshots import Answer, Range
 from surecount.view.spans import local_time
@@ -218,7 +217,7 @@ def _of_statement(pipeline: Pipeline, close: Close, query: Query, span: Span) ->
         totals.sums = read_sums(stated)
         totals.marked.update(stated.get("marked", {}))
         return totals
-    for row in map(rows.read, lines_for(query, read_statement(pipeline, close))):
+    for row in map(rows.read, read_for(pipeline, close, query)):
         if span.has(row["aggregate"], rows.ms_of(row["start"])) and _has_key(query, row["key"]):
             totals.add(row)
     return totals

@@ -12,9 +12,12 @@ from surecount.config import Pipeline
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
+from surecount.journal.entries import Close
+from surecount.journal.parts import read_pieces, read_statement
 from surecount.outputs.measures import parts_of
 from surecount.outputs.values import moment, ms_of
 from surecount.periods import rows
+from surecount.periods.sections import pieces_for
 from surecount.temporary import Folder
 from surecount.view.answers import Answer, Answers
 from surecount.view.database import Database
@@ -53,6 +56,29 @@ def lines_of(aggregate: Aggregate, statement: Iterable[bytes]) -> Iterator[bytes
     return (line for line in statement if line.startswith(prefix))
 
 
+def read_for(pipeline: Pipeline, close: Close, query: Query) -> Iterator[bytes]:
+    """Read :func:`lines_for` from Kafka: only from the sections that may have them, if the statement has an index."""
+    if "sections" not in close.parts:
+        return lines_for(query, read_statement(pipeline, close))
+    pieces = pieces_for(close.parts, query.aggregate.name, _bounds(query), _key_beginning(query))
+    return lines_for(query, read_pieces(pipeline, close, pieces))
+
+
+def _bounds(query: Query) -> list[int | None]:
+    return [None if bound is None else ms_of(bound) for bound in (query.since, query.until)]
+
+
+def _key_beginning(query: Query) -> bytes:
+    """What the keys of all rows of a question begin with."""
+    leading = {}
+    for field in query.aggregate.key:
+        value = query.key.get(field.name)
+        if field.name not in query.key or (type(value) is str and is_cut(value)):
+            break
+        leading[field.name] = shown_key(query.key[field.name])
+    return rows.dumps(leading)[:-1]
+
+
 def lines_for(query: Query, statement: Iterable[bytes]) -> Iterator[bytes]:
     """The rows that a question may be about, and one of each window: an answer says which time it covers."""
     fields = [
@@ -60,7 +86,7 @@ def lines_for(query: Query, statement: Iterable[bytes]) -> Iterator[bytes]:
         for name, value in query.key.items()
         if not (type(value) is str and is_cut(value))
     ]
-    since, until = (None if bound is None else ms_of(bound) for bound in (query.since, query.until))
+    since, until = _bounds(query)
     last, is_in_time = b"", False
     for line in lines_of(query.aggregate, statement):
         key, window = rows.split(line)

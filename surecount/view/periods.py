@@ -25,7 +25,7 @@ from surecount.view.answers import Answers
 from surecount.view.database import UnavailableError
 from surecount.view.period_adjustments import read_adjustments
 from surecount.view.period_answers import PeriodAnswer, as_of
-from surecount.view.period_store import Loaded, lines_for, lines_of
+from surecount.view.period_store import Loaded, lines_of, read_for
 from surecount.view.queries import BadQueryError, Query
 
 _FRESH_S = 5.0
@@ -100,7 +100,7 @@ class Periods:
             if self._keeps:
                 answer = self._kept(close, query).ask(query, _QUERY_S)
             else:
-                lines = lines_for(query, read_statement(self._pipeline, close))
+                lines = read_for(self._pipeline, close, query)
                 with closing(Loaded(self._pipeline, query.aggregate, lines)) as loaded:
                     answer = loaded.ask(query)
         return PeriodAnswer(answer.rows, as_of(close), answer.next, answer.covers, answer.zone, close=close)
