@@ -275,12 +275,17 @@ class Voiding:
         return self.flink is None or self.flink.running(job) is not None
 
     def _wait_for_windows(self, journal: Journal, wait_s: float) -> None:
-        """Wait for the unsettled windows that should close within ``wait_s`` by the clock. The watermark may stand."""
+        """Wait for the unsettled windows that should close within ``wait_s``. The watermark may stand."""
         pipeline, now_s = self.pipeline, clock.now_s()
         known = max((entry.cut.closed_until for entry in journal.own[-1:]), default=0)
         due_s = {span.end: (span.end + pipeline.source.out_of_orderness) / 1000 for _, span in journal.unsettled()}
-        end = max((end for end, at_s in due_s.items() if end > known and at_s <= now_s + wait_s), default=None)
-        if end is None or not wait_s or not self._runs(pipeline.aggregate_job.name):
+        ends = [end for end, at_s in due_s.items() if end > known and at_s <= now_s + wait_s]
+        if not ends or not wait_s or not self._runs(pipeline.aggregate_job.name):
+            return
+        # Event time may be far behind the clock, and then passes only as fast.
+        if reached := closed_until(pipeline, self.flink, max(ends), self.timeout_s, _nothing):
+            ends = [end for end in ends if reached < end <= reached + wait_s * 1000 + pipeline.source.idle_after]
+        if (end := max(ends, default=None)) is None:
             return
         self.on_status(f"waiting for the windows to close that end at {to_rfc3339(end)}")
         # An idle job closes a window some time after it is due.

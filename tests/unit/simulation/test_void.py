@@ -107,6 +107,18 @@ def total(count: int, amount: int, largest: int, users: int, **marks: Any) -> di
     return {"count": count, "sum": {"amount": amount}, **measures, "distinct": {"user": users}, **marks}
 
 
+def test_a_void_does_not_wait_for_a_window_that_event_time_is_far_from_closing(simulate):
+    run = simulate(USAGE.replace('idle_after = "1 d"', 'idle_after = "10 min"'))
+    shop, said = Shop(run), []
+    shop.send("a1", T0 + HOUR, 10)
+    shop.send("a2", T0 + HOUR, 5)
+    run.submit()
+    shop.close_until(1)
+    done = shop.voiding(on_status=said.append).void(request(run.pipeline, ["a1"], [], "wrong"))
+    assert len(done.unsettled) == 1
+    assert not [status for status in said if status.startswith("waiting for the windows")]
+
+
 def test_void_events_are_subtracted_once_and_stay_void(simulate):
     run = simulate(USAGE)
     shop, pipeline = Shop(run), run.pipeline
