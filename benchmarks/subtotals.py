@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import signal
 import subprocess
 import sys
@@ -30,10 +31,14 @@ from surecount.history.stores import SUBTOTALS
 
 _LIMIT_S = 7_200
 _MEASURED = """
-import atexit, re, runpy, sys, time
+import atexit, os, re, runpy, sys, time
+began = time.monotonic()
 def own(file, name):
     return re.findall(name + r":\\s+(\\d+)", open("/proc/self/" + file).read())[0]
-atexit.register(lambda: print(time.process_time(), own("status", "VmHWM"), own("io", "write_bytes"), file=sys.stderr))
+def report():
+    cpu_s, wall_s = sum(os.times()[:4]), time.monotonic() - began
+    print(cpu_s, own("status", "VmHWM"), own("io", "write_bytes"), wall_s, file=sys.stderr)
+atexit.register(report)
 runpy.run_module("surecount.cli.main", run_name="__main__")
 """
 
@@ -42,6 +47,7 @@ class _Cost(NamedTuple):
     cpu_s: float
     peak_bytes: int = 0
     written_bytes: int = 0
+    wall_s: float = 0.0
 
 
 def run(session: Session, sizes: Sequence[int]) -> None:
@@ -57,9 +63,10 @@ def run(session: Session, sizes: Sequence[int]) -> None:
             peak = f"{cost.peak_bytes >> 20:,}" if cost.peak_bytes else ""
             written = f"{cost.written_bytes / events:.0f}" if cost.peak_bytes else ""
             kept = f"{stored / events:.1f}" if name == "audit --follow" else ""
-            rows.append([f"{events:,}", name, f"{cost.cpu_s:.1f}", further, peak, written, kept])
+            wall = f"{cost.wall_s:.1f}" if cost.wall_s and name != "audit --follow" else ""
+            rows.append([f"{events:,}", name, wall, f"{cost.cpu_s:.1f}", further, peak, written, kept])
         before = events, costs
-    heads = "events", "program", "CPU s", "µs for each further event", "peak MiB", "B written", "B stored"
+    heads = "events", "program", "s", "CPU s", "µs for each further event", "peak MiB", "B written", "B stored"
     out.print(markdown(heads, rows), highlight=False, soft_wrap=True, markup=False)
 
 
@@ -82,8 +89,11 @@ def _measure(on: Stage, events: int) -> tuple[dict[str, _Cost], int]:
         ended = time.time()
     costs["the job"] = _Cost(usage.cpu_between(began, ended))
     _command(on, "stop", file)
-    costs["audit --follow"] = _follow(on, file, name, events)
     store = on.stack.savepoints_dir / SUBTOTALS / f"{name}.aggregate"
+    _, costs["audit --fresh"] = _command(on, "audit", file, "--fresh", "--json")
+    _, costs["the first audit"] = _command(on, "audit", file, "--json")
+    shutil.rmtree(store)
+    costs["audit --follow"] = _follow(on, file, name, events)
     stored = sum(one.stat().st_size for one in store.glob("*.*"))
     _, costs["audit --from --to"] = _command(on, "audit", file, *month, "--json")
     said, costs["close"] = _command(on, "close", file, *month, "--name", "month", "--json")
@@ -95,6 +105,12 @@ def _measure(on: Stage, events: int) -> tuple[dict[str, _Cost], int]:
     ]
     if totals != [events, [], "subtotals"] or sum(one["sum"]["tokens"] for one in closed["totals"].values()) != tokens:
         raise SurecountError(f"the month is unproven or wrong: {said}", exit_code=1)
+    monthly = next(one for one in config.load(file).spec().aggregates if one.window.months)
+    said, _ = _command(on, "query", file, monthly.name, "--period", "month", "--limit", "1", "--json")
+    [[field, customer]] = json.loads(said)["rows"][0]["key"].items()
+    one_row = monthly.name, "--period", "month", "--key", f"{field}={customer}", "--json"
+    _, costs["query --period --key"] = _command(on, "query", file, *one_row)
+    err.print(f"the statement has {sum(one['rows'] for one in closed['totals'].values()):,} rows")
     void = "--id", event_id, "--reason", "a benchmark", "--yes", "--wait", "0"
     _, costs["void --id"] = _command(on, "void", file, *void)
     err.print(f"{events:,}: {costs}", highlight=False, soft_wrap=True, markup=False)
@@ -151,5 +167,5 @@ def _line(on: Stage, command: str, file: Path, *arguments: str) -> list[str]:
 
 
 def _cost_in(errors: str) -> _Cost:
-    cpu_s, peak_kib, written = errors.split()[-3:]
-    return _Cost(float(cpu_s), int(peak_kib) << 10, int(written))
+    cpu_s, peak_kib, written, wall_s = errors.split()[-4:]
+    return _Cost(float(cpu_s), int(peak_kib) << 10, int(written), float(wall_s))

@@ -147,7 +147,7 @@ class Recount:
         accounts = Accounts(self._plans, cut.sources, rejects_deleted, put_right, self.scope, cut.skipped)
         asked = self.scope
         in_scope = _Focus(None, only=(lambda _, starts: asked.has(starts)) if asked else None)
-        stored = Stored(self.subtotals, cut.skipped) if self.subtotals else None
+        stored = Stored(self.subtotals, cut.skipped, self._timeout_s) if self.subtotals else None
         first = self._read(cut, in_scope, accounts, state=self._state(put_right), proof=proof, stored=stored)
         basis = Basis(first.stored, accounts.records.total() - first.stored)
         self.has_adjustments = bool(first.journal.adjustments)

@@ -92,7 +92,8 @@ REST = (
           "job/test_measures job/test_audited_measures job/test_calendar job/test_all_zones job/test_watermarks "
           "job/test_event_times"),
     Group("recount", 5.5, THIRD,
-          "cluster/test_amended_inputs job/test_counting job/test_day_sent_again job/test_continuous_audit"),
+          "cluster/test_amended_inputs job/test_counting job/test_day_sent_again job/test_continuous_audit "
+          "job/test_audit_helpers"),
     Group("periods", 6, THIRD,
           "cluster/test_periods job/test_journal_operations job/test_audit_journal job/test_sifter job/test_replay "
           "job/test_kafka_contracts"),

@@ -9,7 +9,8 @@ from typing import NamedTuple
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
-from surecount.audit.subtotals.choice import size
+from surecount.audit.subtotals import helpers
+from surecount.audit.subtotals.choice import Piece, size
 from surecount.audit.subtotals.collector import Collector
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
@@ -34,6 +35,7 @@ class Stored(NamedTuple):
 
     subtotals: Subtotals
     skipped: Collection[TopicPartition]
+    timeout_s: float
 
 
 class _Progress(NamedTuple):
@@ -69,7 +71,7 @@ def read(
                 inputs = next(steps, inputs._replace(done=True))
                 recount.pass_time(None if inputs.done else inputs.clock)
             else:
-                clocks = recount.take_outputs(_batch(written, _records_at_once(recount)), now_ms)
+                clocks = recount.take_outputs(batch_for(written, recount.aggregates), now_ms)
                 for topic_partition, clock_ms in clocks.items():
                     written.advance(topic_partition, clock_ms)
             on_batch(inputs.offsets_read + written.offsets_read, total)
@@ -84,29 +86,41 @@ def _input(
     if stored is None:
         yield from _counted(recount, sources, open_reader, 0)
         return
-    store = stored.subtotals
-    before = 0
-    for ranges, file in store.pieces(sources, stored.skipped):
-        subtotal = store.read(file, with_ids=recount.needs_ids) if file else None
-        if file is None or subtotal is None:
-            recount.collector = Collector(store, recount.inputs, {at: begin for at, (begin, _) in ranges.items()})
-            yield from _counted(recount, ranges, open_reader, before)
-            recount.collector.flush({at: end for at, (_, end) in ranges.items()})
-            recount.collector = None
-        elif recount.can_take(subtotal):
-            recount.take_subtotal(subtotal if size(ranges) == size(file.ranges) else within(subtotal, ranges))
-            recount.stored += file.records
-            del subtotal
-            yield _Progress(before + size(ranges), _clock_of(file))
-        else:
-            yield from _counted(recount, ranges, open_reader, before)
-        before += size(ranges)
+    progress = _Progress()
+    with closing(helpers.pieces(stored.subtotals, sources, stored.skipped, stored.timeout_s)) as pieces:
+        before = 0
+        for piece in pieces:
+            if piece is None:
+                yield progress
+                continue
+            for progress in _taken(recount, piece, stored.subtotals, open_reader, before):
+                yield progress
+            before += size(piece.ranges)
+
+
+def _taken(
+    recount: RunningRecount, piece: Piece, store: Subtotals, open_reader: OpenReader, before: int
+) -> Iterator[_Progress]:
+    ranges, file = piece
+    subtotal = store.read(file, with_ids=recount.needs_ids) if file else None
+    if file is None or subtotal is None:
+        recount.collector = Collector(store, recount.inputs, {at: begin for at, (begin, _) in ranges.items()})
+        yield from _counted(recount, ranges, open_reader, before)
+        recount.collector.flush({at: end for at, (_, end) in ranges.items()})
+        recount.collector = None
+    elif recount.can_take(subtotal):
+        recount.take_subtotal(subtotal if size(ranges) == size(file.ranges) else within(subtotal, ranges))
+        recount.stored += file.records
+        del subtotal
+        yield _Progress(before + size(ranges), _clock_of(file))
+    else:
+        yield from _counted(recount, ranges, open_reader, before)
 
 
 def _counted(recount: RunningRecount, ranges: Ranges, open_reader: OpenReader, before: int) -> Iterator[_Progress]:
     with open_reader(_not_empty(ranges)) as reader:
         while not reader.done:
-            for topic_partition, clock_ms in recount.take_input(_batch(reader, _records_at_once(recount))).items():
+            for topic_partition, clock_ms in recount.take_input(batch_for(reader, recount.aggregates)).items():
                 reader.advance(topic_partition, clock_ms)
             yield _Progress(before + reader.offsets_read, None if reader.done else reader.clock)
 
@@ -128,8 +142,9 @@ def _not_empty(ranges: Ranges) -> Ranges:
     return {at: ends for at, ends in ranges.items() if ends[0] < ends[1]}
 
 
-def _records_at_once(recount: RunningRecount) -> int:
-    return _BATCH * (1 + recount.aggregates // _AGGREGATES_PER_BATCH)
+def batch_for(reader: Reader, aggregates: int) -> list[Run]:
+    """Read a batch that is worth judging for so many aggregates."""
+    return _batch(reader, _BATCH * (1 + aggregates // _AGGREGATES_PER_BATCH))
 
 
 def read_given_up(given_up: Mapping[RecordId, Reject], open_reader: OpenReader, *recounts: RunningRecount) -> None:

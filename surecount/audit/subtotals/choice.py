@@ -26,6 +26,15 @@ def size(ranges: Ranges) -> int:
     return sum(end - begin for begin, end in ranges.values())
 
 
+def divided(ranges: Ranges, parts: int) -> list[Ranges]:
+    """Cut each partition's range into parts of equal size, which follow each other."""
+
+    def part(number: int, begin: int, end: int) -> tuple[int, int]:
+        return begin + (end - begin) * number // parts, begin + (end - begin) * (number + 1) // parts
+
+    return [{at: part(number, *ends) for at, ends in ranges.items()} for number in range(parts)]
+
+
 def pieces(files: Iterable[File], ranges: Ranges, open_ended: Collection[TopicPartition] = ()) -> list[Piece]:
     """The pieces of some ranges, in order. In the ``open_ended`` partitions, a file may have earlier records, too."""
     reached = {at: begin for at, (begin, _) in ranges.items()}

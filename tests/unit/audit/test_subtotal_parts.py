@@ -6,7 +6,7 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from surecount.audit.subtotals.choice import pieces
+from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.times import are_near, meets, times_of, united
 
@@ -68,3 +68,14 @@ def test_a_whole_chain_wins_over_larger_files_of_other_writers(seed):
     beyond = {at: offset + 1 for at, offset in places[6].items()}
     files = [*chain("follower", places), *chain("close", [places[2], beyond])]
     assert all(piece.file for piece in pieces(files, {at: (0, end) for at, end in places[-1].items()}))
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_divided_ranges_follow_each_other_and_are_of_one_size(seed):
+    chance = random.Random(seed)
+    ranges = {at: tuple(sorted(chance.choices(range(50), k=2))) for at in PARTITIONS}
+    parts = divided(ranges, chance.randint(1, 9))
+    for at, (begin, end) in ranges.items():
+        own = [range(*part[at]) for part in parts]
+        assert [offset for offsets in own for offset in offsets] == [*range(begin, end)]
+        assert max(map(len, own)) - min(map(len, own)) <= 1
