@@ -37,6 +37,7 @@ from surecount.flink.rest import Flink
 from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
+from surecount.kafka.kept import keeping
 from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import cluster_and_history
@@ -94,7 +95,7 @@ def audit(
         share = _share(sample, shard)
         for present in each_generation(loaded, directory, flink):
             store = Store(own_folder(state or directory / "audit", present), present.name, share)
-            with suppress(_SwitchedError):
+            with suppress(_SwitchedError), keeping():
                 _follow(present, store, share, partial(_past, present, directory, flink), timeout_s, as_json=as_json)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:

@@ -22,6 +22,7 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.history.generations import SwitchWatch
 from surecount.journal.generations import OtherGenerationError
+from surecount.kafka.kept import keeping
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.view import places
 from surecount.view.answers import Answers
@@ -77,7 +78,7 @@ def view(
         present = followed(loaded, directory, flink)
         _fill_once(present, members(present, tell))
         return
-    with ending_within(_END_S):
+    with ending_within(_END_S), keeping():
         for present in each_generation(loaded, directory, flink):
             with ExitStack() as running:
                 stores = members(present, tell)

@@ -106,7 +106,7 @@ def _ask_cluster(
     pipeline: Pipeline, kafka: Kafka, names: list[str], environment: Mapping[str, str] | None
 ) -> KafkaFacts | Unknown:
     """Gather the facts about a Kafka cluster; without an ``environment``, those that take no JVM."""
-    if away := _away(lambda: Admin(kafka, trusts_one=True).metadata()):
+    if away := _away(lambda: Admin(kafka, trusts_one=True).brokers()):
         return away
     found = ask_kafka.settings_of(kafka, names)
     if isinstance(found, Unknown):

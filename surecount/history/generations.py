@@ -93,7 +93,7 @@ class SwitchWatch:
     def _end_of_journal(self) -> int:
         topic = self._pipeline.journal_topics.journal
         self._admin = admin = self._admin or Admin(self._pipeline.kafka)
-        if topic not in admin.metadata([topic]).topics:
+        if topic not in admin.topics([topic]):
             return 0
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
         return admin.offsets([ClientPartition(topic, 0)], latest, committed=True)[topic, 0]

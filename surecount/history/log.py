@@ -104,6 +104,10 @@ class KafkaLog:
         """The number of partitions of each topic."""
         return {name: len(topic.partitions) for name, topic in self._admin.metadata(self._needed).topics.items()}
 
+    def needed_partitions(self) -> Mapping[str, int]:
+        """The same for the ``needed`` topics alone."""
+        return {name: len(topic.partitions) for name, topic in self._admin.topics(self._needed).items()}
+
     def bounds(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, int]]:
         """The first offset and the last stable offset."""
         wanted = [*partitions]

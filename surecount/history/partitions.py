@@ -36,7 +36,7 @@ class Partitions:
     def __init__(self, kafka: Kafka, topics: Iterable[str]) -> None:
         topics = [*topics]
         self._log = KafkaLog(kafka, topics)
-        counts = self._log.partitions()
+        counts = self._log.needed_partitions()
         if missing := [topic for topic in topics if topic not in counts]:
             raise SurecountError(
                 f"there is no topic {', '.join(missing)} at {kafka.bootstrap_servers}",

@@ -5,10 +5,12 @@ from __future__ import annotations
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
+from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import DeniedError, SurecountError
 from surecount.journal.entries import Entry, decode
 from surecount.journal.log import Journal
+from surecount.kafka import kept
 from surecount.kafka.admin import Admin
 from surecount.kafka.reader import TopicReader, where  # noqa: TID251  # the journal is below history
 from surecount.kafka.topics import existing
@@ -59,7 +61,7 @@ def _offset(admin: Admin, topic: str, spec: OffsetSpec, *, committed: bool = Fal
 
 def _entries(pipeline: Pipeline, since: int) -> tuple[Entry, ...]:
     admin, topic = Admin(pipeline.kafka), pipeline.journal_topics.journal
-    if "journal" not in pipeline.own_journal_topics or topic not in admin.metadata([topic]).topics:
+    if "journal" not in pipeline.own_journal_topics or topic not in admin.topics([topic]):
         return ()
 
     def stable() -> list[int]:
@@ -68,6 +70,21 @@ def _entries(pipeline: Pipeline, since: int) -> tuple[Entry, ...]:
 
     [end] = wait_until(stable, _TIMEOUT_S, f"the end of a transaction in {topic}")
     begin = _offset(admin, topic, OffsetSpec.earliest())  # type: ignore[no-untyped-call]
+    shelf = kept.shelf
+    topic_id = admin.ids([topic]).get(topic) if shelf.is_open else None
+    if topic_id is None:
+        return _read(admin, topic, begin, end)
+    # A service reads the journal again only when it has changed.
+    key, bounds = ("journal", topic_id), (begin, end)
+    thing = shelf.take(key)
+    if thing is None or thing.value[0] != bounds:
+        thing = kept.Thing(key, (bounds, _read(admin, topic, begin, end)), clock.monotonic())
+    shelf.put(thing)
+    entries: tuple[Entry, ...] = thing.value[1]
+    return entries
+
+
+def _read(admin: Admin, topic: str, begin: int, end: int) -> tuple[Entry, ...]:
     entries: list[Entry] = []
     with TopicReader(admin.current(), {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
         while not reader.done:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+import weakref
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import replace
@@ -24,8 +25,9 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
-from surecount.kafka import clients, optional_settings
-from surecount.kafka.membership import Witness, address_of
+from surecount.kafka import clients, kept, optional_settings
+from surecount.kafka.link import Link
+from surecount.kafka.membership import address_of
 from surecount.kafka.refusals import NoBrokerError as NoBrokerError  # a released name
 from surecount.kafka.refusals import RefusedError, connection_refusal, lacks_right, unauthorized
 from surecount.kafka.rights import CLUSTER, Right
@@ -37,6 +39,8 @@ _FIRST_TIMEOUT_S = 2.0
 # A broker creates the files of new partitions one after the other. A busy one needs over 10 ms for each.
 _NEW_PARTITION_S = 0.2
 _CONFIRMED_S = 1.0
+# For more topics, one list of all is quicker than a request for each.
+_FEW_TOPICS = 16
 # A broker waits 30 s for a controller that was cut off, before it passes a change to the next one.
 _CONTROLLER_S = 45.0
 _LEADER_MOVES = (
@@ -88,11 +92,6 @@ def _without_frames(error: Exception) -> Exception:
     return error.with_traceback(None)
 
 
-def _client_at(kafka: Kafka, on_error: Callable[[KafkaError], object], servers: str) -> Any:
-    settings = {"bootstrap.servers": servers, "allow.auto.create.topics": False, "error_cb": on_error}
-    return clients.admin({**clients.properties(kafka), **settings})
-
-
 class Admin:
     """An admin client of a cluster. Its methods raise SurecountError that names the address and the setting.
 
@@ -101,32 +100,47 @@ class Admin:
 
     def __init__(self, kafka: Kafka, *, trusts_one: bool = False) -> None:
         self._kafka, self._trusts_one = kafka, trusts_one
-        self._reported: list[KafkaError] = []
-        self._witness = Witness(partial(_client_at, kafka, lambda _: None))
-        self.connect(_FIRST_TIMEOUT_S)
+        self._timeout_s, self._confirmed_s = _FIRST_TIMEOUT_S, float("-inf")
+        self._link = Link.take(kafka)
+        weakref.finalize(self, self._link.put_back, kept.shelf).atexit = False
+
+    @property
+    def _client(self) -> Any:
+        return self._link.client
 
     def connect(self, timeout_s: float, servers: str = "") -> None:
         """Replace the client by a new one with another timeout, which may begin at other ``servers``."""
-        reported = self._reported
-
-        def note(error: KafkaError) -> None:
-            """Note an error. A method instead would be a cycle of references, and the client's threads never end."""
-            # This one is less informative than the errors of the single brokers, which come too.
-            if error.code() != KafkaError._ALL_BROKERS_DOWN:
-                reported.append(error)
-
-        self._client = _client_at(self._kafka, note, servers or self._kafka.bootstrap_servers)
+        self._link.connect(servers)
         self._timeout_s, self._confirmed_s = timeout_s, float("-inf")
 
     @_retried
     def metadata(self, names: Iterable[str] = ()) -> Any:
-        """Brokers and topics of the cluster. Waits for a controller, without which the list of brokers is empty.
+        """Brokers and all topics of the cluster. Waits for a controller, without which the list of brokers is empty.
 
         Kafka omits topics that this user may not describe. Raises SurecountError if one of ``names`` is such a topic.
         """
+        found = self._listed(None)
+        self._check_visible([name for name in names if name not in found.topics])
+        return found
 
+    @_retried
+    def topics(self, names: Collection[str]) -> dict[str, Any]:
+        """Like the ``topics`` of :meth:`metadata`, but only those of ``names``. A cluster may have thousands."""
+        listed = {}
+        for asked in names if len(names) <= _FEW_TOPICS else [None]:
+            listed.update(self._listed(asked).topics)
+        found = {name: listed[name] for name in names if name in listed and listed[name].partitions}
+        self._check_visible([name for name in names if name not in found])
+        return found
+
+    @_retried
+    def brokers(self) -> dict[int, Any]:
+        """The ``brokers`` of :meth:`metadata`. Naming a topic keeps the answer short."""
+        return dict(self._listed(self._link.some_topic).brokers)
+
+    def _listed(self, topic: str | None) -> Any:
         def ask() -> Any:
-            metadata = self._call(lambda: self._client.list_topics(timeout=self._timeout_s))
+            metadata = self._call(lambda: self._client.list_topics(topic, timeout=self._timeout_s))
             if metadata.controller_id < 0:
                 self.connect(self._timeout_s)
                 return None
@@ -140,7 +154,8 @@ class Admin:
                 f"Kafka answers at {self._kafka.bootstrap_servers} (kafka.bootstrap_servers), but has no controller",
                 "see the logs of its controllers: a majority must be running, and brokers must be able to reach them",
             ) from error
-        self._check_visible([name for name in names if name not in found.topics])
+        shown = (name for name, one in found.topics.items() if one.partitions)
+        self._link.some_topic = next(shown, self._link.some_topic)
         return found
 
     def answers_soon(self) -> bool:
@@ -153,7 +168,7 @@ class Admin:
 
     def current(self) -> Kafka:
         """The cluster at the addresses of its present brokers. A new client of it meets none that was cut off."""
-        servers = ",".join(map(address_of, self.metadata().brokers.values()))
+        servers = ",".join(sorted(map(address_of, self.brokers().values())))
         return self._kafka.model_copy(update={"bootstrap_servers": servers})
 
     @_retried
@@ -345,7 +360,7 @@ class Admin:
 
     def _confirm(self, own: Any, *, trusts_one: bool = False) -> bool:
         """Whether the client's metadata has only brokers that are still in the cluster. If not, it is replaced."""
-        if not (members := self._witness.members(own, next(iter(own.topics), None), self._timeout_s)):
+        if not (members := self._link.witness.members(own, next(iter(own.topics), None), self._timeout_s)):
             if trusts_one:
                 return True
             raise NoBrokerError(
@@ -406,9 +421,11 @@ class Admin:
             return MissingError(f"{failure}, at {self._kafka.bootstrap_servers}: {clients.reason(error)}")
         address = f"{self._kafka.bootstrap_servers} (kafka.bootstrap_servers)"
         if code in _NO_ANSWER:
-            if refused := connection_refusal(self._kafka, self._reported):
+            self._link.has_failed = True
+            reported = self._link.reported
+            if refused := connection_refusal(self._kafka, reported):
                 return refused
-            why = self._reported[-1].str() if self._reported else clients.reason(error)
+            why = reported[-1].str() if reported else clients.reason(error)
             return NoBrokerError(
                 f"no Kafka broker answers at {address}: {why}",
                 "start Kafka (`surecount up` starts one on this machine) or correct the address; if the brokers need "

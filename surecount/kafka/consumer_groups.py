@@ -10,9 +10,10 @@ from functools import partial
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
+from surecount import clock
 from surecount.config import Kafka
 from surecount.errors import SurecountError
-from surecount.kafka import clients
+from surecount.kafka import clients, kept
 from surecount.kafka.admin import Admin
 from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import lacks_right, unauthorized
@@ -30,8 +31,31 @@ def consumer_of(kafka: Kafka, group: str, isolation: str | None = None) -> closi
 
     It never asks a former coordinator, whose offsets would be old. Raises SurecountError if Kafka does not answer.
     """
-    config = {**clients.properties(Admin(kafka).current()), "group.id": group, "enable.auto.commit": False}
-    return closing(clients.consumer(config | ({"isolation.level": isolation} if isolation else {})))
+    return closing(clients.consumer(_config(kafka, group) | ({"isolation.level": isolation} if isolation else {})))
+
+
+def _config(kafka: Kafka, group: str) -> dict[str, object]:
+    return {**clients.properties(Admin(kafka).current()), "group.id": group, "enable.auto.commit": False}
+
+
+@contextmanager
+def _borrowed(kafka: Kafka, group: str) -> Iterator[Consumer]:
+    """Like :func:`consumer_of`. A service keeps the consumer while it meets no error, and the brokers are the same."""
+    config, shelf = _config(kafka, group), kept.shelf
+    key = ("group", *config.items())
+    thing = shelf.take(key)
+    if thing is not None and reported(thing.value) is not None:
+        thing.close()
+        thing = None
+    if thing is None:
+        consumer = clients.consumer(config)
+        thing = kept.Thing(key, consumer, clock.monotonic(), consumer.close)
+    try:
+        yield thing.value
+    except BaseException:
+        thing.close()
+        raise
+    shelf.put(thing)
 
 
 def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str = "") -> None:
@@ -64,7 +88,7 @@ def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], met
 def _commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str) -> None:
     wanted = [ClientPartition(*topic_partition, offset, metadata) for topic_partition, offset in offsets.items()]
     failure = f"the offsets of group {group!r} can't be set"
-    with consumer_of(kafka, group) as consumer:
+    with _borrowed(kafka, group) as consumer:
         try:
             found = consumer.commit(offsets=wanted, asynchronous=False)
         except KafkaException as error:
@@ -110,7 +134,7 @@ def asking(
     ready, as on a cluster without any commits (https://github.com/confluentinc/librdkafka/issues/5040).
     """
     wanted = [ClientPartition(*topic_partition) for topic_partition in topic_partitions]
-    with consumer_of(kafka, group) as consumer:
+    with _borrowed(kafka, group) as consumer:
         yield partial(_ask, kafka, group, consumer, wanted)
 
 

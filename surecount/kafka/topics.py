@@ -143,7 +143,7 @@ def offsets(kafka: Kafka, topics: Iterable[str]) -> dict[tuple[str, int], tuple[
     known: dict[str, Any] = {}
 
     def all_known() -> bool:
-        known.update(admin.metadata(names).topics)
+        known.update(admin.topics(names))
         return all(name in known for name in names)
 
     try:
@@ -161,12 +161,11 @@ def offsets(kafka: Kafka, topics: Iterable[str]) -> dict[tuple[str, int], tuple[
 
 def existing(kafka: Kafka, names: Collection[str]) -> list[str]:
     """The topics among ``names`` that exist. Raises DeniedError if this user may not describe one."""
-    known = Admin(kafka).metadata(names).topics
+    known = Admin(kafka).topics(names)
     return [name for name in names if name in known]
 
 
 def ids_of(kafka: Kafka, names: Iterable[str]) -> dict[str, str]:
     """The topic ids of the existing topics among ``names``, by name."""
     admin, names = Admin(kafka), list(names)
-    known = admin.metadata(names).topics
-    return admin.ids(name for name in names if name in known)
+    return admin.ids([*admin.topics(names)])

@@ -43,6 +43,7 @@ from surecount.view.committed_ends import CommittedEnds
 from surecount.view.database import Database, RefusedDataError, UnavailableError
 from surecount.view.entries import shape_of
 from surecount.view.layout import FIRST, Generation
+from surecount.view.looking import Looks
 from surecount.view.positions import Position, Positions, read_progress
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.running_reader import RunningReader
@@ -57,7 +58,6 @@ _BATCH_S = 0.5
 _BATCH_ADJUSTMENTS = 10_000
 """Other views wait while adjustments are applied."""
 _SAMPLE_BYTES = 500
-_LOOK_EVERY_S = 1.0
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
 # By default, the client finds new partitions after 5 minutes.
@@ -87,7 +87,7 @@ class Session:
         self._pipeline = pipeline
         self._topics = list(pipeline.topics.all)
         self._admin = Admin(pipeline.kafka)
-        known = self._admin.metadata(self._topics).topics
+        known = self._admin.topics(self._topics)
         if absent := [name for name in self._topics if name not in known]:
             raise MissingError(f"{' and '.join(absent)} do not exist; `surecount submit` creates them")
         self._ids = self._admin.ids(self._topics)
@@ -98,7 +98,8 @@ class Session:
         self._ends = CommittedEnds(self._admin, pipeline.checkpoint.interval)
         self._has_begun = False
         """Running totals wait for this: the store has to know which results Kafka has deleted."""
-        self._looked_s = self._expired_s = float("-inf")
+        self._looks = Looks()
+        self._expired_s = float("-inf")
         self.store = Store(
             database, pipeline.name, shapes(pipeline), is_spare=is_spare, horizon_ms=pipeline.source.horizon,
             read_results=partial(_read_results, pipeline), generation=_generation_of(pipeline),
@@ -144,10 +145,13 @@ class Session:
             assigned, self._assigned = self._assigned, None
             self._begin(assigned)
             self._has_begun = True
+            self._looks.heard()
             return False
         # Only when the last ends are reached. A view that stays a little behind would never reach the newest ones.
         has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
-        if has_reached and clock.monotonic() - self._looked_s >= _LOOK_EVERY_S:
+        if messages:
+            self._looks.heard()
+        if has_reached and self._looks.take_turn():
             self._look()
         with rare_garbage_collection():
             is_written = self._write(messages)
@@ -244,7 +248,6 @@ class Session:
 
     def _look(self) -> None:
         """Note where the topics end at present, by the database's clock."""
-        self._looked_s = clock.monotonic()
         self._committed = self._ends.look(self.positions, self.store.clock_ms())
 
     def _write(self, messages: Sequence[Message]) -> bool:

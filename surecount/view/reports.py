@@ -119,7 +119,7 @@ def _read(kafka: Kafka, pipeline: str, stores: Sequence[str], names: Sequence[st
 
 
 def _partitions(kafka: Kafka, names: Sequence[str]) -> list[TopicPartition]:
-    known = Admin(kafka).metadata(names).topics
+    known = Admin(kafka).topics(names)
     return [(name, number) for name in names if name in known for number in known[name].partitions]
 
 

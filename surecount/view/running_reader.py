@@ -11,18 +11,17 @@ from contextlib import suppress
 from confluent_kafka import KafkaError
 from confluent_kafka import TopicPartition as ClientPartition
 
-from surecount import clock
 from surecount.config import Pipeline
 from surecount.kafka.admin import Admin
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import offset_of, open_consumer, partition_of, raise_unreadable
 from surecount.view.committed_ends import CommittedEnds
+from surecount.view.looking import Looks
 from surecount.view.positions import Position
 from surecount.view.records import RunningTotal, UnreadableError, read_running
 from surecount.view.store import Store
 
 _BATCH_RECORDS = 20_000
-_LOOK_EVERY_S = 1.0
 _CONSUMER = {"auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}
 _GONE = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION)
 
@@ -38,7 +37,7 @@ class RunningReader:
         self._positions: dict[TopicPartition, Position] = {}
         self._ends: tuple[int, dict[TopicPartition, int]] | None = None
         self._committed = CommittedEnds(admin, pipeline.checkpoint.interval)
-        self._looked_s = float("-inf")
+        self._looks = Looks()
         self.complete_ms = 0
         self._consumer = open_consumer(self._kafka, error_cb=lambda _: None, **{"group.id": group, **_CONSUMER})
 
@@ -48,9 +47,11 @@ class RunningReader:
 
     def step(self) -> None:
         """Write what has arrived, without waiting for more."""
-        if clock.monotonic() - self._looked_s >= _LOOK_EVERY_S:
+        if self._looks.take_turn():
             self._look()
         totals, offsets = self._read()
+        if totals:
+            self._looks.heard()
         if self._ends and all(offsets[at] >= end for at, end in self._ends[1].items()):
             self.complete_ms, self._ends = self._ends[0], None
         now = {at: Position(offsets[at], was.topic_id, self.complete_ms or None) for at, was in self._positions.items()}
@@ -60,9 +61,9 @@ class RunningReader:
 
     def _look(self) -> None:
         """Note where the topic ends. If it is not the one that was read, assign its partitions."""
-        self._looked_s, now_ms = clock.monotonic(), self._store.clock_ms()
+        now_ms = self._store.clock_ms()
         stored = self._store.running_positions()  # first, so that none is newer than the end of its partition
-        topic = self._admin.metadata([self._topic]).topics.get(self._topic)
+        topic = self._admin.topics([self._topic]).get(self._topic)
         topic_id = self._admin.ids([self._topic]).get(self._topic) if topic else None
         partitions = [(self._topic, number) for number in (topic.partitions if topic else ())]
         committed_ms, ends = self._committed.look(partitions, now_ms)

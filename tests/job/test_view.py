@@ -440,7 +440,7 @@ def test_a_view_that_stays_behind_says_how_far_it_is(
 ) -> None:
     pipeline, _ = shop
     monkeypatch.setattr("surecount.view.fill._BATCH_RECORDS", 1)  # one poll, of 1,000 records
-    monkeypatch.setattr("surecount.view.fill._LOOK_EVERY_S", 0)
+    monkeypatch.setattr("surecount.view.looking._BUSY_S", 0)
     job = Job(pipeline)
     job.checkpoint(5_000)
     with Session(pipeline, members(pipeline)[0].database) as session:

@@ -1,0 +1,63 @@
+"""The clients behind an :class:`~surecount.kafka.admin.Admin`, which a service uses again for the next one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from confluent_kafka import KafkaError
+
+from surecount import clock
+from surecount.config import Kafka
+from surecount.kafka import clients, kept
+from surecount.kafka.membership import Witness
+
+
+class Link:
+    """An admin client, the errors that it has ``reported``, and a ``witness`` for what it hears.
+
+    ``some_topic`` is one that this user was shown. A link that ``has_failed`` is not used again.
+    """
+
+    def __init__(self, kafka: Kafka, key: object) -> None:
+        self._kafka, self._key = kafka, key
+        self.reported: list[KafkaError] = []
+        self.witness = Witness(partial(_client_at, kafka, lambda _: None))
+        self.some_topic: str | None = None
+        self._made_s = clock.monotonic()
+        self.connect()
+
+    @classmethod
+    def take(cls, kafka: Kafka) -> Link:
+        """A kept link with the same properties, unless it has met an error meanwhile; or else a new one."""
+        key = ("admin", *clients.properties(kafka).items())
+        if (thing := kept.shelf.take(key)) is not None:
+            link: Link = thing.value
+            link.client.poll(0)
+            if not link.reported:
+                return link
+        return cls(kafka, key)
+
+    def put_back(self, shelf: kept.Shelf) -> None:
+        """Let another Admin have it."""
+        if shelf.is_open and not self.has_failed:
+            shelf.put(kept.Thing(self._key, self, self._made_s))
+
+    def connect(self, servers: str = "") -> None:
+        """Replace the client by a new one, which may begin at other ``servers``."""
+        reported = self.reported
+
+        def note(error: KafkaError) -> None:
+            """Note an error. A method instead would be a cycle of references, and the client's threads never end."""
+            # This one is less informative than the errors of the single brokers, which come too.
+            if error.code() != KafkaError._ALL_BROKERS_DOWN:
+                reported.append(error)
+
+        self.client = _client_at(self._kafka, note, servers or self._kafka.bootstrap_servers)
+        self.has_failed = False
+
+
+def _client_at(kafka: Kafka, on_error: Callable[[KafkaError], object], servers: str) -> Any:
+    settings = {"bootstrap.servers": servers, "allow.auto.create.topics": False, "error_cb": on_error}
+    return clients.admin({**clients.properties(kafka), **settings})

@@ -1,0 +1,64 @@
+"""A service in silence makes no new client, since each takes a login and a token. Nor does it list all topics."""
+
+from collections import Counter
+
+import pytest
+
+from surecount import clock
+from surecount.kafka import clients, kept
+from surecount.kafka.admin import Admin
+from tests.simulation.meter import Meter
+
+
+@pytest.fixture
+def meter(simulate):
+    meter = Meter(lambda toml: simulate(toml.replace("[source]", '[source]\ndeduplicate = "inline"')))
+    meter.command("void", "--id", meter.send(5), "--reason", "so that the journal has an entry", "--yes", "--wait=0")
+    return meter
+
+
+def counted(monkeypatch):
+    """Count the new clients, and the lists of all topics, by the minute from now on."""
+    found, makers, listed, began = Counter(), clients.in_use, Admin._listed, clock.monotonic()
+
+    def note(what):
+        found[int(clock.monotonic() - began) // 60, what] += 1
+
+    def noting(make):
+        return lambda *given, **named: note("client") or make(*given, **named)
+
+    def listing(admin, topic):
+        if topic is None:
+            note("list")
+        return listed(admin, topic)
+
+    monkeypatch.setattr(clients, "in_use", clients.Makers(*map(noting, vars(makers).values())))
+    monkeypatch.setattr(Admin, "_listed", listing)
+    return found
+
+
+def test_an_idle_audit_keeps_its_clients(meter, monkeypatch):
+    with monkeypatch.context() as patch:
+        found = counted(patch)
+        done = meter.run.attempt("audit", "--follow", "--json", "--state", "follow", kill_after_ms=300_000)
+    assert done.killed, done.err
+    assert found[0, "client"] and not [what for minute, what in found if minute >= 3], found
+
+
+def test_a_kept_client_is_not_shared_and_is_replaced_when_it_is_old_or_its_properties_change(meter):
+    def client(kafka=meter.kafka):
+        return Admin(kafka)._client
+
+    assert client() is not client()
+    with kept.keeping():
+        first = client()
+        assert client() is first
+        in_use = Admin(meter.kafka)
+        assert client() is not in_use._client is first
+        del in_use
+        assert client(meter.kafka.model_copy(update={"properties": {"client.id": "other"}})) is not first
+        both = [Admin(meter.kafka), Admin(meter.kafka)]
+        old = [admin._client for admin in both]
+        del both
+        meter.run.world.advance(round(kept.LIFE_S * 1000) + 1_000)
+        assert client() not in old
