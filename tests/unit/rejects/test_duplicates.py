@@ -50,7 +50,7 @@ def kafka(monkeypatch):
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr("surecount.history.log.KafkaLog.at_time", lambda _, of, __: dict.fromkeys(of, 0))
     monkeypatch.setattr(duplicates, "committed_ranges", lambda _, topic: ranges(topic))
-    monkeypatch.setattr(KafkaLog, "partitions", lambda _: Counter(topic for topic, _ in ranges("shop.clean")))
+    monkeypatch.setattr(KafkaLog, "needed_partitions", lambda _: Counter(topic for topic, _ in ranges("shop.clean")))
     monkeypatch.setattr(KafkaLog, "stable", lambda _, of: {at: end for at, (_, end) in ranges(of[0][0]).items()})
     monkeypatch.setattr(
         KafkaLog, "ends", lambda log, of: {at: end + held.uncommitted for at, end in log.stable(of).items()}
