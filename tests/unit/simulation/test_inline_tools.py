@@ -175,6 +175,7 @@ def test_copies_of_a_relay_and_their_replays_keep_origin_and_time(simulate):
     run.file.write_text(run.file.read_text().replace("max = 9", "max = 99"))
     run.command("upgrade", "--job", "aggregate", "--yes")
     run.command("rejects replay")
+    assert run.cluster.settle()  # the next records close its window
     for topic in run.pipeline.ingested_topics:
         run.produce(topic, json.dumps({"id": topic, "customer": "clock", "env": "live", "amount": 0}))
     run.world.sleep(120)
