@@ -54,6 +54,9 @@ READINGS = ("latest_text", "latest_number", "latest_bool")
 AVERAGE_DECIMALS = 6
 """The average of a decimal has this many decimals more than its field."""
 
+COUNT_PATTERN = r"[1-9][0-9]{0,13}"
+"""A regular expression for a number of records."""
+
 _DECIMAL = re.compile(r"-?[0-9]{1,80}(\.[0-9]{1,80})?")
 
 
@@ -103,6 +106,13 @@ class Kind:
     def spelled(self, value: Any) -> dict[str, Any]:
         """Write a value as results do, by their members."""
         return {self.name: spelled(value)}
+
+    def pattern(self, number: str | None) -> str | None:  # noqa: ARG002
+        """A regular expression for values that :meth:`spelled` would write again as they are; None if there is none.
+
+        ``number`` is the same for a number of the field.
+        """
+        return None
 
     def has_lost(self, old: Any, new: Any, *, is_whole: bool) -> bool:  # noqa: ARG002
         """Whether ``new`` looks as if it lacked a record of ``old``. Unless that ``is_whole``, it lacks some itself."""
@@ -156,6 +166,9 @@ class _Sum(Additive):
     def of_records(self, field: Field, timed: Timed) -> Any:
         return sum_of_records(field, [value for _, value in timed])
 
+    def pattern(self, number: str | None) -> str | None:
+        return number
+
     def has_lost(self, old: Any, new: Any, *, is_whole: bool) -> bool:
         return is_whole and bool(new < old)
 
@@ -179,6 +192,9 @@ class _Max(Kind):
 
     def of_records(self, field: Field, timed: Timed) -> Any:
         return of_record(field, self.pick(value for _, value in timed)) if timed else None
+
+    def pattern(self, number: str | None) -> str | None:
+        return number and f"(?:null|{number})"
 
 
 class _Min(_Max):
@@ -236,6 +252,9 @@ class _Avg(Additive):
 
     def spelled_difference(self, value: Any) -> dict[str, Any]:
         return {"avg": {"sum": spelled(value[0]), "count": value[1]}}
+
+    def pattern(self, number: str | None) -> str | None:
+        return number and rf'(?:null|\{{"sum":{number},"count":{COUNT_PATTERN}\}})'
 
     def has_lost(self, old: Any, new: Any, *, is_whole: bool) -> bool:
         return is_whole and bool(new[1] < old[1])
@@ -325,6 +344,9 @@ class _Distinct(Kind):
 
     def of_records(self, field: Field, timed: Timed) -> Any:  # noqa: ARG002
         return len({value for _, value in timed})
+
+    def pattern(self, number: str | None) -> str | None:  # noqa: ARG002
+        return f"(?:0|{COUNT_PATTERN})"
 
     def shown(self, field: Field, *values: Any) -> dict[str, Any]:  # noqa: ARG002
         return {"distinct": None if values[0] is None else int(values[0])}

@@ -10,11 +10,11 @@ import re
 from decimal import Decimal
 from typing import NamedTuple
 
-from surecount.engine.spec import Aggregate, Field, Measure
+from surecount.engine.spec import Aggregate, Field
+from surecount.outputs.measures import COUNT_PATTERN, KINDS
 from surecount.outputs.values import Amount
 from surecount.periods.rows import Order, dumps
 
-_COUNT = r"[1-9][0-9]{0,13}"
 _WHOLE = r"(?:0|[1-9][0-9]{0,59})"
 _INTEGER = rf"(?!-0)-?{_WHOLE}"
 _TIME = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](?:\.(?!000)[0-9]{3})?Z"
@@ -39,7 +39,7 @@ class PlainRows:
     def __init__(self, aggregate: Aggregate) -> None:
         pattern = _pattern(aggregate)
         self._match = None if pattern is None else re.compile(pattern).fullmatch
-        self._types = [Decimal if field.type == "decimal" else int for field in aggregate.sums]
+        self._types = [_decimal if field.type == "decimal" else int for field in aggregate.sums]
 
     def of(self, order: Order, result: bytes) -> PlainRow | None:
         """The row of a window whose only output is this one. None if it has to be parsed."""
@@ -54,9 +54,11 @@ class PlainRows:
 def _pattern(aggregate: Aggregate) -> str | None:
     """Match a result with all measures in the order of a row. The groups are its count and its sums."""
     kinds: dict[str, list[str]] = {"sum": []}
-    for measure in aggregate.measures:
-        if (value := _measure(measure)) is None:
+    for place, measure in enumerate(aggregate.measures):
+        if (value := KINDS[measure.kind].pattern(_number(measure.field))) is None:
             return None
+        if place < len(aggregate.sums):
+            value = f"({value})"
         kinds.setdefault(measure.kind, []).append(f"{_text(measure.field.name)}:{value}")
     if any(field.type not in _KEY_VALUES for field in aggregate.key):
         return None
@@ -66,32 +68,24 @@ def _pattern(aggregate: Aggregate) -> str | None:
         f'"key":{_object(key)}',
         f'"start":"{_TIME}"',
         f'"end":"{_TIME}"',
-        f'"count":({_COUNT})',
+        f'"count":({COUNT_PATTERN})',
         *(f'"{kind}":{_object(of_kind)}' for kind, of_kind in kinds.items()),
     ]
     return _object(members)
 
 
-def _measure(measure: Measure) -> str | None:
-    if measure.kind == "distinct":
-        return _WHOLE
-    if measure.kind == "latest" or (number := _number(measure.field)) is None:
-        return None
-    quote = '"' if measure.field.type == "decimal" else ""
-    if measure.kind == "sum":
-        return f"{quote}({number}){quote}"
-    value = f"{quote}{number}{quote}"
-    if measure.kind == "avg":
-        value = _object([f'"sum":{value}', f'"count":{_COUNT}'])
-    return f"(?:null|{value})"
-
-
 def _number(field: Field) -> str | None:
-    if field.type == "int" or (field.type == "decimal" and not field.scale):
+    if field.type == "int":
         return _INTEGER
-    if field.type == "decimal":
-        return rf'(?!-0\.0+")-?{_WHOLE}\.[0-9]{{{field.scale}}}'
-    return None
+    if field.type != "decimal":
+        return None
+    if not field.scale:
+        return f'"{_INTEGER}"'
+    return rf'"(?!-0\.0+")-?{_WHOLE}\.[0-9]{{{field.scale}}}"'
+
+
+def _decimal(quoted: str) -> Amount:
+    return Decimal(quoted[1:-1])
 
 
 def _object(members: list[str]) -> str:
