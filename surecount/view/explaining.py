@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from surecount.config import Pipeline
-from surecount.engine.spec import DAY_MS
 from surecount.errors import DeniedError, SurecountError
 from surecount.kafka.admin import MissingError, NoBrokerError
 from surecount.kafka.reader import NoAnswerError
@@ -17,7 +16,6 @@ from surecount.view.records import is_cut, shown_key
 from surecount.waiting import WaitTimeoutError
 
 EXPLAIN_S = 20.0
-MAX_YEARS = 200
 _COMMAND = "run `surecount explain`"
 
 ReadHistory = Callable[[], Mapping[str, Any]]
@@ -45,12 +43,10 @@ def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], his
 
     Raises BadQueryError, ForbiddenError and UnavailableError.
     """
-    if query.since is None or query.until is None or query.since >= query.until:
-        raise BadQueryError("from and to: both are needed, and in this order", "write from=2026-01-31&to=2026-02-01")
-    if ms_of(query.until) - ms_of(query.since) > MAX_YEARS * 366 * DAY_MS:
-        raise BadQueryError(f"from and to: over {MAX_YEARS} years apart", f"ask for a shorter time, or {_COMMAND}")
     from surecount.explain import TooSlowError, explain  # a view that is never asked needs none of the audit
 
+    if query.since is None or query.until is None or query.since >= query.until:
+        raise BadQueryError("from and to: both are needed, and in this order", "write from=2026-01-31&to=2026-02-01")
     key = {name: _whole(name, value, written_keys) for name, value in query.key.items()}
     try:
         answer: dict[str, Any] = explain(

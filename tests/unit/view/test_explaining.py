@@ -43,7 +43,6 @@ def test_a_question_is_read_like_the_others(asked: list[dict[str, Any]]) -> None
         assert "write all of it" in get(f"{url}{DAY}", params={"key": f"customer={key_text(long, 2)}"}).text
         wrong = (PATH, f"{PATH}?from=2026-01-05", f"{DAY}&from=2027-01-01", f"{DAY}&group_by=day", f"{DAY}&key=x=1")
         assert {get(url + one).status_code for one in wrong} == {400}
-        assert "over 200 years apart" in get(f"{url}{PATH}?from=1970-01-01&to=9970-01-01").json()["error"]
     assert [(one["key"], one["limit"]) for one in asked] == [
         ({"shard": 7, "customer": "null"}, 100), ({"customer": "␀\0"}, 5), ({"customer": long}, 5)
     ]  # fmt: skip
