@@ -32,7 +32,7 @@ _TIMEOUT_S = 60
 _IN_FLIGHT = 16
 
 
-class Piece(NamedTuple):
+class ByteRange(NamedTuple):
     """The bytes of a statement from ``begin`` to before ``end``, and their SHA-256."""
 
     begin: int
@@ -103,23 +103,23 @@ def read_parts(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:
         raise DamagedError(f"{what} has the digest {digest.hexdigest()}, but the journal has {close.digest}")
 
 
-def read_pieces(pipeline: Pipeline, close: Stored, pieces: Sequence[Piece]) -> Iterator[bytes]:
+def read_ranges(pipeline: Pipeline, close: Stored, ranges: Sequence[ByteRange]) -> Iterator[bytes]:
     """Like :func:`read_statement`, but only for some runs of whole lines, which are in order."""
 
     def texts() -> Iterator[bytes]:
-        digests = [sha256() for _ in pieces]
-        numbers = sorted({number for piece in pieces for number in piece.parts})
+        digests = [sha256() for _ in ranges]
+        numbers = sorted({number for wanted in ranges for number in wanted.parts})
         for number, part in _parts(pipeline, close, numbers):
             offset = number * PART_BYTES
-            for piece, digest in zip(pieces, digests, strict=True):
-                if number in piece.parts:
-                    text = part[max(piece.begin - offset, 0) : piece.end - offset]
+            for wanted, digest in zip(ranges, digests, strict=True):
+                if number in wanted.parts:
+                    text = part[max(wanted.begin - offset, 0) : wanted.end - offset]
                     digest.update(text)
                     yield text
-        for piece, digest in zip(pieces, digests, strict=True):
-            if digest.hexdigest() != piece.digest:
-                where = f"the bytes {piece.begin:,} to {piece.end:,} of {_named(pipeline, close)}"
-                raise DamagedError(f"{where} have the digest {digest.hexdigest()}, but the journal has {piece.digest}")
+        for wanted, digest in zip(ranges, digests, strict=True):
+            if digest.hexdigest() != wanted.digest:
+                where = f"the bytes {wanted.begin:,} to {wanted.end:,} of {_named(pipeline, close)}"
+                raise DamagedError(f"{where} have the digest {digest.hexdigest()}, but the journal has {wanted.digest}")
 
     return lines_of(texts())
 

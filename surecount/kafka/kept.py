@@ -13,7 +13,7 @@ from typing import Any
 from surecount import clock
 
 LIFE_S = 3_600.0
-"""After so long, a client is made anew. So it has renewed certificates, and one with an old password is closed."""
+"""After so long, a client is replaced. So it has renewed certificates, and one with an old password is closed."""
 
 
 @dataclass(eq=False)

@@ -1,7 +1,7 @@
 """Turn a result into the row of a statement without parsing it. Pure.
 
 Most windows have one result and nothing else. If it is spelled as a row would be, the row is that text with ``late``.
-All other outputs are parsed and merged, which takes five times as long.
+All other outputs are parsed and merged, which takes longer.
 """
 
 from __future__ import annotations

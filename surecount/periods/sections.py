@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import Any, NamedTuple
 
 from surecount.engine.spec import FOREVER
-from surecount.journal.parts import PART_BYTES, Piece
+from surecount.journal.parts import PART_BYTES, ByteRange
 from surecount.periods.rows import Order
 
 _MOST = 64
@@ -54,12 +54,12 @@ class Index:
         return {"sections": sections} if len(sections) > 1 else {}
 
 
-def pieces_for(parts: dict[str, Any], aggregate: str, bounds: Sequence[int | None], key: bytes) -> list[Piece]:
+def ranges_for(parts: dict[str, Any], aggregate: str, bounds: Sequence[int | None], key: bytes) -> list[ByteRange]:
     """The sections with all rows of an aggregate that start within ``bounds``, and whose key begins with ``key``.
 
     They also have the row before and the row after each bound. ``parts`` must have an index.
     """
-    sections = [Section(*one) for one in parts["sections"]]
+    sections = [Section(*listed) for listed in parts["sections"]]
     since, until = bounds
     first = bisect_left(sections, (aggregate, -FOREVER if since is None else since))
     last = bisect_left(sections, (aggregate, FOREVER if until is None else until))
@@ -68,7 +68,8 @@ def pieces_for(parts: dict[str, Any], aggregate: str, bounds: Sequence[int | Non
         if bound is not None:
             chosen |= {at - 1, at}
     ends = [*(section.offset for section in sections[1:]), parts["bytes"]]
-    return [Piece(one.offset, ends[at], one.digest) for at, one in enumerate(sections) if at in chosen]
+    ranges = [ByteRange(section.offset, end, section.digest) for section, end in zip(sections, ends, strict=True)]
+    return [wanted for at, wanted in enumerate(ranges) if at in chosen]
 
 
 def _may_have(sections: list[Section], at: int, key: str) -> bool:

@@ -13,11 +13,11 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.garbage import rare_garbage_collection
 from surecount.journal.entries import Close
-from surecount.journal.parts import read_pieces, read_statement
+from surecount.journal.parts import read_ranges, read_statement
 from surecount.outputs.measures import parts_of
 from surecount.outputs.values import moment, ms_of
 from surecount.periods import rows
-from surecount.periods.sections import pieces_for
+from surecount.periods.sections import ranges_for
 from surecount.temporary import Folder
 from surecount.view.answers import Answer, Answers
 from surecount.view.database import Database
@@ -60,8 +60,8 @@ def read_for(pipeline: Pipeline, close: Close, query: Query) -> Iterator[bytes]:
     """Read :func:`lines_for` from Kafka: only from the sections that may have them, if the statement has an index."""
     if "sections" not in close.parts:
         return lines_for(query, read_statement(pipeline, close))
-    pieces = pieces_for(close.parts, query.aggregate.name, _bounds(query), _key_beginning(query))
-    return lines_for(query, read_pieces(pipeline, close, pieces))
+    ranges = ranges_for(close.parts, query.aggregate.name, _bounds(query), _key_beginning(query))
+    return lines_for(query, read_ranges(pipeline, close, ranges))
 
 
 def _bounds(query: Query) -> list[int | None]:
