@@ -15,7 +15,7 @@ from surecount.versions import version_of
 
 VERSION = 1
 _GENERATIONS_VERSION = 2
-"""The version of an entry with a generation above 1, or with fingerprints. All releases read the others."""
+"""The version of an entry with a generation above 1, fingerprints, or sections. All releases read the others."""
 _DIGEST_BITS = 256
 
 Positions = dict[str, list[int]]
@@ -273,7 +273,8 @@ def encode(entry: Entry) -> bytes:
 
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
-    if entry.generation > 1 or (isinstance(entry, Void) and entry.fingerprints):
+    has_sections = isinstance(entry, Close) and "sections" in entry.parts
+    if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
         return _GENERATIONS_VERSION, set()
     return VERSION, {"generation", "fingerprints"}
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from surecount.journal import parts
+from surecount.journal import entries, parts
 from surecount.journal.reading import DamagedError
 from surecount.periods import sections, statement, stored
 from surecount.view import queries
@@ -58,6 +58,11 @@ def test_the_sections_answer_as_the_whole_and_one_row_takes_few_of_them(closed, 
     [row] = meter.ask("query", "monthly", "--period", "jan", "--key", "customer=c150")["rows"]
     assert (row["count"], row["sum"]) == (3, {"amount": 450})
     assert 0 < len(read) < close.parts["count"] / 10
+
+
+def test_an_entry_with_sections_has_its_own_version(closed):
+    _, close = closed
+    assert [entries.to_dict(one)["version"] for one in (close, replace(close, parts={}))] == [2, 1]
 
 
 def test_a_changed_section_is_refused(closed, monkeypatch):
