@@ -173,7 +173,7 @@ class ReadsReplays(Decode):
         return ((REPLAY, self._topic),)
 
     def _add_origins(self, found: SourceRecords, _source: clean_rows.Int64s, partition: clean_rows.Int64s) -> Arrived:
-        return arrive_again(found, partition, self._topic)
+        return arrive_again(found, partition, self._topic, self._generation)
 
 
 class DecodeReplayed(ReadsReplays, DecodeAndIdentify):

@@ -100,7 +100,7 @@ class DeduplicateAndCombine(IdState):
 
     def _admit(self, bucket: int, frames: list[id_pieces.Frame], watermark: int) -> Iterator[Row]:
         rows = id_pieces.rows_of(frames)
-        replayed = np.repeat([frame.is_replayed for frame in frames], [len(frame.rows) for frame in frames])
+        replayed = id_pieces.have_any_age(frames)
         admitted = self._log(bucket).admit(rows["id"], rows["time"].copy(), watermark, replayed, rows["digest"])
         for frame, chosen in self._outcomes.add(frames, admitted):
             too_old = id_outcomes.whole_records(frame, chosen, self._pathways)

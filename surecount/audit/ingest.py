@@ -4,7 +4,7 @@ A raw record that breaks a rule must be in the rejects topic once, with its reas
 A filtered one is in no topic. Every other raw record is in exactly one account:
 
 - clean: the clean topic has one record of each event. It may have another one only if that came beyond the horizon,
-  or if ``surecount rejects replay`` sent it.
+  or if ``surecount rejects replay`` sent it for a reject of this generation.
 - rejects: with the reason ``beyond_horizon``, which only ingest can judge, or because ingest failed on the record.
 - duplicates: all others. They are in the duplicates topic, if the pipeline has one.
 

@@ -16,7 +16,7 @@ from surecount.audit.books.differences import Differences
 from surecount.audit.copies.check import CopyCheck
 from surecount.audit.events import CLEAN, DUPLICATES, ID, REJECTS, ids_of
 from surecount.audit.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
-from surecount.audit.markers import Markers
+from surecount.audit.markers import Markers, is_own_replay
 from surecount.audit.offsets.beginnings import Beginnings
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.outputs.contents import PREFIX, Headers, envelope_size, header, header_ms, headers_of
@@ -177,6 +177,7 @@ class CopyIntake:
         self._job, self._raw, self._numbers = pipeline.ingest_job.name, raw, raw.raw.pathway_partitions
         self._topics = {pipeline.topics.clean: CLEAN, pipeline.topics.rejects: REJECTS}
         self._reached, self._remembers = reached, remembers
+        self._is_own = partial(is_own_replay, generation=pipeline.generation)
 
     def take(self, run: Run) -> None:
         """Add records of a partition."""
@@ -227,7 +228,7 @@ class CopyIntake:
             origin=numbers + np.fromiter(map(firsts.__getitem__, places), np.uint64, size),
             content=contents_of(messages, timestamps_of(messages), headers, are_copies=True),
             watermark=np.fromiter(map(as_numbers.__getitem__, watermarks), np.int64, size),
-            replayed=_REPLAYED in headers,
+            replayed=_REPLAYED in headers and [*map(self._is_own, headers[_REPLAYED])],
         )
 
     def _one_by_one(self, messages: Sequence[Message], *, are_rejects: bool) -> tuple[list[Message], Rows]:
@@ -247,7 +248,8 @@ class CopyIntake:
                 continue
             kept.append(message)
             timestamps.append(timestamp_ms)
-            rows.append((origin, 0, watermark, 0, _REPLAYED in headers, reason))
+            is_replayed = _REPLAYED in headers and self._is_own(headers[_REPLAYED])
+            rows.append((origin, 0, watermark, 0, is_replayed, reason))
         outputs = np.array(rows, OUTPUTS)
         outputs["content"] = contents_of(kept, timestamps, None, are_copies=True)
         return kept, outputs

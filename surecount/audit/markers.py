@@ -217,6 +217,12 @@ def _generation(headers: Headers) -> int:
     return int(text) if text.isascii() and text.isdigit() and len(text) < 5 else 0
 
 
+def is_own_replay(replayed: bytes | str | None, generation: int) -> bool:
+    """Whether a header ``surecount.replayed`` names a reject of a generation. Only such a replay may have any age."""
+    name = replayed.decode("utf-8", "replace") if isinstance(replayed, bytes) else replayed or ""
+    return name.endswith(f"/g{generation}") if generation > 1 else "/" not in name
+
+
 def marked_time(headers: Headers) -> int | None:
     """The event time in the marker of a recount."""
     text = headers.get(f"{PREFIX}time") or b""

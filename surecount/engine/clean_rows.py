@@ -22,10 +22,12 @@ from surecount.engine.headers import (
     ORIGIN_HEADERS,
     PREFIX,
     RELAYED_HEADER,
+    REPLAYED_HEADER,
     SIZE_HEADER,
     TIMESTAMP_HEADER,
     WATERMARK_HEADER,
     WITHHELD_HEADER,
+    is_of_generation,
 )
 from surecount.engine.id_log import Ids
 from surecount.engine.ids import buckets_of, of_fields, of_origins
@@ -103,6 +105,7 @@ class Arrived:
     - ``headers``: the records' headers, without those in which a relay or a replay states the origin.
     - ``relayed_ms``: when a relay copied the record, in ms since 1970; -1 if it is not a copy.
     - ``replayed``: whether the records were read from the replay topic.
+    - ``any_age``: for those, which are never too old. None for others.
     """
 
     values: pa.Array
@@ -116,6 +119,7 @@ class Arrived:
     read_topics: ReadTopics
     replayed: bool = False
     locate: Callable[[], ReadAt] | None = None
+    any_age: npt.NDArray[np.bool_] | None = None
 
     def read_at(self) -> ReadAt:
         """Return where the records of a job's batch were read."""
@@ -179,17 +183,22 @@ def arrive(records: SourceRecords, source: Int64s, partition: Int64s, source_top
     return Arrived(*arrived, tuple(topics_seen))
 
 
-def arrive_again(records: SourceRecords, partition: Int64s, topic: str) -> Arrived:
+def arrive_again(records: SourceRecords, partition: Int64s, topic: str, generation: int = 1) -> Arrived:
     """Add origins to records of the replay topic, whose headers state the original origin and timestamp.
 
     The headers are trusted, because only ``surecount rejects replay`` can write to that topic. A record without a valid
     origin counts as a record of the replay topic, with the pathway :data:`REPLAY`.
+
+    A replay may have any age, since it has searched for its event in what its own ``generation`` had counted. Another
+    generation may have counted the raw record, and forgotten its id.
     """
     names, contents = records.headers.keys, records.headers.items
     is_ours = pc.is_in(names, pa.array(_REPLAY_HEADERS)).to_numpy(zero_copy_only=False)
+    is_stated = is_ours | pc.equal(names, REPLAYED_HEADER).to_numpy(zero_copy_only=False)
     stated_headers: list[dict[str, bytes]] = [{} for _ in range(len(partition))]
-    ours = pa.array(is_ours)
-    columns = (_rows_of_headers(records)[is_ours].tolist(), to_list(names.filter(ours)), to_list(contents.filter(ours)))
+    ours = pa.array(is_stated)
+    rows = _rows_of_headers(records)[is_stated].tolist()
+    columns = (rows, to_list(names.filter(ours)), to_list(contents.filter(ours)))
     for row, name, content in zip(*columns, strict=True):
         stated_headers[row][name] = content or b""
     kafka_ms = records.kafka_ms.copy()
@@ -205,7 +214,8 @@ def arrive_again(records: SourceRecords, partition: Int64s, topic: str) -> Arriv
     topic_number, partitions, offsets = np.array(positions, np.int64).reshape(-1, 3).T
     headers, relayed_ms = _filter_headers(records, ~is_ours), np.full(len(kafka_ms), -1)
     arrived = (records.values, records.keys, headers, topic_number, partitions, offsets, kafka_ms, relayed_ms)
-    return Arrived(*arrived, tuple(numbers), replayed=True)
+    any_age = [is_of_generation(stated.get(REPLAYED_HEADER, b""), generation) for stated in stated_headers]
+    return Arrived(*arrived, tuple(numbers), replayed=True, any_age=np.array(any_age, bool))
 
 
 def _rows_of_headers(records: SourceRecords) -> Int64s:
@@ -363,7 +373,7 @@ def by_bucket(
             pa.array(partition[order], pa.int32()),
             pa.array(offset[order]),
             pa.array(arrived.kafka_ms[rows][order]),
-            pa.array(np.full(len(rows), arrived.replayed)),
+            pa.array(np.zeros(len(rows), bool) if arrived.any_age is None else arrived.any_age[rows][order]),
         ],
         schema=_SCHEMA,
     )

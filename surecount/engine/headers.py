@@ -14,6 +14,7 @@ PREFIX = "surecount."
 ORIGIN_HEADERS = ("surecount.pathway", "surecount.topic", "surecount.partition", "surecount.offset")
 TIMESTAMP_HEADER = "surecount.timestamp"
 REPLAYED_HEADER = "surecount.replayed"
+"""On a replayed record: the position of its reject. In the replay topic, :func:`of_generation` follows it."""
 RETURNED_HEADER = "surecount.returned"
 """On a clean record that the aggregate job rejected and that was replayed to the clean topic."""
 RELAYED_HEADER = "surecount.relayed"
@@ -47,3 +48,14 @@ _RENAMED = re.compile(r"(?:producer\.)+surecount\.", re.DOTALL)
 def as_sent(name: str) -> str:
     """Return the name under which a producer sent a header, given its name in the jobs' output."""
     return name.removeprefix(_PRODUCER_PREFIX) if _RENAMED.match(name) else name
+
+
+def of_generation(generation: int) -> str:
+    """Return the end of the header ``surecount.replayed`` for the rejects of a generation."""
+    return "" if generation == 1 else f"/g{generation}"
+
+
+def is_of_generation(replayed: bytes, generation: int) -> bool:
+    """Return whether the value of that header names a reject of a generation."""
+    _, slash, end = replayed.partition(b"/")
+    return slash + end == of_generation(generation).encode()

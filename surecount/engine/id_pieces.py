@@ -75,10 +75,12 @@ class Cutter:
         values_at, spare = _spare(arrived, read, chosen, rows)
         events, event_bounds = self._events(columns, order, chosen, bounds)
 
-        events_head = _head({"places": read.places, "replayed": arrived.replayed}, events)
+        events_head = _head({"places": read.places}, events)
         spare_head = _head(arrived.read_topics, spare)
         for number in np.flatnonzero(np.diff(bounds)).tolist():
             own, own_events = slice(*bounds[number : number + 2]), slice(*event_bounds[number : number + 2])
+            if arrived.any_age is not None:
+                events_head = _head({"places": read.places, "any_age": arrived.any_age[chosen[own]].tolist()}, events)
             counted = [rows[own].tobytes(), events_head, events[own_events].serialize()]
             unused = [_padded(values_at[own].tobytes()), spare_head, spare[own].serialize()]
             yield number, _frame(own.stop - own.start, counted, unused)
@@ -157,7 +159,7 @@ class Frame:
     events: pa.RecordBatch | None
     spare: memoryview
     values: memoryview
-    is_replayed: bool
+    any_age: list[bool] | None
 
     @property
     def schema(self) -> pa.Schema | None:
@@ -182,7 +184,7 @@ def frames(piece: bytes) -> Iterator[Frame]:
         at = spare_at + spare + values
         places = [(topic, partition) for topic, partition in notes["places"]]
         unused = view[spare_at : at - values], view[at - values : at]
-        yield Frame(rows, places, notes.get("read", []), events, *unused, notes.get("replayed", False))
+        yield Frame(rows, places, notes.get("read", []), events, *unused, notes.get("any_age"))
 
 
 def _table(data: memoryview) -> tuple[Any, Any]:
@@ -206,6 +208,11 @@ def rows_of(joined: Sequence[Frame]) -> npt.NDArray[Any]:
     # As plain bytes. numpy would copy field by field.
     plain: npt.NDArray[Any] = np.concatenate([frame.rows.view(f"V{ROW.itemsize}") for frame in joined])
     return plain.view(ROW)
+
+
+def have_any_age(joined: Sequence[Frame]) -> npt.NDArray[np.bool_]:
+    """Return for each record of some frames whether it is a replay that is never too old."""
+    return np.concatenate([np.array(frame.any_age or np.zeros(len(frame.rows), bool)) for frame in joined])
 
 
 def columns_of(joined: Sequence[Frame], is_kept: npt.NDArray[np.bool_]) -> Columns:

@@ -10,7 +10,7 @@ import sqlite3
 from functools import cached_property
 
 from surecount.config import Pipeline
-from surecount.engine.headers import REPLAYED_HEADER, RETURNED_HEADER
+from surecount.engine.headers import REPLAYED_HEADER, RETURNED_HEADER, of_generation
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.kafka.admin import Admin
@@ -38,7 +38,8 @@ class Evidence:
         """Return whether a reject was sent to ``topic`` before; raise SurecountError if that cannot be found out."""
         if topic == self._pipeline.topics.replay and self._keeps_all:
             query = "SELECT 1 FROM replayed WHERE position = ? AND origin = ?"
-            return self._replayed.execute(query, (reject.position, reject.origin)).fetchone() is not None
+            position = reject.position + of_generation(self._pipeline.generation)
+            return self._replayed.execute(query, (position, reject.origin)).fetchone() is not None
         # An offset committed after this reject was written would not have expired yet.
         if reject.written_ms > self._now_ms - self._kept_ms:
             return False

@@ -8,7 +8,14 @@ import pyarrow as pa
 
 from surecount.config import Pipeline
 from surecount.engine import reasons, times
-from surecount.engine.headers import ORIGIN_HEADERS, PREFIX, REPLAYED_HEADER, RETURNED_HEADER, TIMESTAMP_HEADER
+from surecount.engine.headers import (
+    ORIGIN_HEADERS,
+    PREFIX,
+    REPLAYED_HEADER,
+    RETURNED_HEADER,
+    TIMESTAMP_HEADER,
+    of_generation,
+)
 from surecount.engine.record_batches import MAX_KEY_AND_HEADERS
 from surecount.engine.sizes import HEADER_BYTES, room
 from surecount.kafka.topic_rules import Topic
@@ -47,6 +54,7 @@ class Targets:
         self._deduplicating = pipeline.reading_job.name if pipeline.deduplicates else None
         self._aggregate, self._aggregated = pipeline.aggregate_job.name, pipeline.aggregated_topics
         self._has_ingest = pipeline.has_ingest
+        self._of_generation = of_generation(pipeline.generation)
         self._by_kafka = pipeline.source.event_time == "kafka"
         self.topics = pipeline.replayed_topics
 
@@ -95,7 +103,7 @@ class Targets:
         """
         kept = ORIGIN_HEADERS if reject.reason == reasons.KAFKA_TIMESTAMP else (*ORIGIN_HEADERS, TIMESTAMP_HEADER)
         headers: Headers = [(n, value) for n, value in reject.headers if n in kept or not n.startswith(PREFIX)]
-        headers.append((REPLAYED_HEADER, reject.position.encode()))
+        headers.append((REPLAYED_HEADER, (reject.position + self._of_generation).encode()))
         return Record(self._replay, reject.value, reject.key, partition, headers=headers)
 
 

@@ -119,7 +119,7 @@ class StoredIds:
         pipeline = self._store.rules.versions[version].pipeline
         kept_ms = pipeline.source.remember or pipeline.source.horizon
         earlier = found.only(found.are_in(self._ranges))
-        events = as_events(events_of(earlier, self._numbers, pipeline.topics.replay, kept_ms))
+        events = as_events(events_of(earlier, self._numbers, earlier.are_of(pipeline.topics.replay), kept_ms))
         events["is_earlier"] = True
         return events[np.isin(events["found"], (CLEAN, MARKED))]
 

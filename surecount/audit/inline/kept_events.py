@@ -6,6 +6,7 @@ import numpy as np
 
 from surecount.audit.events import CLEAN, DUPLICATES, EVENTS, MARKED, NOWHERE
 from surecount.audit.offsets.origins import PathwayPartitions
+from surecount.audit.records.wide_ints import Mask
 from surecount.audit.spill import Rows, rows_of
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.history.dropped import DUPLICATE, KEPT, TOO_OLD, UNKNOWN
@@ -20,10 +21,12 @@ _FOUND = np.full(UNKNOWN + 1, MARKED, np.uint8)
 _FOUND[[KEPT, DUPLICATE, TOO_OLD]] = CLEAN, DUPLICATES, NOWHERE
 
 
-def events_of(ids: IdRows, numbers: PathwayPartitions, replay: str, kept_ms: int) -> Rows:
-    """A row for each record, with its position as its origin. The job has held ids for ``kept_ms``."""
+def events_of(ids: IdRows, numbers: PathwayPartitions, replayed: Mask, kept_ms: int) -> Rows:
+    """A row for each record, with its position as its origin. The job has held ids for ``kept_ms``.
+
+    The ``replayed`` records may have any age.
+    """
     rows = ids.rows
-    replayed = ids.are_of(replay)
     # The list has the watermark at the end of a checkpoint. When the job kept a record, that was not yet too old.
     watermarks = np.where(replayed, rows["watermark"], np.minimum(rows["watermark"], rows["time"] + kept_ms))
     return rows_of(

@@ -2,7 +2,8 @@
 
 - The list covers each record that the job has read, and drops only accepted ones.
 - Kept records and duplicates follow the rules in :mod:`surecount.audit.ingest`, where kept is clean.
-- A record is too old only if its event time is before the ids that the job must hold. A replayed one never is.
+- A record is too old only if its event time is before the ids that the job must hold. A replay never is, unless it
+  was sent for another generation.
 
 The count of windows then shows that exactly the kept records have counted, and that each too old one has its reject.
 """
@@ -24,6 +25,7 @@ from surecount.audit.copies.screen import CopyScreen
 from surecount.audit.events import CLEAN, EVENTS, NOWHERE, REJECTS, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks, near_rule
 from surecount.audit.inline.kept_events import WITH_CONTENT, as_events, events_of
+from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
 from surecount.audit.offsets.matching import are_repeated
@@ -76,6 +78,7 @@ class ListProof:
         self.detail = Detail.DIGESTS if copies else Detail.IDS
         """What it needs of a subtotal."""
         self._accounts = PathwayAccounts(self._numbers)
+        self._own_replays = OwnReplays(pipeline, cut.sources)
         self._failed: list[int] = []
         self._newest_ms = FOREVER if trimmed(cut.sources) else NEVER
         """No record moves the watermark further. So the list cannot make a record old by a wrong watermark."""
@@ -91,8 +94,8 @@ class ListProof:
         self._newest_ms = max(self._newest_ms, subtotal.newest_ms)
         if subtotal.ids is None or not len(rows := subtotal.ids.rows):
             return
-        replay = self._pipeline.topics.replay
-        events = events_of(subtotal.ids, self._numbers, replay, self._kept_ms[subtotal.version])
+        replayed = self._own_replays.among(subtotal.ids)
+        events = events_of(subtotal.ids, self._numbers, replayed, self._kept_ms[subtotal.version])
         origins, codes = events["origin"], rows["fate"]
         accepted = rows["verdict"] == ACCEPTED
         is_invalid = rows["verdict"] == INVALID

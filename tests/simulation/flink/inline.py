@@ -37,7 +37,7 @@ class IdPieces:
     def completed(self, piece: bytes, whole_value: Callable[[int, int, int], bytes]) -> bytes:
         if piece and struct.unpack_from("<i", piece)[0] < 0:
             return piece
-        safe_from = NO_TIME if self._are_replayed else max(self.forgotten_ms, self.watermark - self._kept_ms)
+        safe_from = END_OF_TIME if self._are_replayed else max(self.forgotten_ms, self.watermark - self._kept_ms)
         parts, at = [], 0
         while at < len(piece):
             count, counted_bytes, spare_bytes, _ = FRAME.unpack_from(piece, at)

@@ -51,6 +51,18 @@ FINDERS = {
     "rebuild_obeys_old_recounts": _plan(
         0, replace(_IDS, remembers=True), 2, 20, _WIDENS_THE_FILTER, "recount_all", Step("rebuild", 5)
     ),
+    "rebuild_trusts_old_replays": Plan(
+        1260924173,
+        replace(_IDS, zone="Europe/Berlin", envs=("live", "test")),
+        (
+            Step("days", 534, 60),
+            Step("old", 3),
+            Step("replay", 469),
+            Step("days", 966, 33),
+            Step("kill", 809),
+            Step("rebuild", 825, trouble="late", at=3),
+        ),
+    ),
     "rebuild_restates_nothing": _plan(0, _NO_IDS, 9, 33, "close", "old", "old", "rebuild", "periods", "periods"),
     "digests_lack_outputs": plain_plan_of(7),
 }

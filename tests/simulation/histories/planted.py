@@ -42,6 +42,9 @@ FAULTS = {
     "rebuild_obeys_old_recounts": Planted(
         "surecount.engine.void_markers", "or _is_of(single, generation)", "or generation"
     ),
+    "rebuild_trusts_old_replays": Planted(
+        "surecount.engine.clean_rows", "any_age=np.array(any_age, bool)", "any_age=np.ones(len(any_age), bool)"
+    ),
     "rebuild_restates_nothing": Planted(
         "surecount.periods.restated", "before and after and _agree(before, after)", "True"
     ),

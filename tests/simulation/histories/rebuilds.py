@@ -83,8 +83,9 @@ class Rebuilds:
         """Whether an old record is too old depends on the order in which the backlog is read. Its rejects tell."""
         too_old, rejected = Counter[str](), set[str]()
         if rules.has_ids:
-            too_old, raw = self._ids_in(rules, "rejects", b"beyond_horizon"), self._ids_in(rules, "in")
-            rejected = {name for name in too_old if too_old[name] == raw[name]} - self._ids_in(rules, "replay").keys()
+            too_old = self._ids_in(rules, "rejects", b"beyond_horizon")
+            read = self._ids_in(rules, "in") + self._ids_in(rules, "replay")
+            rejected = {name for name in too_old if too_old[name] == read[name]}
         model = self._model
         if young := [name for name in too_old if model.events[name]["ts"] > self._desk.stage.now_ms - HORIZON]:
             raise Fault("a rebuild rejects young events", young)

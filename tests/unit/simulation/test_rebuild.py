@@ -25,8 +25,8 @@ TRUTH = ("shop.in", "shop.replay", "shop.journal", "shop.periods")
 class Owner(Meter):
     """January has 3 and is closed. February has 30 so far, and 400 of another env. Each has a void of 9,000."""
 
-    def __init__(self, simulate, ids=INLINE, *, has_past=True):
-        super().__init__(lambda toml: simulate(toml.replace('event_id = "id"', ids)), KEPT)
+    def __init__(self, simulate, ids=INLINE, *, has_past=True, more=""):
+        super().__init__(lambda toml: simulate(toml.replace('event_id = "id"', ids)), KEPT + more)
         self.ids, self.world, self.cluster = ids, self.run.world, self.run.cluster
         if not has_past:
             return
@@ -223,6 +223,45 @@ def test_events_that_a_recount_had_taken_in_count_again(simulate):
     owner.rebuild()
     assert owner.close_february() == (1_230, 800)
     assert [row["sum"]["amount"] for row in owner.rows()] == [703, 1_230]
+
+
+def replay_a_reject(simulate, ids):
+    """January has an event of 500, which the first rules rejected. Its id is forgotten by now."""
+    source = f'{ids}\ncheck = [{{ field = "amount", max = 100 }}]'
+    owner = Owner(simulate, source, has_past=False, more="[state]\nbuckets = 1\n")
+    owner.send(500)
+    owner.upgrade("max = 100", "max = 1000")
+    for date in ("2025-01-08", "2025-01-14", "2025-01-20"):
+        owner.skip_to(date)
+    return owner
+
+
+@pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
+@pytest.mark.parametrize("is_during", [False, True], ids=["before", "during"])
+def test_a_replay_of_an_earlier_generation_counts_once(simulate, ids, is_during):
+    owner = replay_a_reject(simulate, ids)
+    if is_during:
+        owner.set_generation(2)
+        assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
+        assert owner.cluster.settle() and "rebuild" not in owner.kinds()
+        owner.set_generation(1)
+    owner.command("rejects replay")
+    owner.rebuild()
+    owner.command("rejects replay", "--reason", "beyond_horizon")
+    owner.skip_to("2025-02-03")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [500]
+    owner.command("audit")
+
+
+@pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
+def test_a_replay_of_the_present_generation_may_have_any_age(simulate, ids):
+    owner = Owner(simulate, ids)
+    owner.rebuild()
+    for date in ("2025-02-12", "2025-02-20"):
+        owner.skip_to(date)
+    owner.send(700, at="2025-02-01")
+    assert owner.ask("rejects replay", "--reason", "beyond_horizon")["replayed"][0]["count"] == 1
+    assert owner.close_february() == (730, 700)
 
 
 def test_a_replayed_reject_counts_once_without_ids(simulate):

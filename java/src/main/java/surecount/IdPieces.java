@@ -46,7 +46,7 @@ public final class IdPieces implements Serializable {
     private transient Long told;
     private transient long safeFromMs;
 
-    /** Ids are kept for {@code keptMs} behind the watermark. Replayed records are never too old. */
+    /** Ids are kept for {@code keptMs} behind the watermark. Replays have no watermark, so each may be too old. */
     public IdPieces(int buckets, long keptMs, boolean areReplayed) {
         this.buckets = buckets;
         this.keptMs = keptMs;
@@ -65,7 +65,7 @@ public final class IdPieces implements Serializable {
         this.subtasks = subtasks;
         this.subtask = subtask;
         this.output = output;
-        safeFromMs = areReplayed ? Long.MIN_VALUE : forgottenMs;
+        safeFromMs = areReplayed ? Long.MAX_VALUE : forgottenMs;
     }
 
     /** Tells the watermark for the next pieces, unless it is the same as before. */
