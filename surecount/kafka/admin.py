@@ -28,8 +28,8 @@ from surecount.errors import SurecountError
 from surecount.kafka import clients, kept, optional_settings
 from surecount.kafka.link import Link
 from surecount.kafka.membership import address_of
+from surecount.kafka.refusals import LoginError, RefusedError, connection_refusal, lacks_right, unauthorized
 from surecount.kafka.refusals import NoBrokerError as NoBrokerError  # a released name
-from surecount.kafka.refusals import RefusedError, connection_refusal, lacks_right, unauthorized
 from surecount.kafka.rights import CLUSTER, Right
 from surecount.kafka.topic_rules import APPLY, Topic
 from surecount.waiting import WaitTimeoutError, wait_until
@@ -75,12 +75,18 @@ def _retried(method: Callable[Concatenate[Admin, P], T]) -> Callable[Concatenate
     """Retry a method of Admin once, with a new client and a longer timeout, if no broker answers.
 
     Right after an outage, a cluster may report an empty list of brokers. A client that receives it cannot recover.
+    Nor can one whose secret was replaced. So a refused login is retried, too, if an earlier one has worked.
     """
 
     @wraps(method)
     def retried(admin: Admin, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        with suppress(NoBrokerError):
+        try:
             return method(admin, *args, **kwargs)
+        except NoBrokerError:
+            pass
+        except LoginError:
+            if not admin.has_logged_in:
+                raise
         admin.connect(clients.TIMEOUT_S)
         return method(admin, *args, **kwargs)
 
@@ -107,6 +113,11 @@ class Admin:
     @property
     def _client(self) -> Any:
         return self._link.client
+
+    @property
+    def has_logged_in(self) -> bool:
+        """Whether the cluster has ever shown it a topic."""
+        return self._link.some_topic is not None
 
     def connect(self, timeout_s: float, servers: str = "") -> None:
         """Replace the client by a new one with another timeout, which may begin at other ``servers``."""

@@ -13,7 +13,9 @@ from typing import Any
 from surecount import clock
 
 LIFE_S = 3_600.0
-"""After so long, a client is replaced. So it has renewed certificates, and one with an old password is closed."""
+"""After so long, a client is replaced. So it has renewed certificates."""
+UNUSED_S = 120.0
+"""A thing is closed if nobody takes it for so long. A client with a replaced secret would keep trying to log in."""
 
 
 @dataclass(eq=False)
@@ -24,6 +26,7 @@ class Thing:
     value: Any
     made_s: float
     close: Callable[[], object] = lambda: None
+    put_s: float = 0.0
 
 
 class Shelf:
@@ -36,7 +39,7 @@ class Shelf:
     def take(self, key: Hashable) -> Thing | None:
         """Take out a thing with this key. Close those that are too old."""
         for thing in self._things.copy():
-            is_old = clock.monotonic() - thing.made_s > LIFE_S
+            is_old = clock.monotonic() > min(thing.made_s + LIFE_S, thing.put_s + UNUSED_S)
             if (is_old or thing.key == key) and self._remove(thing):
                 if not is_old:
                     return thing
@@ -46,6 +49,7 @@ class Shelf:
     def put(self, thing: Thing) -> None:
         """Keep a thing, or close it."""
         if self.is_open:
+            thing.put_s = clock.monotonic()
             self._things.append(thing)
         else:
             thing.close()

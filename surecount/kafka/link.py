@@ -12,6 +12,7 @@ from surecount import clock
 from surecount.config import Kafka
 from surecount.kafka import clients, kept
 from surecount.kafka.membership import Witness
+from surecount.kafka.refusals import is_refused_login
 
 
 class Link:
@@ -47,6 +48,8 @@ class Link:
     def connect(self, servers: str = "") -> None:
         """Replace the client by a new one, which may begin at other ``servers``."""
         reported = self.reported
+        if any(map(is_refused_login, reported)):  # it says nothing of a client with the present secrets
+            reported.clear()
 
         def note(error: KafkaError) -> None:
             """Note an error. A method instead would be a cycle of references, and the client's threads never end."""

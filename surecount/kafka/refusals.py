@@ -39,9 +39,18 @@ class RefusedError(DeniedError):
     """The cluster answers, but refuses this client. Retrying is no use."""
 
 
+class LoginError(RefusedError):
+    """The cluster or the token server refuses the login, or is not trusted. That may pass while secrets rotate."""
+
+
 def lacks_right(error: KafkaError | None) -> bool:
     """Whether the error means that an ACL is missing."""
     return error is not None and error.code() in _UNAUTHORIZED
+
+
+def is_refused_login(error: KafkaError) -> bool:
+    """Whether the error is of a login, a token or a certificate."""
+    return error.code() in (*_LOGIN_REFUSED, KafkaError._SSL)
 
 
 def check_allowed(kafka: Kafka, error: KafkaError | None, failure: str, rights: Sequence[Right]) -> None:
@@ -78,7 +87,7 @@ def mend_of(cause: str) -> str:
     return ""
 
 
-def connection_refusal(kafka: Kafka, reported: Sequence[KafkaError]) -> RefusedError | NoBrokerError | None:
+def connection_refusal(kafka: Kafka, reported: Sequence[KafkaError]) -> LoginError | NoBrokerError | None:
     """The security problem that prevents a connection; None if there is another cause.
 
     ``reported`` are the errors that librdkafka has passed to ``error_cb``. A token server that is down is an outage
@@ -87,12 +96,12 @@ def connection_refusal(kafka: Kafka, reported: Sequence[KafkaError]) -> RefusedE
     # Without a token, librdkafka does not even connect. It reports nothing while the token server is silent.
     lacks_token = not reported or any(_NO_TOKEN.search(error.str()) for error in reported)
     if lacks_token and (problem := token_problem(kafka)):
-        return (NoBrokerError if problem.may_pass else RefusedError)(problem.message, problem.hint)
+        return (NoBrokerError if problem.may_pass else LoginError)(problem.message, problem.hint)
     for error in reported:
         if error.code() in _LOGIN_REFUSED and not _NO_TOKEN.search(error.str()):
             return _login_refusal(kafka, error.str())
         if error.code() == KafkaError._SSL and (why := _tls_problem(kafka, error.str())):
-            return RefusedError(
+            return LoginError(
                 f"the connection to Kafka at {why}",
                 "kafka.security.ca_file must hold the certificate of the authority that signed the brokers' "
                 "certificates; these must be valid and name the host in kafka.bootstrap_servers",
@@ -100,7 +109,7 @@ def connection_refusal(kafka: Kafka, reported: Sequence[KafkaError]) -> RefusedE
     return None
 
 
-def _login_refusal(kafka: Kafka, text: str) -> RefusedError:
+def _login_refusal(kafka: Kafka, text: str) -> LoginError:
     address, said = _address(text), re.sub(r"^\S+: | \(after .*\)$", "", text)
     security = kafka.security
     if security is None or not security.uses_sasl:
@@ -110,7 +119,7 @@ def _login_refusal(kafka: Kafka, text: str) -> RefusedError:
     else:
         secret = security.password_file or security.password_env
         hint = f"correct kafka.security: mechanism, username, or the password in {secret}"
-    return RefusedError(
+    return LoginError(
         f"Kafka at {':'.join(map(str, address)) if address else kafka.bootstrap_servers} refuses the login of "
         f"{principal(kafka)}: {said}",
         hint,

@@ -157,7 +157,7 @@ class Forwarder:
         route.failed(why)
 
     def _send_by(self, route: Route) -> None:
-        """Send by a pathway, until the spool stops or a better pathway may work again."""
+        """Send by a pathway, until the spool stops, a better pathway may work again, or a secret is replaced."""
         if route.producer is None:
             self._connect(route)
         self._route, self._has_tried = route, True
@@ -166,6 +166,9 @@ class Forwarder:
         pace = Pace(clock.monotonic(), self._log.requests, self._log.end)
         try:
             while not self._stopping.is_set() and all(other.breaker.wait_s() for other in better):
+                if route.renewal.is_due():
+                    route.disconnect()
+                    return
                 began = clock.monotonic()
                 found = reader.read(pace.most_events(began, self._log.requests, self._log.end))
                 if isinstance(found, Chunk):

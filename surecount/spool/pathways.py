@@ -13,6 +13,7 @@ from surecount.config import Pathway, Pipeline
 from surecount.errors import SurecountError
 from surecount.kafka import clients, topics
 from surecount.kafka.positioned_producer import OVERHEAD_BYTES, OffsetAndMetadata, PositionedProducer
+from surecount.kafka.renewal import Renewal
 from surecount.kafka.spool_positions import HEADER, group_of
 from surecount.kafka.topic_rules import Topic
 from surecount.kafka.transactional_producer import Record
@@ -64,6 +65,7 @@ class Route:
         self._pipeline, self._pathway, self._stopped = pipeline, pathway, stopped
         self._spool_id, self._on_produced = spool_id, on_produced
         self._topics: Mapping[str, Topic] = {}
+        self.renewal = Renewal(self.kafka)
 
     def answers(self) -> bool:
         """Whether the cluster answers soon."""
@@ -75,6 +77,7 @@ class Route:
 
     def connect(self) -> OffsetAndMetadata | None:
         """Connect the producer, and return the position in Kafka. Raises SurecountError."""
+        self.renewal = Renewal(self.kafka)
         found = topics.describe_raw(self._pipeline, self._pathway)
         if missing := [name for name in self._pathway.topics if name not in found]:
             raise SurecountError(f"topic {missing[0]!r} does not exist at {self.kafka.bootstrap_servers}")
@@ -95,10 +98,14 @@ class Route:
 
     def failed(self, reason: str) -> None:
         """Note a failure. The next attempt connects again."""
+        self.disconnect()
+        self.breaker.failed(reason)
+
+    def disconnect(self) -> None:
+        """Drop the producer."""
         self.producer = None
         # Kafka's clients are in reference cycles. Without this, their threads and connections pile up in an outage.
         gc.collect()
-        self.breaker.failed(reason)
 
     def record(self, number: int, event: Event) -> Record:
         """The record of an event. A topic that this pathway does not have becomes its first one."""

@@ -35,7 +35,8 @@ from surecount.kafka.admin import Admin, MissingError, NoBrokerError
 from surecount.kafka.clients import Consumer
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import Ranges, offset_of, open_consumer, partition_of
-from surecount.kafka.refusals import check_allowed
+from surecount.kafka.refusals import LoginError, check_allowed
+from surecount.kafka.renewal import Renewal
 from surecount.kafka.rights import Right
 from surecount.outputs.measures import parts_of
 from surecount.rejects.reading import Reject
@@ -60,6 +61,7 @@ _BATCH_ADJUSTMENTS = 10_000
 _SAMPLE_BYTES = 500
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
+_LOGIN_RETRY_S = 5.0
 # By default, the client finds new partitions after 5 minutes.
 _CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metadata.refresh.interval.ms": 10_000}
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
@@ -86,6 +88,7 @@ class Session:
     def __init__(self, pipeline: Pipeline, database: Database, *, is_spare: bool = False) -> None:
         self._pipeline = pipeline
         self._topics = list(pipeline.topics.all)
+        self.renewal = Renewal(pipeline.kafka)
         self._admin = Admin(pipeline.kafka)
         known = self._admin.topics(self._topics)
         if absent := [name for name in self._topics if name not in known]:
@@ -375,6 +378,7 @@ def fill(
     problem that does not pass.
     """
     reported: set[type] = set()
+    has_logged_in = False
 
     def tell_once(error: SurecountError, then: str) -> None:
         """Tell of a kind of problem once, until the database is written again."""
@@ -387,7 +391,8 @@ def fill(
             continue
         try:
             with Session(pipeline, database) as session:
-                while not ended.is_set():
+                has_logged_in = True
+                while not (ended.is_set() or session.renewal.is_due()):
                     if session.step():
                         reported.clear()
                         lacks(session.missing)
@@ -400,6 +405,11 @@ def fill(
         except (NoBrokerError, MissingError, WaitTimeoutError) as error:
             tell_once(error, "trying again")
             clock.wait(ended, _KAFKA_RETRY_S)
+        except LoginError as error:
+            if not has_logged_in:
+                raise
+            tell_once(error, "trying again")
+            clock.wait(ended, _LOGIN_RETRY_S)
 
 
 def fill_once(pipeline: Pipeline, database: Database) -> list[Missing]:

@@ -55,11 +55,16 @@ _OAUTH = "org.apache.kafka.common.security.oauthbearer"
 
 
 class TokenServer:
-    """A running token server. All clients have the same ``secret``. ``issued`` lists the tokens that it gave out."""
+    """A running token server. All clients have the same ``secret``. ``issued`` lists the tokens that it gave out.
+
+    It also takes the ``former`` secrets. ``refused`` counts the requests with any other.
+    """
 
     def __init__(self, folder: Path, inner_port: int) -> None:
         self.secret = f"mark{secrets.token_hex(8)}+/%"
+        self.former: list[str] = []
         self.issued: list[str] = []
+        self.refused = 0
         self.secret_file, self.ca_file = folder / "secret", secure.ca_file(folder)
         self.inner_port = inner_port
         self._port = ports.pick({inner_port})
@@ -119,7 +124,9 @@ class _Request(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         tokens, form = self.server.tokens, self.rfile.read(int(self.headers["Content-Length"]))
         known = [
-            f"Basic {b64encode(f'{client}:{quote_plus(tokens.secret)}'.encode()).decode()}" for client in (ADMIN, USER)
+            f"Basic {b64encode(f'{client}:{quote_plus(secret)}'.encode()).decode()}"
+            for client in (ADMIN, USER)
+            for secret in (tokens.secret, *tokens.former)
         ]
         if self.headers["Authorization"] in known:
             headers = {name: self.headers[name] for name in ("Authorization", "Content-Type")}
@@ -127,6 +134,7 @@ class _Request(BaseHTTPRequestHandler):
             if status == 200:
                 tokens.issued.append(json.loads(content)["access_token"])
         else:
+            tokens.refused += 1
             status, content = 401, b'{"error": "invalid_client"}'
         self.send_response(status)
         self.send_header("Content-Type", "application/json")

@@ -38,6 +38,7 @@ from surecount.journal.entries import Close, offsets, positions
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges
+from surecount.kafka.refusals import LoginError
 from surecount.kafka.topics import ids_of
 from surecount.waiting import WaitTimeoutError
 
@@ -115,6 +116,7 @@ class Follower:
         self._listed = Listed(pipeline, timeout_s) if pipeline.is_inline else None
         self._recount = RunningRecount(pipeline, (), store.load(), share, listed=self._listed)
         self._versions: Sequence[ConfigVersion] = ()
+        self._passing: tuple[type[SurecountError], ...] = _PASSING
         self._log = log or Log(pipeline, timeout_s)
         self._problem, self._is_judged = "", False
         self._notes: list[str] = []
@@ -164,7 +166,7 @@ class Follower:
         try:
             work()
             self._problem = ""
-        except _PASSING as error:
+        except self._passing as error:
             if error.message != self._problem:
                 on_problem(error.message)
             self._problem = error.message
@@ -175,6 +177,7 @@ class Follower:
     def _follow(self) -> None:
         stage = self._stage(self._newest)
         cut = find_cut(stage, bounded=False, timeout_s=self._timeout_s)
+        self._passing = (*_PASSING, LoginError)  # after the first login
         if cut.has_group:
             topics = {topic for topic, _ in (*cut.sources, *cut.outputs)} | {*filter(None, [stage.dropped])}
             self.check_topics(ids_of(stage.source_kafka, topics))
@@ -206,7 +209,7 @@ class Follower:
             elif self._cut is not None:
                 self._ingest.step(self._newest, self._cut, self._versions, self._take_ingest, self._keeping.store)
             self._ingest_problem = ""
-        except _PASSING as error:
+        except self._passing as error:
             if error.message != self._ingest_problem:
                 on_problem(f"{'deduplication' if self._listed else 'ingest'}: {error.message}")
             self._ingest_problem = error.message

@@ -1,0 +1,1 @@
+"""A live meter with its services on a secured stack, whose secrets rotate."""
