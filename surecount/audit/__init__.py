@@ -4,6 +4,7 @@
 2. ``records`` judges each input record by the rules that the job had for it, and ``subtotals`` adds the verdicts up.
    Subtotals that an earlier audit has stored stand in for their records.
 3. ``recount`` holds them against results, corrections and rejects, which it always reads from Kafka.
+   ``running_totals`` does the same for the open windows.
 4. ``inline`` or ``upstream`` proves deduplication and relays, ``adjustments`` the journal, and ``view`` a database.
 5. A difference is confirmed from the topics alone. ``books`` makes the report.
 
@@ -18,6 +19,7 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from surecount.audit import running_totals
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.copy_books import CopyQuestion
@@ -184,7 +186,8 @@ def _audit(
     )
     versions = {job: one.versions for job, one in known.items() if one.versions}
     log = Log(pipeline, timeout_s, on_progress)
-    stage = aggregate_stage(pipeline, has_finished=past.has_finished)
+    running, unchecked = running_totals.topic_to_prove(pipeline) if scope is None else (None, [])
+    stage = replace(aggregate_stage(pipeline, has_finished=past.has_finished), running=running)
     aggregate = with_journal(pipeline, recount, log, versions, partial(judge, stage), bounded=bounded)
     if subtotals is not None and aggregate.balanced:
         upkeep.tidy(subtotals, begins)
@@ -207,7 +210,7 @@ def _audit(
     lost = [lost for past in known.values() for lost in past.unread]
     where = {one: f"{one.topic}-{one.partition}@{one.begin}" for one in lost}
     differences = [Difference("deleted_unread", str(one), where[one]) for one in lost if not one.accepted]
-    notes = [f"{where[one]}: {one} (accepted)" for one in lost if one.accepted]
+    notes = [*unchecked, *(f"{where[one]}: {one} (accepted)" for one in lost if one.accepted)]
     return joined([*reports, aggregate], [*_recreated_topics(pipeline, known), *differences], notes), bool(skipped)
 
 

@@ -15,11 +15,12 @@ import numpy as np
 import pyarrow as pa
 
 from surecount import clock
+from surecount.audit import running_totals
 from surecount.audit.adjustments.context import between
 from surecount.audit.adjustments.records import within
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.copy_books import CopyQuestion
-from surecount.audit.books.differences import NAMED
+from surecount.audit.books.differences import NAMED, Differences
 from surecount.audit.books.report import Basis, Books, Report, joined
 from surecount.audit.follow.reading import OpenReader, Stored, read, read_given_up
 from surecount.audit.follow.residual_table import Forget, Verdict, window_hashes
@@ -168,11 +169,14 @@ class Recount:
 
         # The windows that the first reading finds uneven are only suspects, so its findings end before its verdict.
         found, verdicts = first.findings(), judge(first)
+        running, wrong_totals = None, Differences()
+        if cut.running and not bounded:
+            running, wrong_totals = running_totals.prove(self._pipeline, first, cut.running, self._timeout_s)
         del first
         books = accounts.books(verdicts)
         differences, notes = judge_unread(cut.unread, cut.sources, accounts.records, self._own_sources)
-        count = len(differences) + found.count + accounts.differences.count
-        differences += [*found.differences, *accounts.differences.named]
+        count = len(differences) + found.count + accounts.differences.count + wrong_totals.count
+        differences += [*found.differences, *accounts.differences.named, *wrong_totals.named]
 
         def confirm(recount: RunningRecount) -> Findings:
             recount.findings()  # the first reading has reported these
@@ -217,6 +221,7 @@ class Recount:
             notes=(*cut.notes, *notes),
             seconds=seconds,
             basis=basis,
+            running=running,
         )
 
     def _reach_of_input(self, accounts: Accounts, outputs_since: int) -> int:

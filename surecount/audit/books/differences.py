@@ -36,6 +36,7 @@ Kind = Literal[
     "spool_doubled",
     "spool_silent",
     "spool_out_of_order",
+    "running_differs",
     "deleted_unread",
     "topic_made_anew",
     "view_differs",

@@ -14,6 +14,7 @@ from rich.text import Text
 from surecount.audit.books.copy_books import CopyBooks
 from surecount.audit.books.differences import Difference, Sums
 from surecount.audit.books.journal_books import JournalBooks
+from surecount.audit.books.running_books import RunningBooks
 from surecount.audit.books.spool_books import SpoolBooks
 from surecount.audit.books.tables import tables_of
 from surecount.audit.records.times import FOREVER, parse_rfc3339
@@ -240,6 +241,7 @@ class Report:
     - ``scope``: from when to when the compared windows start (RFC 3339), if these are not all
     - ``copies``: the comparison of the records that share an id, if it was asked for
     - ``basis``: what the count rests on
+    - ``running``: the running totals, if they were compared
     """
 
     pipeline: str
@@ -256,6 +258,7 @@ class Report:
     scope: tuple[str, str] | None = None
     copies: CopyBooks | None = None
     basis: Basis | None = field(default=None, compare=False)
+    running: RunningBooks | None = None
 
     @property
     def balanced(self) -> bool:
@@ -337,6 +340,7 @@ class Report:
             "differences": [difference.to_dict() for difference in self.differences],
             **({"journal": self.journal.to_dict()} if self.journal else {}),
             **({"from": self.scope[0], "to": self.scope[1]} if self.scope else {}),
+            **({"running": asdict(self.running)} if self.running else {}),
             "views": [asdict(one) for one in self.views],
             **({"subtotals": asdict(self.basis)} if self.basis and self.basis.stored else {}),
             "notes": list(self.notes),
@@ -360,6 +364,8 @@ class Report:
             console.print(table, "", sep="\n")
         if self.basis and self.basis.stored:
             console.print(Text(f"{self.basis}; --fresh reads them all", style="dim"))
+        if self.running:
+            console.print(Text(str(self.running)))
         for note in self.notes:
             console.print(Text(f"note: {note}", style="yellow"))
         for line in self.unproven():
@@ -402,4 +408,5 @@ def joined(reports: Sequence[Report], more: Sequence[Difference] = (), notes: Se
         journal=next((report.journal for report in reports if report.journal), None),
         copies=next((report.copies for report in reports if report.copies), None),
         basis=next((report.basis for report in reports if report.basis), None),
+        running=next((report.running for report in reports if report.running), None),
     )

@@ -15,6 +15,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.audit.books.differences import Mismatch
+from surecount.audit.books.running_books import RunningBooks
 from surecount.audit.follow.share import hashes
 from surecount.audit.measures import Columns, Measure, ints, measures_of
 from surecount.audit.measures.value_sets import ValueSets, WindowSets
@@ -280,6 +281,20 @@ class ResidualTable:
         if is_next:
             self._last_uneven = np.concatenate(uneven)
         return self._verdict(_joined(differing), reach, still_open)
+
+    def judge_open(self, totals: Sequence[Rows], closed_through: int, reach: Reach) -> tuple[RunningBooks, Verdict]:
+        """Judge the open windows by their running totals, after :meth:`judge`. The table is of no use afterwards."""
+        self._drops_even = self._is_eager = False
+        for rows in totals:
+            self.find(rows.only(self.windows.end_of(rows.starts) > closed_through))
+        table = self.rows
+        starts, lacking = ints(table[_START]), ints(table[_EXPECTED]) - ints(table[_FOUND])
+        is_whole = starts > reach.input
+        is_behind, is_proven = is_whole & (lacking > 0), is_whole & self._even(table)
+        suspects = _chosen(table, is_whole & ~is_behind & ~is_proven)
+        verdict = self._verdict(suspects, Reach(), self._account(self._empty))
+        unproven = int((~is_whole).sum()) + verdict.unproven_windows
+        return RunningBooks(int(is_proven.sum()), int(is_behind.sum()), unproven, len(verdict.uneven)), verdict
 
     def _verdict(self, rows: pa.Table, reach: Reach, still_open: Account) -> Verdict:
         starts, lacking = ints(rows[_START]), ints(rows[_EXPECTED]) - ints(rows[_FOUND])

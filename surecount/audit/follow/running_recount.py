@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import TYPE_CHECKING
@@ -18,6 +18,7 @@ from confluent_kafka import Message
 
 from surecount.audit.books.accounts import Accounts
 from surecount.audit.books.differences import Difference, Differences
+from surecount.audit.books.running_books import RunningBooks
 from surecount.audit.books.verdicts import unproven_notes, window_differences
 from surecount.audit.follow.open_rejects import OpenRejects
 from surecount.audit.follow.output_columns import Outputs, WindowReader
@@ -431,6 +432,23 @@ class RunningRecount:
         if is_next or is_final:
             state.verdict_ms = now_ms
         return verdicts
+
+    def read_totals(
+        self, keys: Sequence[bytes], values: Sequence[bytes], messages: Sequence[Message]
+    ) -> tuple[list[tuple[int, Rows]], dict[int, str]]:
+        """Read running totals that are spelled as results. Returns rows by aggregate, and what is malformed."""
+        outputs = self._readers[self._topics.results].read(keys, values)
+        wrong = dict(outputs.malformed)
+        return [(one.aggregate, self._marks.check(one, messages, wrong)) for one in outputs.written], wrong
+
+    def judge_totals(
+        self, names: Collection[str], totals: Mapping[int, Sequence[Rows]]
+    ) -> Iterator[tuple[AggregatePlan, RunningBooks, Verdict]]:
+        """Judge the running totals of some aggregates. Call it last: the open windows are used up."""
+        for index, plan in enumerate(self._plans.all):
+            if plan.name in names and not self._plans.ended(index):
+                closed_through = self._state.closed_through.get(self._identities[index], 0)
+                yield plan, *self._tables[index].judge_open(totals.get(index, ()), closed_through, self._state.reach)
 
     def _report_windows(self, plan: AggregatePlan, verdict: Verdict) -> None:
         self._state.unjudged += verdict.before_cut.windows + verdict.outputs_deleted.windows + verdict.unproven_windows

@@ -53,6 +53,12 @@ class Sample:
     committed: Offsets
     sources: Bounds
     outputs: Bounds
+    running: Offsets = field(default_factory=dict)
+
+    @property
+    def written(self) -> tuple[Offsets, ...]:
+        """All that a checkpoint moves."""
+        return self.committed, self.outputs.stable, self.running
 
     def read_through(self) -> Offsets:
         """For each source partition, the offset up to which the group has read: at least the log start offset."""
@@ -85,6 +91,7 @@ class Cut:
     - ``at_ms``: the time of the cut, ms since 1970
     - ``has_group``: whether the job's consumer group has offsets; if not, the whole input is counted
     - ``skipped``: the partitions that begin later than in Kafka, since their earlier records are of no concern
+    - ``running``: the ends of the running totals, if the stage has named their topic
     """
 
     sources: Mapping[TopicPartition, tuple[int, int]]
@@ -95,6 +102,7 @@ class Cut:
     at_ms: int = field(default=0, compare=False)
     has_group: bool = True
     skipped: frozenset[TopicPartition] = frozenset()
+    running: Offsets = field(default_factory=dict)
 
 
 def find_cut(stage: Stage, *, bounded: bool, timeout_s: float) -> Cut:
@@ -168,7 +176,7 @@ def _running_cut(job: _Job, stage: Stage, timeout_s: float) -> Cut:
         now = job.sample()
         samples.append(now)
         last = samples[-2] if len(samples) > 1 else None
-        if last is None or (now.committed, now.outputs.stable) != (last.committed, last.outputs.stable):
+        if last is None or now.written != last.written:
             unchanged_since = clock.monotonic()
             return None
         if now.unread():
@@ -224,6 +232,7 @@ def _cut(sample: Sample, source_end: Offsets, *, quiet: bool, notes: list[str]) 
         tuple(notes),
         sample.unread(),
         clock.now_ms(),
+        running=sample.running,
     )
 
 
@@ -245,13 +254,16 @@ class _Job:
         self._output_kafka, self._adjusted = stage.output_kafka, stage.adjusted
         self._sources = _partitions(stage.source_kafka, stage.sources)
         self._outputs = _partitions(stage.output_kafka, stage.outputs)
+        self._running = _partitions(stage.output_kafka, [stage.running]) if stage.running else None
 
     def sample(self) -> Sample:
-        """Get all offsets, those of the group first."""
+        """Get all offsets: those of running totals, which must not be ahead, then those of the group."""
+        with _as_no_answer():
+            running = self._running.stable() if self._running else {}
         with _as_no_answer(f"Kafka at {self._kafka.bootstrap_servers}: "):
             read = committed(self._kafka, self._group, self._sources.all)
         with _as_no_answer():
-            return Sample(read, self._sources.bounds(), self._outputs.bounds())
+            return Sample(read, self._sources.bounds(), self._outputs.bounds(), running)
 
     def is_held(self, sample: Sample) -> bool:
         """Whether the transaction of a command was the oldest open one in a partition of the outputs."""

@@ -19,7 +19,7 @@ class Stage:
 
     It also reads the topics that match ``pattern``. Commands write adjustments to its output ``adjusted``.
     It will never read what waits in its sources ``abandoned`` and ``retired``.
-    It lists the records that it drops in ``dropped``.
+    It lists the records that it drops in ``dropped``. A cut also has its ``running`` totals, if that topic is named.
     """
 
     group: str
@@ -33,6 +33,7 @@ class Stage:
     abandoned: str | None = None
     dropped: str | None = None
     retired: Sequence[str] = ()
+    running: str | None = None
 
 
 def relay_stage(pipeline: Pipeline, pathway: Pathway) -> Stage:

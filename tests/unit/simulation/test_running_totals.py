@@ -3,6 +3,7 @@
 import json
 import random
 
+import orjson
 import pytest
 
 from surecount import Client
@@ -70,7 +71,36 @@ def test_a_total_has_only_what_a_checkpoint_covers_and_after_a_pause_all(simulat
             assert merged(compacted(run), aggregates) == expected(events, aggregates)
     assert job.restarts > 6
     run.command("view", "--once")
-    run.command("audit", "--view")
+    assert "running totals: 5 proven\n" in run.command("audit", "--view")
+
+
+@pytest.mark.parametrize(
+    ("change", "verdict"),
+    [
+        ({"count": 3}, "wrong"),
+        ({"sum": {"bit": 4}}, "wrong"),
+        ({"max": {"bit": 1}}, "wrong"),
+        ({"distinct": {"user": 1}}, "wrong"),
+        ({"key": {"customer": "nobody"}}, "wrong"),
+        ({"count": 1, "distinct": {"user": 1}}, "behind"),
+        ({"count": 3, "as_of": "2025-01-01T00:00:00.000Z"}, "proven"),
+    ],
+)
+def test_the_audit_proves_the_newest_total_of_each_key(simulate, change, verdict):
+    run = simulate(PIPELINE.replace("SOURCE", ""))
+    run.world.advance(3_600_000)
+    run.command("submit")
+    for bit in (1, 2):
+        run.produce("shop.in", json.dumps({"customer": "ada", "user": f"u{bit}", "ts": run.world.now_ms, "bit": bit}))
+    pause(run, 10)
+    [total] = compacted(run)
+    total |= change
+    key = {name: total[name] for name in ("aggregate", "key", "start", "end")}
+    run.produce("shop.running", orjson.dumps(total).decode(), key=orjson.dumps(key).decode())
+    done = run.attempt("audit", "--json")
+    assert done.json()["running"][verdict] == 1
+    kinds = [one["kind"] for one in done.json()["differences"]]
+    assert (done.code, kinds) == ((1, ["running_differs"]) if verdict == "wrong" else (0, []))
 
 
 def test_the_month_so_far_from_an_upgrade_to_its_result(simulate, monkeypatch):
@@ -96,6 +126,7 @@ def test_the_month_so_far_from_an_upgrade_to_its_result(simulate, monkeypatch):
     meter.send(1, customer="@ada")
     meter.upgrade(MONTHLY, MONTHLY + RUNNING)
     assert month("--open") == [(7, True)]
+    assert meter.ask("audit")["running"] == {"proven": 2, "behind": 0, "unproven": 0, "wrong": 0}
     [row] = Client(meter.run.file).query("monthly", open=True, at_least={"amount": 7}).rows
     assert row["as_of"] in meter.command("query", "monthly", "--open")
     assert ",'@ada," in meter.command("query", "monthly", "--open", "--csv")
