@@ -11,7 +11,6 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, get_args
 
-from surecount import clock
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.times import format_rfc3339
@@ -19,6 +18,7 @@ from surecount.audit.records.truth import Truth
 from surecount.config import Pipeline
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Field
 from surecount.errors import SurecountError
+from surecount.explain.deadline import Deadline
 from surecount.explain.inquiry import Proof
 from surecount.explain.records import Account, Event, Question, Traced
 from surecount.explain.search import size
@@ -58,12 +58,12 @@ def explain(
     - ``everything``: read all offsets, and not only the likely ones
     - ``on_progress``: gets the offsets read so far, and those planned so far. It may raise to end the search.
 
-    Raises SurecountError, and TooSlowError after ``timeout_s`` seconds.
+    Raises SurecountError, and TooSlowError once it is clear that ``timeout_s`` seconds are too few.
     """
-    deadline = clock.monotonic() + (math.inf if timeout_s is None else timeout_s)
+    deadline = Deadline(math.inf if timeout_s is None else timeout_s)
 
     def report(done: int, planned: int) -> None:
-        if clock.monotonic() > deadline:
+        if deadline.is_missed(done, planned):
             raise TooSlowError(f"no answer within {timeout_s:g} s", "ask for less, or run `surecount explain`")
         if on_progress is not None:
             on_progress(done, planned)

@@ -55,7 +55,7 @@ def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], his
         )  # fmt: skip
     except TooSlowError:
         hint = f"ask for a shorter time, or {_COMMAND}, which has no limit"
-        raise TooLongError(f"the records were not found within {EXPLAIN_S:g} s", hint) from None
+        raise TooLongError(f"the records cannot be found within {EXPLAIN_S:g} s", hint) from None
     except DeniedError as error:
         hint = f"grant the view's Kafka user the role explain of `surecount acls PIPELINE`, or {_COMMAND}"
         raise ForbiddenError(f"the view may not read the records: {error.message}", hint) from None

@@ -21,7 +21,8 @@ from surecount.audit.adjustments.merging import Output, Topic
 from surecount.audit.adjustments.outputs import Window, parse
 from surecount.audit.adjustments.periods import judge_period, read_period
 from surecount.audit.adjustments.rebuilds import judge_rebuild
-from surecount.audit.adjustments.recounts import Recounting, judge_recount
+from surecount.audit.adjustments.recounted_windows import judge_recount
+from surecount.audit.adjustments.recounts import Recounting
 from surecount.audit.adjustments.sheets import Sheet
 from surecount.audit.adjustments.spelling import entry_of
 from surecount.audit.adjustments.voids import Voids, judge_void

@@ -15,7 +15,7 @@ from surecount import _released
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Fields, Tally, fields_of
 from surecount.audit.inline.listed import rows_with
-from surecount.audit.offsets.origins import Origins, PathwayPartitions
+from surecount.audit.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.outputs.contents import envelope_size, headers_of
 from surecount.audit.outputs.copies import timestamps_of as timestamps_of
 from surecount.audit.outputs.results import MalformedError
@@ -24,7 +24,8 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.subtotals.count import messages_of
+from surecount.audit.subtotals.count import messages_of, rows_of_events
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.audit.windows import windows_of
 from surecount.engine.spec import MAIN_PATHWAY
 from surecount.journal.entries import EventId, Origin, Span
@@ -67,6 +68,14 @@ class Numbers(PathwayPartitions):
     def positions(self, runs: Sequence[Run]) -> Origins:
         """The positions of some records."""
         return np.concatenate([_offsets(run) + np.uint64(self.position(*run.topic_partition, 0)) for run in runs])
+
+    def positions_of(self, batch: Batch) -> Origins:
+        """The positions of a batch's records."""
+        return self.positions(batch.runs) if batch.positions is None else batch.positions
+
+    def place(self, position: int) -> tuple[str, int, int]:
+        """The topic, partition and offset of a position."""
+        return *self.partition(position), position & ((1 << OFFSET_BITS) - 1)
 
     def origins(self, pipeline: Pipeline, runs: Sequence[Run]) -> Origins:
         """The origins of raw or clean records. One whose headers state none has its position."""
@@ -118,12 +127,13 @@ class Events(NamedTuple):
 
 @dataclass
 class Batch:
-    """Some records, and the verdicts of one configuration on them."""
+    """Some records, and the verdicts of one configuration on them. From a file, it has ``positions`` for ``runs``."""
 
     runs: Sequence[Run]
     origins: Origins
     judged: Judged
     plans: Sequence[AggregatePlan]
+    positions: Origins | None = None
 
     @cached_property
     def messages(self) -> list[Message]:
@@ -148,6 +158,13 @@ class Batch:
     def numbers(self, plan: AggregatePlan, scope: Scope) -> Ints:
         """How many events of each record are in the chosen windows."""
         return np.bincount(self._chosen(plan, scope)[1], minlength=len(self.origins))
+
+    def rows(self, plan: AggregatePlan, scope: Scope, chosen: Mask) -> Rows:
+        """For one aggregate, a subtotal's row for each event of the chosen records in the chosen windows."""
+        counted = self.judged.counted
+        rows = rows_of_events(counted, plan, windows_of(plan))
+        of_events = chosen if self.judged.events is None else chosen[self.judged.of_events]
+        return rows.only(scope(plan.name, rows.starts) & of_events[counted.wanted[plan.number]])
 
     def events(self, scope: Scope, chosen: Mask) -> Iterator[Events]:
         """For each aggregate, the events of the chosen records in the chosen windows."""

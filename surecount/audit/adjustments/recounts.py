@@ -1,9 +1,11 @@
-"""Count the range of a recount again, by "What a recount counts" in docs/journal.md, and judge its windows."""
+"""Count the range of a recount again, by "What a recount counts" in docs/journal.md."""
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import replace
 from itertools import compress
 
@@ -13,14 +15,14 @@ from confluent_kafka import Message
 from surecount.audit.adjustments import moves
 from surecount.audit.adjustments.context import Context, between
 from surecount.audit.adjustments.copies import Copies, among
-from surecount.audit.adjustments.findings import compared, listed
-from surecount.audit.adjustments.merging import Output
+from surecount.audit.adjustments.judged_file import JudgedFile
 from surecount.audit.adjustments.moves import Side
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.records import Batch, ids_of, judge, timestamps_of, within
-from surecount.audit.adjustments.sheets import Sheet
-from surecount.audit.adjustments.tally import Tally, additive
+from surecount.audit.adjustments.recounted_windows import judge_recount as judge_recount  # a released name
+from surecount.audit.adjustments.tally import Tally
 from surecount.audit.adjustments.voids import Voids
+from surecount.audit.adjustments.window_count import WindowCount
 from surecount.audit.inline.arrivals import Arrivals
 from surecount.audit.inline.listed import COPY, FORGOTTEN
 from surecount.audit.markers import marked, marked_time
@@ -33,7 +35,7 @@ from surecount.history.scope import moved
 from surecount.history.versions import ConfigVersions
 from surecount.journal.entries import EventId, Positions, Recount, offsets
 from surecount.kafka.alignment import Run
-from surecount.kafka.reader import Ranges, where
+from surecount.kafka.reader import Ranges, offset_of, where
 
 _REPLAYED = f"{PREFIX}replayed"
 _AGAIN = "recount its window again"
@@ -57,12 +59,17 @@ class Recounting:
         self._void_ids = earlier.void_ids.keys()
         self._void_origins = self._sorted([*map(self._numbers.of, earlier.void_origins)])
         self._taken = self._sorted([self._numbers.of(one.origin) for void in earlier.voids for one in void.taken])
+        self._counts = [WindowCount(plan, self._add_tally) for plan in self._truth.plans]
         self._of_job: defaultdict[str, list[Side]] = defaultdict(list)
         self._of_recount: defaultdict[str, list[Side]] = defaultdict(list)
 
     @staticmethod
     def _sorted(origins: list[int]) -> Origins:
         return np.sort(np.array(origins, np.uint64))
+
+    def _add_tally(self, window: Window, tally: Tally) -> None:
+        self._context.log.on_batch()
+        self._context.sheets.count(window, ("counted", self._entry.number), tally)
 
     def run(self) -> None:
         """Add the tallies of its windows to the sheets, and its moves to the books."""
@@ -76,40 +83,70 @@ class Recounting:
         if not is_whole:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
-        if self._clean:
-            tail = between(context.inputs, entry.cut.clean, entry.cut.inputs)
-            self._with_ids({**between(kept, entry.begins, ends), **tail})
-        elif self._inline:
-            self._with_ids(between(kept, entry.begins, ends))
+        ranges = between(kept, entry.begins, ends)
+        if self._pipeline.deduplicates:
+            tail = between(context.inputs, entry.cut.clean, entry.cut.inputs) if self._clean else {}
+            with closing(JudgedFile(self._truth.plans)) as judged:
+                self._with_ids({**ranges, **tail}, judged)
         else:
-            self._without_ingest(between(kept, entry.begins, ends))
+            self._without_ingest(ranges)
+        for count in self._counts:
+            count.flush()
 
-    def _with_ids(self, ranges: Ranges) -> None:
-        context, in_clean, counted = self._context, [self._sorted([])], [self._sorted([])]
-        for runs in context.log.read(between(context.inputs, {}, self._entry.cut.inputs)):
-            for _, batch in context.as_the_job(runs):
-                self._note_job(batch)
-                self._note_returned(batch)
-                in_clean.append(self._places(batch)[batch.are_accepted] if self._inline else batch.origins)
+    def _read_once(self, ranges: Ranges, judged: JudgedFile) -> tuple[Origins, Origins]:
+        """Judge the job's input as it did, and ``ranges`` by the recount's rules into a file.
+
+        Returns the places of what deduplication has kept, and the positions of the recount's duplicates, both sorted.
+        """
+        context, in_clean, copies = self._context, [self._sorted([])], Copies(self._numbers)
+        of_job = between(context.inputs, {}, self._entry.cut.inputs)
+        shared = {at: ends for at, ends in ranges.items() if at in of_job and _has(of_job[at], ends)}
+        for part in self._parts_of_job(of_job, shared):
+            for runs in context.log.read(part):
+                for _, batch in context.as_the_job(runs):
+                    self._note_job(batch)
+                    self._note_returned(batch)
+                    in_clean.append(self._places(batch)[batch.are_accepted] if self._inline else batch.origins)
+                if (batch := self._judged_records(_within(runs, shared))) is not None:
+                    self._keep(batch, copies, judged, self._sorted([]))
         if not context.is_input_whole:
             context.lacks_input.add(self._entry.id)
-        clean, copies = np.sort(np.concatenate(in_clean)), Copies(self._numbers)
-        for batch, ids in self._batches(ranges):
-            accepted = batch.are_accepted
-            # Each void record stays, since the books have to find the one that was taken.
-            rows = zip(ids, batch.origins.tolist(), self._are_void(batch, ids).tolist(), strict=True)
-            events = [hash(str(origin) if is_void or event is None else event) for event, origin, is_void in rows]
-            kept, positions = accepted.tolist(), self._numbers.positions(batch.runs)
-            stated = self._inline.timestamps(batch.runs) if self._inline else timestamps_of(batch.messages)
-            timestamps = compress(stated, kept)
-            copies.add(compress(events, kept), timestamps, batch.origins[accepted], positions[accepted])
-        duplicates = copies.duplicates(clean, by_position=self._inline is not None)
+        clean = np.sort(np.concatenate(in_clean))
+        for batch, _ in self._batches({at: ends for at, ends in ranges.items() if at not in shared}):
+            is_unkept = batch.are_accepted & ~among(self._places(batch), clean)
+            self._keep(batch, copies, judged, self._filtered_by_ingest(batch, is_unkept))
+        return clean, copies.duplicates(clean, by_position=self._inline is not None)
+
+    def _parts_of_job(self, of_job: Ranges, shared: Ranges) -> list[Ranges]:
+        """Before the recount's own range, subtotals tell which of an inline job's input has events in its windows."""
+        if self._inline is None:
+            return [of_job]
+        spans = self._context.spans[self._entry.id]
+        divided = {at: (begin, shared[at][0] if at in shared else begin, end) for at, (begin, end) in of_job.items()}
+        earlier = {at: (begin, middle) for at, (begin, middle, _) in divided.items()}
+        pieces = self._context.pieces(earlier, min(one.begin for one in spans), max(one.end for one in spans))
+        return [*(piece.ranges for piece in pieces), {at: (middle, end) for at, (_, middle, end) in divided.items()}]
+
+    def _keep(self, batch: Batch, copies: Copies, judged: JudgedFile, filtered: Origins) -> None:
+        ids, accepted = ids_of(self._truth, batch), batch.are_accepted
+        # Each void record stays, since the books have to find the one that was taken.
+        rows = zip(ids, batch.origins.tolist(), self._are_void(batch, ids).tolist(), strict=True)
+        events = [hash(str(origin) if is_void or event is None else event) for event, origin, is_void in rows]
+        kept, positions = accepted.tolist(), self._numbers.positions(batch.runs)
+        stated = self._inline.timestamps(batch.runs) if self._inline else timestamps_of(batch.messages)
+        copies.add(compress(events, kept), compress(stated, kept), batch.origins[accepted], positions[accepted])
+        judged.add(batch, positions, filtered)
+
+    def _with_ids(self, ranges: Ranges, judged: JudgedFile) -> None:
+        context, counted = self._context, [self._sorted([])]
+        clean, duplicates = self._read_once(ranges, judged)
         taken_in, unfound = [self._sorted([])], self._marked()
-        for batch, ids in self._batches(ranges):
-            counts = self._count(batch, ids, among(self._numbers.positions(batch.runs), duplicates))
+        for batch, filtered in judged:
+            context.log.on_batch()
+            ids = ids_of(self._truth, batch)
+            counts = self._count(batch, ids, among(self._numbers.positions_of(batch), duplicates))
             is_new = counts & ~among(self._places(batch), clean)
-            if self._clean:
-                self._note_ingest(batch, is_new)
+            self._note_filtered(batch, filtered[np.isin(filtered, batch.origins[is_new])])
             counted.append(batch.origins[counts])
             if len(unfound):
                 unfound = unfound[~np.isin(unfound, _hashes(ids))]
@@ -126,7 +163,7 @@ class Recounting:
 
     def _places(self, batch: Batch) -> Origins:
         """What names a record both in the job's input and in the recount's. Inline, these are the same topics."""
-        return self._numbers.positions(batch.runs) if self._inline else batch.origins
+        return self._numbers.positions_of(batch) if self._inline else batch.origins
 
     def _marked(self) -> Origins:
         """The hashes of the ids in its windows whose copies the recount has told ingest to drop."""
@@ -196,8 +233,13 @@ class Recounting:
 
     def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, list[EventId | None]]]:
         for runs in self._context.log.read(ranges):
-            if records := self._inline.records(runs) if self._inline else runs:
-                yield (batch := self._judged(records)), ids_of(self._truth, batch)
+            if (batch := self._judged_records(runs)) is not None:
+                yield batch, ids_of(self._truth, batch)
+
+    def _judged_records(self, runs: Sequence[Run]) -> Batch | None:
+        """Judge what is no marker."""
+        records = self._inline.records(runs) if self._inline else runs
+        return self._judged(records) if records else None
 
     def _judged(self, runs: Sequence[Run]) -> Batch:
         origins = self._numbers.origins(self._pipeline, runs)
@@ -213,17 +255,16 @@ class Recounting:
         """Count the records that are neither copies nor void. Returns whether each counts in the recount's windows."""
         are_void, were_taken = self._are_void(batch, ids), among(batch.origins, self._taken)
         chosen, counts = ~are_copies & ~are_void, np.zeros(len(ids), bool)
-        for events in batch.events(self._scope, chosen):
-            counts[events.records] = True
-            for window, rows in events.by_window().items():
-                self._context.sheets.count(window, ("counted", self._entry.number), events.tally(rows))
-            self._voids.count(events, batch, ids, self._entry)
+        self._voids.count_batch(batch, ids, chosen, self._entry)
         # A taken record is booked as if it had been counted first.
         is_voided = were_taken & are_void & ~are_copies
         causes = [were_taken, batch.are_rejected, are_copies | are_void]
         accounts = np.select(causes, [moves.VOIDED, moves.REJECTED, moves.DUPLICATE], moves.FILTERED)
-        for plan in batch.plans:
+        for plan, count in zip(batch.plans, self._counts, strict=True):
             numbers = batch.numbers(plan, self._scope)
+            if (is_counted := chosen & (numbers > 0)).any():
+                counts |= is_counted
+                count.add(batch.rows(plan, self._scope, chosen))
             self._context.found.moves[plan.name]["voided"] += int(numbers[is_voided].sum())
             self._of_recount[plan.name].append(Side.of(batch.origins, numbers * (chosen | is_voided), accounts))
         return counts
@@ -248,9 +289,11 @@ class Recounting:
             for plan in batch.plans:
                 self._of_recount[plan.name].append(side)
 
-    def _note_ingest(self, batch: Batch, chosen: Mask) -> None:
-        """Find those of the chosen records that ingest has filtered. The books of each aggregate have them."""
-        versions = self._context.versions_of("ingest")
+    def _filtered_by_ingest(self, batch: Batch, chosen: Mask) -> Origins:
+        """The origins of those of the chosen records that ingest has filtered."""
+        versions, found = self._context.versions_of("ingest"), [self._sorted([])]
+        if self._clean is None:
+            return found[0]
         is_chosen = iter(chosen.tolist())
         runs = [Run(run.topic_partition, [one for one in run.messages if next(is_chosen)]) for run in batch.runs]
         parts: dict[int, list[Run]] = {}
@@ -260,10 +303,14 @@ class Recounting:
             if (truth := self._context.ingest_truth(version)).spec.filters:
                 origins = self._numbers.origins(self._pipeline, several)
                 judged = judge(truth, self._numbers, several, origins, self._clean)
-                origins = origins[~judged.are_accepted & ~judged.are_rejected]
-                side = Side.of(origins, np.zeros(len(origins), np.int64), np.full(len(origins), moves.FILTERED))
-                for plan in batch.plans:
-                    self._of_job[plan.name].append(side)
+                found.append(origins[~judged.are_accepted & ~judged.are_rejected])
+        return np.concatenate(found)
+
+    def _note_filtered(self, batch: Batch, origins: Origins) -> None:
+        """The books of each aggregate have the records that ingest has filtered."""
+        side = Side.of(origins, np.zeros(len(origins), np.int64), np.full(len(origins), moves.FILTERED))
+        for plan in batch.plans if len(origins) else ():
+            self._of_job[plan.name].append(side)
 
     def _book(self) -> None:
         is_whole = self._context.is_input_whole or not self._pipeline.deduplicates
@@ -296,6 +343,19 @@ class Recounting:
             self._context.found.differs("recount_differs", self._entry.id, detail, position)
 
 
+def _has(outer: tuple[int, int], inner: tuple[int, int]) -> bool:
+    return outer[0] <= inner[0] <= inner[1] <= outer[1]
+
+
+def _within(runs: Sequence[Run], ranges: Ranges) -> list[Run]:
+    """The parts of some runs that are within some ranges."""
+    parts = []
+    for at, messages in runs:
+        first, after = (bisect_left(messages, offset, key=offset_of) for offset in ranges.get(at, (0, 0)))
+        parts += [Run(at, messages[first:after])] if first < after else []
+    return parts
+
+
 def _hashes(ids: Iterable[EventId | None]) -> Origins:
     return np.fromiter(map(hash, ids), np.int64).view(np.uint64)
 
@@ -306,33 +366,3 @@ def _content(message: Message) -> int:
 
 def _is_replayed(message: Message) -> bool:
     return _REPLAYED in headers_of(message)
-
-
-def judge_recount(context: Context, entry: Recount, window: Window, sheet: Sheet, outputs: Sequence[Output]) -> None:
-    """Judge a window by the audit's own count, and by the outputs before the cut with the recount's adjustment."""
-    if (fields := context.fields.get((entry.id, *window[:2]))) is None:
-        return  # an earlier aggregate with this name had other key fields
-    own, names = sheet.tallies.get(("counted", entry.number), Tally()), [*fields]
-    whole, total = context.merged_at(entry, outputs)
-    lacks_input, lacks_outputs = context.may_lack_input(entry, window[2]), context.may_lack_outputs(window)
-    if total:
-        wrong = compared(
-            "its total is not what the outputs add up to", whole.added, total.tally, fields, additive(names)
-        )
-        context.found.judge("adjustment_differs", entry.id, window, wrong, may_be_deleted=lacks_outputs)
-    if entry.id in context.counted_before:
-        return
-    if total:
-        wrong = compared("its total differs from the records", own, total.tally, fields, names)
-        context.found.judge("recount_differs", entry.id, window, wrong, may_be_deleted=lacks_input)
-        return
-    answer, what = whole.answer, "it has no adjustment, but the outputs"
-    wrong = compared(f"{what} differ from the records", own, whole.added, fields, additive(names))
-    if not wrong and own.count:
-        if lacking := {*names} - answer.has:
-            wrong = f"{what} lack the {listed(lacking)}", ()
-        elif answer.is_partial or answer.lower_bound:
-            wrong = f"{what} are marked as partial, or as a lower bound", ()
-        else:
-            wrong = compared(f"{what} differ from the records", own, answer.tally, fields, names)
-    context.found.judge("recount_differs", entry.id, window, wrong, may_be_deleted=lacks_input or lacks_outputs)

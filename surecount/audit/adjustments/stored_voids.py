@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from functools import cached_property
 
 import numpy as np
@@ -13,13 +14,13 @@ import pyarrow.compute as pc
 from surecount.audit.adjustments.context import Context
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Tally
+from surecount.audit.adjustments.window_count import by_window
 from surecount.audit.markers import digests_of
 from surecount.audit.measures.base import mask
 from surecount.audit.offsets.matching import U64
-from surecount.audit.records.plans import AggregatePlan, Key
+from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.subtotals.file_format import File
-from surecount.audit.subtotals.subtotal import Rows, own_measures
-from surecount.audit.windows import windows_of
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.errors import SurecountError
 from surecount.history.dropped import KEPT
 from surecount.journal.entries import Entry, Void, offsets
@@ -68,7 +69,7 @@ class StoredVoids:
             return False
         found = []
         for plan in context.subtotals.rules.plans(subtotal.version):
-            for window, rows in self._touched_rows(plan, subtotal.windows[plan.number]):
+            for window, tally in self._touched_tallies(plan, subtotal.windows[plan.number]):
                 recount = context.recount_of(window[0], window[2])
                 is_recounted = recount is not None and self._is_before(ranges, recount)
                 are_before = [self._is_before(ranges, void) for void in self._touched[window]]
@@ -76,7 +77,7 @@ class StoredVoids:
                     return False
                 for void, is_before in zip(self._touched[window], are_before, strict=True):
                     if is_before and not is_recounted:
-                        found.append((window, void.number, _extremes(plan, rows)))
+                        found.append((window, void.number, deepcopy(tally)))
         for window, number, tally in found:
             context.sheets.count(window, ("rest", number), tally)
         return True
@@ -96,30 +97,15 @@ class StoredVoids:
             return True
         return False if all(at <= begin for begin, at, _ in bounds) else None
 
-    def _touched_rows(self, plan: AggregatePlan, rows: Rows) -> Iterator[tuple[Window, Rows]]:
+    def _touched_tallies(self, plan: AggregatePlan, rows: Rows) -> Iterator[tuple[Window, Tally]]:
         windows = self._by_aggregate.get((plan.name, tuple(field.path for field in plan.keys)), ())
         rows = rows.only(np.isin(rows.starts, [window[2] for window in windows]))
         if len(rows.starts) and rows.keys:
             firsts = {window[4][0] for window in windows}
             wanted = [one for one in pc.unique(rows.keys[0]).to_pylist() if _plain(one) in firsts]
             rows = rows.only(mask(pc.is_in(rows.keys[0], pa.array(wanted, rows.keys[0].type))))
-        of_window: defaultdict[tuple[int, int, Key], list[int]] = defaultdict(list)
-        ends = windows_of(plan).end_of(rows.starts).tolist()
-        keys = [key.to_pylist() for key in rows.keys]
-        for row, (start, end, *key) in enumerate(zip(rows.starts.tolist(), ends, *keys, strict=True)):
-            of_window[start, end, tuple(map(_plain, key))].append(row)
-        for window in windows:
-            if own := of_window.get(window[2:]):
-                yield window, rows.only(np.isin(np.arange(len(rows.starts)), own))
+        return (pair for pair in by_window(rows, plan) if pair[0] in self._touched)
 
 
 def _plain(part: object) -> object:
     return part.decode() if isinstance(part, bytes) else part
-
-
-def _extremes(plan: AggregatePlan, rows: Rows) -> Tally:
-    tally = Tally(int(rows.counts.sum()))
-    for measure, columns in zip(own_measures(plan), rows.measures, strict=True):
-        if timed := measure.timed_values(columns):
-            tally.values[measure.kind, measure.field.name] = measure.tally_of_records(measure.field, timed)
-    return tally

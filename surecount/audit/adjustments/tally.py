@@ -1,13 +1,21 @@
-"""The count and the measures of one key and window, as plain values. Pure."""
+"""The count and the measures of one key and window, as plain values. Pure.
+
+Records are counted as subtotals are. A tally only lets one row of that count be compared with merged outputs.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate, pairwise, starmap
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from surecount.audit.books.differences import Mismatch
-from surecount.audit.measures import CLASSES
+from surecount.audit.measures import CLASSES, KINDS, Columns
+from surecount.audit.measures import Measure as AuditMeasure
+from surecount.audit.records.wide_ints import Ints
 
 if TYPE_CHECKING:
     from surecount.engine.spec import Field, Measure
@@ -41,11 +49,7 @@ class Tally:
         cls, fields: Fields, times: Sequence[int], columns: Sequence[Sequence[Any]], rows: list[int]
     ) -> Tally:
         """Count some rows. ``columns`` has the values for each of ``fields``."""
-        tally = cls(len(rows))
-        for (name, of), column in zip(fields.items(), columns, strict=True):
-            if timed := [(times[row], value) for row in rows if (value := column[row]) is not None]:
-                tally.values[name] = CLASSES[name[0]].tally_of_records(of, timed)
-        return tally
+        return next(tallies_of_events(fields, times, columns, [rows]))
 
     def add(self, other: Tally) -> None:
         """Merge another one into this one. Sets may be shared afterwards."""
@@ -80,6 +84,38 @@ class Tally:
     def shown(self, name: Name, of: Field) -> Any:
         """The value of a measure for people."""
         return CLASSES[name[0]].for_people(of, self.value(name))
+
+
+def tallies(
+    measures: Sequence[AuditMeasure], counts: Ints, columns: Sequence[Columns], groups: Iterable[Sequence[int]]
+) -> Iterator[Tally]:
+    """Turn each group of a subtotal's rows into a tally. ``columns`` has those of each measure."""
+    numbers = counts.tolist()
+    by_measure = [
+        ((measure.kind, measure.field.name), measure.tally_of_values, measure.values_of(its, len(numbers)))
+        for measure, its in zip(measures, columns, strict=True)
+    ]
+    for rows in groups:
+        tally = Tally(sum(map(numbers.__getitem__, rows)))
+        for name, tally_of, values in by_measure:
+            if own := [value for row in rows if (value := values[row]) is not None]:
+                tally.values[name] = tally_of(own)
+        yield tally
+
+
+def tallies_of_events(
+    fields: Fields, times: Sequence[int], columns: Sequence[Sequence[Any]], groups: Collection[Sequence[int]]
+) -> Iterator[Tally]:
+    """The same for groups of single events. ``columns`` has the values for each of ``fields``."""
+    rows = [row for group in groups for row in group]
+    measures = [KINDS[kind](of) for (kind, _), of in fields.items()]
+    own_times = np.array([times[row] for row in rows], np.int64)
+    counted = [
+        measure.of_records([column[row] for row in rows], own_times)
+        for measure, column in zip(measures, columns, strict=True)
+    ]
+    bounds = pairwise(accumulate(map(len, groups), initial=0))
+    return tallies(measures, np.ones(len(rows), np.int64), counted, starmap(range, bounds))
 
 
 def mismatches(expected: Tally, found: Tally, fields: Fields, names: Iterable[Name]) -> Iterator[Mismatch]:

@@ -12,10 +12,10 @@ from surecount.audit.adjustments.context import Context
 from surecount.audit.adjustments.findings import Wrong, compared, listed
 from surecount.audit.adjustments.merging import Output, is_before
 from surecount.audit.adjustments.outputs import Stated, Window
-from surecount.audit.adjustments.records import Batch, Events, ids_of, judge
+from surecount.audit.adjustments.records import Batch, Events, ids_of, judge, within
 from surecount.audit.adjustments.sheets import Role, Sheet
 from surecount.audit.adjustments.stored_voids import StoredVoids
-from surecount.audit.adjustments.tally import ADDITIVE, Fields, Name, Tally, additive
+from surecount.audit.adjustments.tally import ADDITIVE, Fields, Name, Tally, additive, tallies_of_events
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
@@ -23,7 +23,7 @@ from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import record_id
 from surecount.history.scope import Scope
 from surecount.journal.entries import Entry, EventId, Recount, Void
-from surecount.kafka.reader import Ranges, offset_of, partition_of, where
+from surecount.kafka.reader import Ranges
 
 
 class Voids:
@@ -56,16 +56,30 @@ class Voids:
     def read_job(self) -> None:
         """Count the input of the aggregate job. A subtotal stands in for records among which none is void."""
 
-        def is_touched(aggregate: str, starts: Ints) -> Mask:
-            return np.isin(starts, [*self._starts[aggregate]])
-
         for ranges, file in self._pieces():
             if file is not None and self._stored.positions(file) == [] and self._stored.count_rest(file):
                 continue
-            for batch, ids, are_void in self._batches(ranges):
-                for scope, chosen in ((self._anywhere, are_void), (is_touched, ~are_void)):
-                    for events in batch.events(scope, chosen):
-                        self.count(events, batch, ids, None)
+            for batch, ids in self._batches(ranges):
+                self.count_batch(batch, ids, np.ones(len(ids), bool), None)
+
+    def count_batch(self, batch: Batch, ids: Sequence[EventId | None], chosen: Mask, source: Recount | None) -> None:
+        """Add those of the chosen records that are void, or in a window whose other values a void needs."""
+        if not self._context.journal.voids:
+            return
+        anywhere = within(self._context.spans[source.id]) if source else self._anywhere
+
+        def is_touched(aggregate: str, starts: Ints) -> Mask:
+            are_touched = np.isin(starts, [*self._starts[aggregate]])
+            return are_touched & anywhere(aggregate, starts) if source else are_touched
+
+        are_void = self._are_void(batch, ids)
+        for scope, its in ((anywhere, chosen & are_void), (is_touched, chosen & ~are_void)):
+            for events in batch.events(scope, its):
+                self.count(events, batch, ids, source)
+
+    def _are_void(self, batch: Batch, ids: Sequence[EventId | None]) -> Mask:
+        pairs = zip(ids, batch.origins.tolist(), strict=True)
+        return np.array([event in self._ids or origin in self._origins for event, origin in pairs], bool)
 
     def counted_positions(self) -> Iterator[tuple[str, int, int]]:
         """Where the void records are that the job has counted in the windows to prove, and maybe some others."""
@@ -73,8 +87,8 @@ class Voids:
             if file is not None and (stored := self._stored.positions(file)) is not None:
                 yield from stored
                 continue
-            for batch, _, are_void in self._batches(ranges):
-                for events in batch.events(self._anywhere, are_void):
+            for batch, ids in self._batches(ranges):
+                for events in batch.events(self._anywhere, self._are_void(batch, ids)):
                     yield from (record_id(batch.messages[record]) for record in events.records)
 
     def _anywhere(self, _: str, starts: Ints) -> Mask:
@@ -87,8 +101,8 @@ class Voids:
         pieces = context.pieces(context.inputs, scope.begin, scope.end)
         return pieces if self.can_use_files else [Piece(ranges) for ranges, _ in pieces]
 
-    def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, Sequence[EventId | None], Mask]]:
-        """The job's input, with the id of each record, and whether it is void."""
+    def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, Sequence[EventId | None]]]:
+        """The job's input, with the id of each record."""
         context = self._context
         for runs in context.log.read(ranges):
             for version, batch in context.as_the_job(runs):
@@ -99,8 +113,7 @@ class Voids:
                     if context.listed is None:
                         identified = judge(truth, context.numbers, batch.runs, batch.origins, clean)
                     ids = ids_of(truth, identified)
-                pairs = zip(ids, batch.origins.tolist(), strict=True)
-                yield batch, ids, np.array([event in self._ids or origin in self._origins for event, origin in pairs])
+                yield batch, ids
 
     def _with_ids(self, version: int) -> Truth:
         if version not in self._truths:
@@ -112,8 +125,7 @@ class Voids:
     def count(self, events: Events, batch: Batch, ids: Sequence[EventId | None], source: Recount | None) -> None:
         """Add events that a recount has counted, or else the job."""
         context = self._context
-        if not context.journal.voids:
-            return
+        positions = context.numbers.positions_of(batch)
         origins, needs_rest = batch.origins.tolist(), _has_extremes(events.fields)
         rows: defaultdict[tuple[Window, Role], list[int]] = defaultdict(list)
         for row, (record, window) in enumerate(zip(events.records, events.windows, strict=True)):
@@ -122,13 +134,14 @@ class Voids:
             if not (void or others):
                 continue
 
-            def has(entry: Entry, record: int = record) -> bool:
+            place = context.numbers.place(int(positions[record]))
+
+            def has(entry: Entry, place: tuple[str, int, int] = place) -> bool:
                 """Whether the record counted at the cut of an entry. If that is not known, it may have."""
                 if source or entry.id in context.foreign:
                     return not source or entry.number > source.number
-                message = batch.messages[record]
-                read = entry.cut.inputs.get(message.topic() or "", ())
-                return is_before(read, partition_of(message), offset_of(message))
+                topic, partition, offset = place
+                return is_before(entry.cut.inputs.get(topic, ()), partition, offset)
 
             if not source and (recount := context.recount_of(window[0], window[2])) and has(recount):
                 continue
@@ -140,14 +153,15 @@ class Voids:
                 if taker:
                     self.windows.add(window)
                     rows[window, ("taken", taker.number)].append(row)
-                elif (position := where(batch.messages[record])) not in self._reported:
+                elif (position := "{}-{}@{}".format(*place)) not in self._reported:
                     self._reported.add(position)
                     self._still_counts(void, window, position)
             for other in others:
                 if has(other) and (taker is None or taker.number > other.number):
                     rows[window, ("rest", other.number)].append(row)
-        for (window, role), its in rows.items():
-            context.sheets.count(window, role, events.tally(its))
+        found = tallies_of_events(events.fields, events.times, events.columns, rows.values()) if rows else ()
+        for (window, role), tally in zip(rows, found, strict=True):
+            context.sheets.count(window, role, tally)
 
     def _still_counts(self, void: Void, window: Window, position: str) -> None:
         if void.number > self._context.proven or void.id in self._context.again:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
+from functools import reduce
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -95,9 +96,9 @@ class Measure(ABC):
         """Prepare the columns of a subtotal for :meth:`expected`. Its rows have ``counts`` records each."""
         return columns
 
-    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:  # noqa: ARG002
-        """The values that a subtotal has kept, for :meth:`tally_of_records`. A measure that adds keeps none."""
-        return []
+    def values_of(self, columns: Columns, rows: int) -> list[Any]:
+        """What each row of a subtotal adds to a tally, or None."""
+        raise NotImplementedError
 
     def expected(self, columns: Columns, sets: WindowSets) -> Columns:  # noqa: ARG002
         """What outputs must show of some records, from :meth:`of_records`."""
@@ -120,9 +121,9 @@ class Measure(ABC):
         return value, 0
 
     @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:
-        """The tally of one or more event times and values."""
-        raise NotImplementedError
+    def tally_of_values(cls, values: Sequence[Any]) -> Any:
+        """The tally of one or more of :meth:`values_of`."""
+        return reduce(cls.plus, values)
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
@@ -146,3 +146,10 @@ def _of_words(words: Sequence[Any], nulls_of: pa.Array | None = None) -> pa.Arra
     offsets = np.arange(len(content) + 1, dtype=np.int64) * (8 * len(words))
     codes = pa.Array.from_buffers(CODE, len(content), [None, pa.py_buffer(offsets), pa.py_buffer(content.tobytes())])
     return pc.if_else(nulls_of.is_valid(), codes, None) if nulls_of is not None and nulls_of.null_count else codes
+
+
+def decoded(codes: pa.Array, value_of: Callable[[bytes], Any]) -> list[Any]:
+    """The value of each code, and None for a null. Equal codes are decoded once."""
+    encoded = codes.dictionary_encode()
+    values = [*map(value_of, encoded.dictionary.to_pylist()), None]
+    return [*map(values.__getitem__, encoded.indices.fill_null(-1).to_numpy().tolist())]

@@ -10,7 +10,7 @@ import pyarrow as pa
 
 from surecount.audit.books.differences import Mismatch
 from surecount.audit.measures.base import Columns, Marks, Measure, Member, counts, mask
-from surecount.audit.measures.codes import codes_of
+from surecount.audit.measures.codes import codes_of, decoded
 from surecount.audit.records.wide_ints import Ints, Mask
 
 if TYPE_CHECKING:
@@ -82,8 +82,8 @@ class Distinct(Measure):
     def placed(self, columns: Columns, counts: Ints) -> Columns:
         return {**columns, _RECORDS: counts}
 
-    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:
-        return [(0, self._codes.value(code)) for code in columns[_CODE].drop_null().to_pylist()]
+    def values_of(self, columns: Columns, rows: int) -> list[Any]:  # noqa: ARG002
+        return decoded(columns[_CODE], self._codes.value)
 
     def expected(self, columns: Columns, sets: WindowSets) -> Columns:
         is_new, is_unsure = sets.add(self.field.name, columns[_CODE])
@@ -99,8 +99,8 @@ class Distinct(Measure):
         return written[0] if type(written[0]) is int and 0 <= written[0] < _MOST else None
 
     @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
-        return {value for _, value in timed}
+    def tally_of_values(cls, values: Sequence[Any]) -> Any:
+        return {*values}
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:

@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from surecount.audit.books.differences import Mismatch
 from surecount.audit.measures.base import Columns, Measure, Member, ints, mask
-from surecount.audit.measures.codes import CODE, codes_of, joined, of_times
+from surecount.audit.measures.codes import CODE, codes_of, decoded, joined, of_times
 from surecount.audit.records.exact import decimal_text
 from surecount.audit.records.times import format_rfc3339, parse_rfc3339, stored_time
 from surecount.audit.records.wide_ints import Ints, Mask
@@ -54,11 +54,11 @@ class Max(Measure):
     def of_records(self, values: Sequence[Any], times: Ints) -> Columns:  # noqa: ARG002
         return {_BEST: self._codes.of_values(values)}
 
-    def timed_values(self, columns: Columns) -> list[tuple[int, Any]]:
-        return [*map(self._timed, columns[_BEST].drop_null().to_pylist())] if columns else []
+    def values_of(self, columns: Columns, rows: int) -> list[Any]:
+        return decoded(columns[_BEST], self._value) if columns else [None] * rows
 
-    def _timed(self, code: bytes) -> tuple[int, Any]:
-        return 0, self._codes.value(code)
+    def _value(self, code: bytes) -> Any:
+        return self._codes.value(code)
 
     def given_up(self, columns: Columns, sets: WindowSets) -> Columns:  # noqa: ARG002
         return {_FAILED: columns[_BEST]}
@@ -72,8 +72,8 @@ class Max(Measure):
         return value[0] if value else None, 0
 
     @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
-        return cls._pick(value for _, value in timed)
+    def tally_of_values(cls, values: Sequence[Any]) -> Any:
+        return cls._pick(values)
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:
@@ -167,10 +167,6 @@ class Latest(Max):
         return (time, written.translate(ORDERED), Decimal(written) if is_decimal else None, None), 0
 
     @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:  # noqa: ARG003
-        return max(timed)
-
-    @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:
         if ours[0] != theirs[0]:
             return ours if ours[0] > theirs[0] else theirs
@@ -197,7 +193,7 @@ class Latest(Max):
             raise ValueError("a time is before 1970, or does not belong to a value")
         return {_BEST: joined(of_times(times), self._codes.of_written(values))}
 
-    def _timed(self, code: bytes) -> tuple[int, Any]:
+    def _value(self, code: bytes) -> Any:
         return int.from_bytes(code[:8]), self._codes.value(code[8:])
 
     def _shown(self, code: bytes) -> list[Any]:

@@ -68,10 +68,8 @@ class Sum(Measure):
             return (exact.float_units(value), 0), exact.rounding(value)
         return (value, 0), 0
 
-    @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:
-        values = (value for _, value in timed)
-        return sum(map(exact.float_units, values) if field.type == "float" else values), 0
+    def values_of(self, columns: Columns, rows: int) -> list[Any]:
+        return [(total, 0) for total in wide_ints.to_ints(_digits(_SUM, columns), rows)]
 
     @classmethod
     def plus(cls, ours: Any, theirs: Any) -> Any:
@@ -247,9 +245,9 @@ class Average(Measure):
         (total, _), error = self._sum.tally(value[0])
         return (total, value[1]), error if value[0] else 0
 
-    @classmethod
-    def tally_of_records(cls, field: Field, timed: Sequence[tuple[int, Any]]) -> Any:
-        return Sum.tally_of_records(field, timed)[0], len(timed)
+    def values_of(self, columns: Columns, rows: int) -> list[Any]:
+        totals, [numbers] = wide_ints.to_ints(_digits(_SUM, columns), rows), counts(columns, rows, _COUNT)
+        return [pair if pair[1] else None for pair in zip(totals, numbers.tolist(), strict=True)]
 
     plus, as_output = Sum.plus, Sum.as_output
 

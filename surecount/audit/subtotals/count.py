@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from enum import IntEnum
-from functools import cache
 from operator import itemgetter
 from typing import NamedTuple
 
@@ -29,7 +28,7 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.id_rows import IdRows, add_digests, id_rows
 from surecount.audit.subtotals.subtotal import Rows, Subtotal, own_measures, single_records
 from surecount.audit.subtotals.times import times_of
-from surecount.audit.windows import windows_of
+from surecount.audit.windows import Windows, windows_of
 from surecount.history.dropped import Fates
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.kafka.alignment import Run
@@ -66,7 +65,6 @@ class Inputs:
         self._truths = list(map(_truth, versions))
         self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
         self._measures = list(map(measures_of, plans.all))
-        self._own_measures = cache(own_measures)
         self._id_fields = [version.pipeline.source.id_fields for version in versions]
         self._numbers = PathwayPartitions()
 
@@ -147,9 +145,7 @@ class Inputs:
             yield index, at_home if chosen is None else at_home.only(chosen)
 
     def _own_rows(self, counted: Judged, own: int, plan: AggregatePlan) -> Rows:
-        times = counted.times[counted.wanted[plan.number]]
-        measures = [one.of_records(plan.column(counted, one.field), times) for one in self._own_measures(plan)]
-        return single_records(windows_of(self._plans.all[own]).start_of(times), plan.key_columns(counted), measures)
+        return rows_of_events(counted, plan, windows_of(self._plans.all[own]))
 
     def _id_rows(self, version: int, runs: Sequence[Run], judged: Judged, fates: Fates) -> IdRows:
         positions = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
@@ -188,6 +184,13 @@ class Inputs:
         if self._arrivals:
             content = with_origin(content, *self._arrivals[self.version_of(record)].origin(message))
         return Reject(*record, reason, content)
+
+
+def rows_of_events(counted: Judged, plan: AggregatePlan, windows: Windows) -> Rows:
+    """A row for each event that counts in an aggregate."""
+    times = counted.times[counted.wanted[plan.number]]
+    measures = [one.of_records(plan.column(counted, one.field), times) for one in own_measures(plan)]
+    return single_records(windows.start_of(times), plan.key_columns(counted), measures)
 
 
 def messages_of(runs: Sequence[Run]) -> list[Message]:

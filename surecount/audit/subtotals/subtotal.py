@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -82,7 +83,7 @@ def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subt
     return Subtotal(
         version=subtotals[0].version,
         records=sum((one.records for one in subtotals), Counter()),
-        windows=[_merged([one.windows[plan.number] for one in subtotals], plan) for plan in plans],
+        windows=[merged_rows([one.windows[plan.number] for one in subtotals], plan) for plan in plans],
         filtered=[sum(one.filtered[plan.number] for one in subtotals) for plan in plans],
         more_events=sum(one.more_events for one in subtotals),
         rejects=[reject for one in subtotals for reject in one.rejects],
@@ -105,6 +106,7 @@ def within(subtotal: Subtotal, ranges: Ranges) -> Subtotal:
     return replace(subtotal, rejects=rejects, ids=ids, duplicates=int(duplicates.sum()))
 
 
+@lru_cache(maxsize=1024)
 def own_measures(plan: AggregatePlan) -> list[Measure]:
     """The measures of an aggregate as one version has it."""
     return [KINDS[one.kind](one.field) for one in plan.measures]
@@ -131,7 +133,7 @@ def rows_in(table: pa.Table, plan: AggregatePlan) -> Rows:
     return Rows(ints(table[_START]), keys, ints(table[_COUNT]), measures)
 
 
-def _merged(several: Sequence[Rows], plan: AggregatePlan) -> Rows:
+def merged_rows(several: Sequence[Rows], plan: AggregatePlan) -> Rows:
     """One row for each window, key and distinct value, in this order."""
     tables = [table_of(rows) for rows in several if len(rows.starts)]
     if not tables:

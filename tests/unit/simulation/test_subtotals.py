@@ -137,6 +137,24 @@ def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, 
     assert totals[1][0].total() <= 2 * totals[0][0].total()
 
 
+@pytest.mark.parametrize("source", [INLINE, "[source]"], ids=["inline", "ingest"])
+def test_the_proof_of_a_recount_reads_its_range_once(simulate, monkeypatch, source):
+    meter = make(simulate, source=source)
+    follow_until(meter, "2025-02-10", "2025-03-05")
+    meter.send(1, env="test")
+    follow_until(meter, "2025-04-10")
+    meter.upgrade('["live"]', '["live", "test"]')
+    meter.command("recount", "--from", "2025-03-01", "--to", "2025-04-01", *REASON)
+    records = meter.run.read("shop.in")
+    of_march = sum(datetime.fromtimestamp(one.timestamp()[1] / 1000, UTC).month == 3 for one in records)
+
+    with raw_reads(monkeypatch) as read:
+        assert meter.follow() == []
+
+    assert (read["2025-01"], read["2025-03"]) == (0, of_march)
+    assert meter.ask("audit", "--fresh")["books"][1]["adjusted"] == 1
+
+
 @pytest.mark.parametrize("member", ["head.json", "windows-1.parquet", "rejects.parquet", "ids-0.parquet"])
 def test_a_file_with_a_changed_byte_is_counted_again(meter, member):
     first = meter.ask("audit")

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from surecount.audit.adjustments import sheets
+from surecount.audit.adjustments import sheets, window_count
 from surecount.audit.books.report import Report
 from surecount.journal.entries import Origin
 from tests.support.journaled_job import MEASURES, JournaledJob, Sent, use
@@ -82,6 +82,8 @@ def test_recounts_and_voids_move_records_between_accounts() -> None:
 def test_right_histories_raise_no_alarm(seed: int, ingest: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     if seed % 2:
         monkeypatch.setattr(sheets, "KEPT", 7)
+        monkeypatch.setattr(window_count, "LOOSE_ROWS", 0)
+        monkeypatch.setattr(window_count, "MOST_ROWS", 3)
     chance, now = random.Random(seed), 1
     job = JournaledJob(ingest=ingest, measures=MEASURES if seed % 3 else ADDITIVE, least=2, most=8)
 
