@@ -107,8 +107,8 @@ class Recounting:
                     self._note_job(batch)
                     self._note_returned(batch)
                     in_clean.append(self._places(batch)[batch.are_accepted] if self._inline else batch.origins)
-                if (batch := self._judged_records(_within(runs, shared))) is not None:
-                    self._keep(batch, copies, judged, self._sorted([]))
+                if (own := self._judged_records(_within(runs, shared))) is not None:
+                    self._keep(own, copies, judged, self._sorted([]))
         if not context.is_input_whole:
             context.lacks_input.add(self._entry.id)
         clean = np.sort(np.concatenate(in_clean))
