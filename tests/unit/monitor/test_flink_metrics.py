@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import zipfile
 
-from surecount.local.layout import FLINK_LIB
+from surecount.local.layout import flink_home
 from surecount.monitor.flink_metrics import FLINK_METRICS, LATE, REJECTED
 
 SCOPES = ("flink_jobmanager_job_", "flink_taskmanager_job_task_operator_", "flink_taskmanager_job_task_")
@@ -14,7 +14,7 @@ CLASSES = ("metrics/MetricNames", "metrics/util/MetricUtils", "checkpoint/Defaul
 
 def test_flink_has_every_metric() -> None:
     """The names are constants in Flink's classes."""
-    [dist] = FLINK_LIB.glob("flink-dist-*.jar")
+    [dist] = flink_home().glob("lib/flink-dist-*.jar")
     with zipfile.ZipFile(dist) as jar:
         code = b"".join(jar.read(f"org/apache/flink/runtime/{name}.class") for name in CLASSES)
     names = {name.decode() for name in re.findall(rb"\w+", code)}
