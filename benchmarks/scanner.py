@@ -15,7 +15,8 @@ from typing import Self
 
 from surecount.engine import tokens
 from surecount.engine.spec import Spec
-from surecount.local.layout import FLINK_LIB, PROJECT
+from surecount.local.flink import jars
+from surecount.local.layout import PROJECT
 
 CLASSES = PROJECT / "java" / "target" / "test-classes"
 
@@ -34,7 +35,8 @@ class Scanner:
     """A JVM that encodes batches, as a context manager."""
 
     def __init__(self) -> None:
-        command = ["java", "-XX:+UseSerialGC", "-cp", f"{CLASSES}:{FLINK_LIB}/*", "surecount.BatchServer"]
+        class_path = ":".join(map(str, [CLASSES, *jars()]))
+        command = ["java", "-XX:+UseSerialGC", "-cp", class_path, "surecount.BatchServer"]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def __enter__(self) -> Self:
