@@ -1,7 +1,8 @@
-"""Let Python search for garbage less often while many records are in memory."""
+"""Let Python search for garbage less often while many records are in memory, and give freed memory back."""
 
 from __future__ import annotations
 
+import ctypes
 import gc
 import threading
 from collections.abc import Iterator
@@ -27,3 +28,13 @@ def rare_garbage_collection(objects: int = 1_000_000) -> Iterator[None]:
     finally:
         with _lock:
             gc.set_threshold(*_before.pop())
+
+
+def give_back_memory() -> None:
+    """Collect garbage, and return free memory to the system.
+
+    Each thread of a Kafka client may get its own heap of glibc, which stays as large as it has ever been.
+    """
+    gc.collect()
+    if (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)) is not None:
+        trim(0)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import gc
+import platform
 
+import psutil
 import pytest
 
-from surecount.garbage import rare_garbage_collection
+from surecount.garbage import give_back_memory, rare_garbage_collection
 
 
 def test_garbage_collection_is_normal_again_after_the_block() -> None:
@@ -26,3 +28,12 @@ def test_blocks_of_several_threads_may_end_in_any_order() -> None:
     assert gc.get_threshold()[0] > before[0]
     other.__exit__(None, None, None)
     assert gc.get_threshold() == before
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other libraries have no such heaps")
+def test_memory_between_blocks_in_use_goes_back_to_the_system() -> None:
+    blocks = [b"x" * (50_000 + number) for number in range(2_000)]
+    blocks = blocks[::50]
+    before = psutil.Process().memory_info().rss
+    give_back_memory()
+    assert psutil.Process().memory_info().rss < before - (50 << 20)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing, nullcontext
@@ -27,6 +26,7 @@ from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.times import united
 from surecount.errors import SurecountError
+from surecount.garbage import give_back_memory
 from surecount.history.cuts.consistent_cut import Cut, find_cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
@@ -137,7 +137,7 @@ class Follower:
             nonlocal followed_at
             self._attempt(self._follow, on_problem)
             # Kafka's admin clients are in reference cycles. Without this, their threads and connections pile up.
-            gc.collect()
+            give_back_memory()
             followed_at = clock.monotonic()
 
         def follow_at_times() -> None:
