@@ -24,7 +24,7 @@ from surecount.config import Pipeline
 from surecount.config.generations import REBUILD
 from surecount.engine.headers import PREFIX
 from surecount.errors import SurecountError
-from surecount.garbage import rare_garbage_collection
+from surecount.garbage import give_back_memory, rare_garbage_collection
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.log import KafkaLog
 from surecount.journal.generations import check_current
@@ -62,6 +62,7 @@ _SAMPLE_BYTES = 500
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
 _LOGIN_RETRY_S = 5.0
+_TIDY_EVERY_S = 300.0
 # By default, the client finds new partitions after 5 minutes.
 _CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metadata.refresh.interval.ms": 10_000}
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
@@ -379,6 +380,7 @@ def fill(
     """
     reported: set[type] = set()
     has_logged_in = False
+    tidied_s = clock.monotonic()
 
     def tell_once(error: SurecountError, then: str) -> None:
         """Tell of a kind of problem once, until the database is written again."""
@@ -398,6 +400,9 @@ def fill(
                         lacks(session.missing)
                         breaker.succeeded()
                         wrote(session.positions)
+                    if clock.monotonic() - tidied_s > _TIDY_EVERY_S:
+                        give_back_memory()
+                        tidied_s = clock.monotonic()
         except UnavailableError as error:
             breaker.failed(error.message)
         except FencedError as error:
