@@ -105,7 +105,7 @@ class Arrived:
     - ``headers``: the records' headers, without those in which a relay or a replay states the origin.
     - ``relayed_ms``: when a relay copied the record, in ms since 1970; -1 if it is not a copy.
     - ``replayed``: whether the records were read from the replay topic.
-    - ``any_age``: for those, which are never too old. None for others.
+    - ``any_age``: for those, which are never too old. With None, all of them.
     """
 
     values: pa.Array
@@ -362,6 +362,7 @@ def by_bucket(
     order = np.argsort(bucket.astype(np.min_scalar_type(buckets)), kind="stable")
     chosen = pa.array(rows[order])
     ids = pa.py_buffer(identities[order].tobytes())
+    any_age = np.full(len(rows), arrived.replayed) if arrived.any_age is None else arrived.any_age[rows][order]
     whole = pa.RecordBatch.from_arrays(
         [
             pa.FixedSizeBinaryArray.from_buffers(pa.binary(16), len(rows), [None, ids]),
@@ -373,7 +374,7 @@ def by_bucket(
             pa.array(partition[order], pa.int32()),
             pa.array(offset[order]),
             pa.array(arrived.kafka_ms[rows][order]),
-            pa.array(np.zeros(len(rows), bool) if arrived.any_age is None else arrived.any_age[rows][order]),
+            pa.array(any_age),
         ],
         schema=_SCHEMA,
     )

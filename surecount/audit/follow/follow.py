@@ -136,7 +136,7 @@ class Follower:
         def follow() -> None:
             nonlocal followed_at
             self._attempt(self._follow, on_problem)
-            # Kafka's admin clients are in reference cycles. Without this, their threads and connections pile up.
+            # Kafka's admin clients are in reference cycles. Without this, their threads and memory pile up.
             give_back_memory()
             followed_at = clock.monotonic()
 
