@@ -100,7 +100,11 @@ class Watch:
 
     def __enter__(self) -> Self:
         names = self._pipeline.topics.all
-        found = topics.offsets(self._pipeline.kafka, list(names))
+        try:
+            found = topics.offsets(self._pipeline.kafka, list(names))
+        except BaseException:
+            self._consumer.close()
+            raise
         self._consumer.assign([TopicPartition(t, p, high) for (t, p), (_, high) in found.items()])
         return self
 

@@ -435,6 +435,7 @@ class Admin:
             self._link.has_failed = True
             reported = self._link.reported
             if refused := connection_refusal(self._kafka, reported):
+                self._link.disconnect()  # whoever keeps the error keeps this Admin
                 return refused
             why = reported[-1].str() if reported else clients.reason(error)
             return NoBrokerError(

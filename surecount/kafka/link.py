@@ -27,6 +27,7 @@ class Link:
         self.witness = Witness(partial(_client_at, kafka, lambda _: None))
         self.some_topic: str | None = None
         self._made_s = clock.monotonic()
+        self._client: Any = None
         self.connect()
 
     @classmethod
@@ -39,6 +40,17 @@ class Link:
             if not link.reported:
                 return link
         return cls(kafka, key)
+
+    @property
+    def client(self) -> Any:
+        if self._client is None:
+            self.connect()
+        return self._client
+
+    def disconnect(self) -> None:
+        """End the clients until the next request. One that is refused tries to log in as long as it exists."""
+        self._client = None
+        self.witness.disconnect()
 
     def put_back(self, shelf: kept.Shelf) -> None:
         """Let another Admin have it."""
@@ -57,7 +69,7 @@ class Link:
             if error.code() != KafkaError._ALL_BROKERS_DOWN:
                 reported.append(error)
 
-        self.client = _client_at(self._kafka, note, servers or self._kafka.bootstrap_servers)
+        self._client = _client_at(self._kafka, note, servers or self._kafka.bootstrap_servers)
         self.has_failed = False
 
 

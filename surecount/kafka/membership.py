@@ -27,6 +27,9 @@ class Witness:
         self._connect = connect
         self._client: Any = None
 
+    def disconnect(self) -> None:
+        self._client = None
+
     def members(self, own: Any, topic: str | None, timeout_s: float) -> dict[int, str]:
         """The addresses of the brokers in the ``own`` metadata that another one lists, too; none if no other answers.
 

@@ -259,8 +259,20 @@ def test_every_command_reports_a_failed_login(
     ]
     assert message in run_command(folder, *commands[0], expect=2).replace("\n", " ")
     monkeypatch.chdir(folder)
+    before = _kafka_threads()
     for command in commands[1:]:
         assert message in refusal(*command).replace("\n", " "), command
+        assert _kafka_threads() <= before, f"a client of {command} still tries to log in"
+
+
+def _kafka_threads() -> set[int]:
+    """The ids of librdkafka's main threads in this process, one for each client. Only Linux lists them."""
+    found = set()
+    for task in Path("/proc/self/task").glob("*"):
+        with suppress(OSError):  # it has just ended
+            if (task / "comm").read_text().strip() == "rdk:main":
+                found.add(int(task.name))
+    return found
 
 
 @pytest.fixture(scope="module")
