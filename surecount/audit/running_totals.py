@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 _TAIL = re.compile(rb',"open":true,"as_of":"([^"]+)"\}\Z')
 _BEFORE_END = b',"end":"'
 _AT_ONCE = 20_000
+_FOREIGN = "it is no running total; to remove it, write its key to that topic without a value"
 
 
 class _Total(NamedTuple):
@@ -89,15 +90,19 @@ def prove(
 def _newest(log: KafkaLog, ends: Offsets, since_ms: int, differences: Differences) -> Iterator[_Total]:
     """The total of each key with the latest ``as_of``. A key changes its partition if the topic gets more."""
     newest: dict[bytes | None, _Total] = {}
+    foreign: dict[bytes | None, str] = {}
     for message in log.messages(between(log.begins(ends), ends)):
+        foreign.pop(message.key(), None)
         if (value := message.value()) is None:
             newest.pop(message.key(), None)
             continue
         tail = _TAIL.search(value, max(0, len(value) - 64))
         if tail is None or (as_of_ms := _time_of(tail[1])) is None:
-            differences.add(Difference("malformed", "it does not end with open and as_of", where(message)))
+            foreign[message.key()] = where(message)
         elif as_of_ms >= (known.as_of_ms if (known := newest.get(message.key())) else since_ms):
             newest[message.key()] = _Total(as_of_ms, value[: tail.start()] + b"}", message)
+    for position in foreign.values():
+        differences.add(Difference("malformed", _FOREIGN, position))
     return iter(newest.values())
 
 

@@ -103,6 +103,17 @@ def test_the_audit_proves_the_newest_total_of_each_key(simulate, change, verdict
     assert (done.code, kinds) == ((1, ["running_differs"]) if verdict == "wrong" else (0, []))
 
 
+def test_a_foreign_record_among_running_totals_has_a_cure(simulate):
+    run = simulate(PIPELINE.replace("SOURCE", ""))
+    run.command("submit")
+    run.produce("shop.running", "hello", key="greeting")
+    pause(run, 10)
+    [difference] = run.attempt("audit", "--json").json()["differences"]
+    assert "without a value" in difference["detail"]
+    run.produce("shop.running", None, key="greeting")
+    run.command("audit")
+
+
 def test_the_month_so_far_from_an_upgrade_to_its_result(simulate, monkeypatch):
     meter = Meter(simulate)
     monkeypatch.chdir(meter.run.file.parent)
