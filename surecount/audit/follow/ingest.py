@@ -21,6 +21,7 @@ from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.stored_ids import Elsewhere, StoredIds, subtotals_of, with_ranges
 from surecount.audit.inline.listed import Listed
 from surecount.audit.inline.proof import ListProof
+from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
 from surecount.audit.offsets.matching import U64
@@ -37,6 +38,7 @@ from surecount.garbage import rare_garbage_collection
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, ReadTime
 from surecount.history.log import KafkaLog
+from surecount.history.partitions import between
 from surecount.history.versions import ConfigVersion
 from surecount.journal.entries import Positions, Void, offsets, positions
 from surecount.kafka.reader import Ranges
@@ -168,9 +170,11 @@ class IngestFollower:
         with closing(proof), listed.opened(versions), rare_garbage_collection():
             if store is not None:
                 until = {at: begin for at, (begin, _) in cut.sources.items()}
-                step.stored = StoredIds(store, until, step.pathway_partitions)
+                begins = log.begins(until)
+                replays = OwnReplays(pipeline, between(begins, until))
+                step.stored = StoredIds(store, until, step.pathway_partitions, replays)
                 read_by, expired_ms = step.stored.complete(
-                    step.elsewhere(cut.sources), log.begins(until), inputs, log.reader, cut.at_ms
+                    step.elsewhere(cut.sources), begins, inputs, log.reader, cut.at_ms
                 )
                 step.lost_ms = max(self._evidence.latest(read_by), expired_ms)
             for subtotal in subtotals_of(cut.sources, store, inputs, log.reader):

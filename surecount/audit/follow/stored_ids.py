@@ -10,6 +10,7 @@ import numpy as np
 from surecount.audit.events import CLEAN, EVENTS, MARKED
 from surecount.audit.follow.reading import OpenReader, batches
 from surecount.audit.inline.kept_events import as_events, events_of
+from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
@@ -63,8 +64,9 @@ def with_ranges(elsewhere: Elsewhere, ranges: Ranges) -> Elsewhere:
 class StoredIds:
     """The kept records before the offsets ``until``. Its methods raise NoAnswerError if the store fails."""
 
-    def __init__(self, store: Subtotals, until: Offsets, numbers: PathwayPartitions) -> None:
+    def __init__(self, store: Subtotals, until: Offsets, numbers: PathwayPartitions, replays: OwnReplays) -> None:
         self._store = store
+        self._replays = replays
         self._ranges = {at: (0, end) for at, end in until.items()}
         self._numbers = numbers
         self._files: Sequence[File] = ()
@@ -119,7 +121,7 @@ class StoredIds:
         pipeline = self._store.rules.versions[version].pipeline
         kept_ms = pipeline.source.remember or pipeline.source.horizon
         earlier = found.only(found.are_in(self._ranges))
-        events = as_events(events_of(earlier, self._numbers, earlier.are_of(pipeline.topics.replay), kept_ms))
+        events = as_events(events_of(earlier, self._numbers, self._replays.among(earlier), kept_ms))
         events["is_earlier"] = True
         return events[np.isin(events["found"], (CLEAN, MARKED))]
 
