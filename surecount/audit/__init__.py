@@ -162,7 +162,8 @@ def _audit(
 
     def judge_spools() -> list[Report]:
         try:
-            found = audit_spools(pipeline, timeout_s=timeout_s, since_ms=scope.records_ms if scope else 0)
+            since_ms = scope.records_ms if scope else 0
+            found = audit_spools(pipeline, timeout_s=timeout_s, since_ms=since_ms, subtotals=subtotals)
         except (NoAnswerError, NoBrokerError) as error:
             note = f"spools are not checked: {error.message}"
             return [Report(pipeline.name, (), (), 0, {}, (note,), 0.0)]

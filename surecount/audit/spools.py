@@ -7,9 +7,9 @@ spool still commits, or has marked its stop.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
@@ -19,19 +19,24 @@ from surecount import clock
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
+from surecount.audit.records.times import FOREVER
+from surecount.audit.subtotals import spool_numbers
+from surecount.audit.subtotals.choice import Piece
+from surecount.audit.subtotals.spool_numbers import SpoolNumbers
+from surecount.audit.subtotals.store import Subtotals
 from surecount.garbage import rare_garbage_collection
 from surecount.history.log import KafkaLog, Reader
-from surecount.history.scope import since
+from surecount.history.scope import moved, since
 from surecount.kafka import topics
+from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.reader import Ranges
 from surecount.kafka.rights import raw_topics
-from surecount.kafka.spool_positions import HEADER, HEARTBEAT_MS, SILENT_MS, SpoolPosition, positions
+from surecount.kafka.spool_positions import HEARTBEAT_MS, SILENT_MS, SpoolPosition, positions
 
 if TYPE_CHECKING:
     from surecount.config import Kafka, Pipeline
 
-_HEADERS: Callable[[Message], Any] = Message.headers
 _POLL_S = 1.0
 _LEAST_WAIT_MS = 2 * HEARTBEAT_MS
 """A spool whose last commit looks old may only have a clock that is behind."""
@@ -41,11 +46,17 @@ OpenReader = Callable[["Kafka", Ranges], Reader]
 
 
 def audit_spools(
-    pipeline: Pipeline, *, timeout_s: float, open_reader: OpenReader | None = None, since_ms: int = 0
+    pipeline: Pipeline,
+    *,
+    timeout_s: float,
+    open_reader: OpenReader | None = None,
+    since_ms: int = 0,
+    subtotals: Subtotals | None = None,
 ) -> Report | None:
     """Compare the raw topics with the positions of all spools; None if there are none.
 
-    Records before the Kafka timestamp ``since_ms`` are not read. Raises SurecountError if a cluster does not answer.
+    Records before the Kafka timestamp ``since_ms`` are not read, nor those that ``subtotals`` have.
+    Raises SurecountError if a cluster does not answer.
     """
     began = clock.monotonic()
     spools, silent = current_positions(lambda: positions(pipeline))
@@ -53,20 +64,43 @@ def audit_spools(
         return None
     # The spools' records were committed before these offsets.
     clusters = [(kafka, topics.offsets(kafka, names)) for kafka, names in raw_topics(pipeline)]
-    clusters = [(kafka, since(KafkaLog(kafka), ranges, since_ms)) for kafka, ranges in clusters]
     make = open_reader or (lambda kafka, ranges: KafkaLog(kafka, timeout_s=timeout_s).reader(ranges))
     recount = Recount(spools, copies_are_removed=pipeline.source.event_id is not None, silent=silent)
-    for kafka, ranges in clusters:
-        with rare_garbage_collection(), make(kafka, ranges) as reader:
-            recount.begin_cluster(ranges)
-            while not reader.done:
-                for run in reader.poll():
-                    recount.add(run.topic_partition, run.messages)
+    for kafka, kept in clusters:
+        ranges = since(KafkaLog(kafka), kept, since_ms)
+        store = subtotals if kafka is pipeline.kafka and not pipeline.has_ingest else None
+        recount.begin_cluster(ranges)
+        with rare_garbage_collection():
+            for numbers in _numbers(ranges, moved(kept, ranges), store, partial(make, kafka)):
+                recount.add_numbers(numbers)
     books, differences = recount.books(), recount.differences
     notes = tuple(note for spool in spools.values() for note in notes_on(spool))
     return Report(
         pipeline.name, (), differences.named, differences.count, {}, notes, clock.monotonic() - began, spools=books
     )
+
+
+def _numbers(
+    ranges: Ranges,
+    skipped: Collection[TopicPartition],
+    store: Subtotals | None,
+    open_reader: Callable[[Ranges], Reader],
+) -> Iterator[SpoolNumbers]:
+    """The numbers of spools in some ranges. In the ``skipped`` partitions, they may begin earlier."""
+    pieces = [Piece(ranges)]
+    if store is not None:
+        # A file also has the job's other topics, such as that of replays.
+        others = {at: (0, FOREVER) for file in store.files() for at in file.ranges}
+        pieces = store.pieces({**others, **ranges}, skipped)
+    for of_job, file in pieces:
+        if not (own := {at: (begin, end) for at, (begin, end) in of_job.items() if at in ranges and begin < end}):
+            continue
+        if store and file and (stored := store.spooled(file)) is not None:
+            yield {(spool, at): numbers for (spool, at), numbers in stored.items() if at in own}
+            continue
+        with open_reader(own) as reader:
+            while not reader.done:
+                yield spool_numbers.of_runs(reader.poll())
 
 
 def current_positions(read: Callable[[], dict[str, SpoolPosition]]) -> tuple[dict[str, SpoolPosition], set[str]]:
@@ -129,13 +163,13 @@ class Recount:
 
     def add(self, topic_partition: TopicPartition, messages: Iterable[Message]) -> None:
         """Add records of a partition, in order."""
-        numbers: dict[str, list[int]] = defaultdict(list)
-        for headers in map(_HEADERS, messages):
-            for name, value in headers or ():
-                if name == HEADER and (parsed := _parse(value)) is not None and parsed[0] in self._spools:
-                    numbers[parsed[0]].append(parsed[1])
-        for spool, found in numbers.items():
-            self._add(spool, topic_partition, np.array(found, np.int64))
+        self.add_numbers(spool_numbers.of_runs([Run(topic_partition, [*messages])]))
+
+    def add_numbers(self, numbers: SpoolNumbers) -> None:
+        """Add the numbers of the next records."""
+        for (spool, topic_partition), found in numbers.items():
+            if spool in self._spools:
+                self._add(spool, topic_partition, found)
 
     def _add(self, spool: str, topic_partition: TopicPartition, numbers: Numbers) -> None:
         found, last = self._found[spool], self._last.get((spool, topic_partition))
@@ -192,9 +226,3 @@ class Recount:
             deleted=deleted,
             is_silent=spool.spool in self._silent,
         )
-
-
-def _parse(value: str | bytes | None) -> tuple[str, int] | None:
-    """Read the header: the spool's id and the event's number."""
-    name, _, number = (value if isinstance(value, bytes) else b"").partition(b" ")
-    return (name.decode("latin-1"), int(number)) if number.isdigit() and len(number) < 19 else None

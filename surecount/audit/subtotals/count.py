@@ -25,6 +25,7 @@ from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals import spool_numbers
 from surecount.audit.subtotals.id_rows import IdRows, add_digests, id_rows
 from surecount.audit.subtotals.subtotal import Rows, Subtotal, own_measures, single_records
 from surecount.audit.subtotals.times import times_of
@@ -36,7 +37,7 @@ from surecount.kafka.reader import offset_of, partition_of
 
 
 class Detail(IntEnum):
-    """What a subtotal has of each record of an inline job. One that is stored needs all."""
+    """What a subtotal has of each record. One that is stored needs all."""
 
     NONE = 0
     IDS = 1
@@ -60,6 +61,7 @@ class Inputs:
 
     def __init__(self, versions: Sequence[ConfigVersion], plans: Plans, listed: Listed | None = None) -> None:
         self._listed = listed
+        self._reads_raw_topics = not versions[-1].pipeline.has_ingest
         self._arrivals = [Arrivals(one.pipeline) for one in versions] if versions[-1].pipeline.is_inline else []
         self._version_at, self._plans = ConfigVersions(versions), plans
         self._truths = list(map(_truth, versions))
@@ -91,6 +93,8 @@ class Inputs:
                 if reason not in (COPY, FORGOTTEN)
             ]
             subtotal = replace(self.subtotal(version, several, judged), rejects=rejects, newest_ms=newest_ms, ids=ids)
+            if detail == Detail.DIGESTS and self._reads_raw_topics:
+                subtotal = replace(subtotal, spooled=spool_numbers.of_runs(several))
             yield CountedBatch(several, timestamps, judged, subtotal)
 
     def judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
@@ -117,6 +121,7 @@ class Inputs:
             rejects=(),
             times=times_of(np.concatenate([events.times[events.wanted.any(axis=0)], judged.times[forgotten]])),
             newest_ms=NEVER,
+            spooled={},
             ids=None,
             duplicates=len(rows_with(judged, COPY)),
             forgotten=len(forgotten),

@@ -19,6 +19,7 @@ from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.spill import Rows, leading_bits
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
+from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal, rows_in, table_of
 from surecount.audit.subtotals.times import Times, as_times
 from surecount.kafka.reader import Ranges
@@ -28,6 +29,7 @@ DAMAGE = (zipfile.BadZipFile, pa.ArrowException, ValueError, KeyError, TypeError
 
 _HEAD = "head.json"
 _REJECTS = "rejects.parquet"
+_SPOOLED = "spooled.parquet"
 _PART_ROWS = 20_000
 """The ids are in parts of at most about so many rows, by a hash. A look-up reads one of them."""
 _RISING = ("position", "time", "watermark", "content", "value")
@@ -87,6 +89,10 @@ def encode(file: File, subtotal: Subtotal) -> bytes:
     if subtotal.rejects:
         columns = zip(*((*reject, timestamp) for reject, timestamp in subtotal.rejects), strict=True)
         members[_REJECTS] = _parquet(pa.table([*map(list, columns)], schema=pa.schema(_REJECT_TYPES)))
+    if subtotal.spooled:
+        head["spooled"] = [[spool, *at, len(numbers)] for (spool, at), numbers in subtotal.spooled.items()]
+        table = pa.table({"number": np.concatenate([*subtotal.spooled.values()])})
+        members[_SPOOLED] = _parquet(table, use_dictionary=False, column_encoding="DELTA_BINARY_PACKED")
     if subtotal.ids is not None:
         bits = (len(subtotal.ids.rows) // _PART_ROWS).bit_length()
         head |= {"partitions": subtotal.ids.partitions, "id_bits": bits}
@@ -126,9 +132,18 @@ class Opened:
             windows=[rows_in(self._table(f"windows-{plan.number}.parquet"), plan) for plan in plans],
             rejects=rejects,
             times=self.file.times,
+            spooled=self.spooled(),
             ids=ids,
             **{name: head[name] for name in _AMOUNTS},
         )
+
+    def spooled(self) -> SpoolNumbers:
+        """The numbers of spools alone."""
+        if not (parts := self._head.get("spooled")):
+            return {}
+        ends = np.cumsum([size for *_, size in parts])
+        numbers = np.split(self._table(_SPOOLED)["number"].to_numpy(), ends[:-1])
+        return {(spool, (topic, number)): its for (spool, topic, number, _), its in zip(parts, numbers, strict=True)}
 
     def with_ids(self, ascending: U64) -> IdRows:
         """The rows with some ids."""

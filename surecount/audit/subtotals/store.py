@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
@@ -15,10 +15,11 @@ from surecount.audit.offsets.matching import U64
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.entries import ProvenEntries
-from surecount.audit.subtotals.file_format import File, encode
+from surecount.audit.subtotals.file_format import File, Opened, encode
 from surecount.audit.subtotals.id_rows import ACCEPTED, IdRows
 from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
+from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.errors import SurecountError
 from surecount.history.versions import ConfigVersion, Past
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from surecount.config import Pipeline
 
 TopicIds = Callable[[Collection[str]], Mapping[str, str]]
+T = TypeVar("T")
 
 
 class Subtotals:
@@ -79,16 +81,23 @@ class Subtotals:
     def read(self, file: File, *, with_ids: bool) -> Subtotal | None:
         """The content of a file, or None if it is lost."""
         version = self._version_of(file)
+        return self._read(file, lambda opened: opened.subtotal(version, self.rules.plans(version), with_ids=with_ids))
+
+    def spooled(self, file: File) -> SpoolNumbers | None:
+        """The numbers of spools in a file, or None if it is lost."""
+        return self._read(file, Opened.spooled)
+
+    def _read(self, file: File, take: Callable[[Opened], T]) -> T | None:
         try:
             with self.manifest.opened(file.name) as opened:
-                subtotal = opened.subtotal(version, self.rules.plans(version), with_ids=with_ids)
+                content = take(opened)
         except LostFileError:
             return None
         except SurecountError as error:
             self.problem = error.message
             return None
         self._note_use(file)
-        return subtotal
+        return content
 
     def with_ids(self, file: File, ids: U64) -> tuple[int, IdRows]:
         """The version of a file, and its rows with some ids. Raises SurecountError, such as LostFileError."""

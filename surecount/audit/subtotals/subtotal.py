@@ -15,8 +15,9 @@ from surecount.audit.measures import KINDS, Columns, Measure, ints
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.subtotals import id_rows
+from surecount.audit.subtotals import id_rows, spool_numbers
 from surecount.audit.subtotals.id_rows import IdRows
+from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.times import Times, united
 from surecount.history.dropped import DUPLICATE
 from surecount.kafka.reader import Ranges
@@ -55,6 +56,7 @@ class Subtotal:
     - ``rejects``: what the rejects topic must have, each with the Kafka timestamp of its record
     - ``times``: those of the events that count, or may have
     - ``newest_ms``: the latest event time or Kafka timestamp
+    - ``spooled``: the numbers of the records that spools have sent, unless an ingest job has copied them
 
     With inline deduplication:
 
@@ -71,6 +73,7 @@ class Subtotal:
     rejects: Sequence[tuple[Reject, int]]
     times: Times
     newest_ms: int
+    spooled: SpoolNumbers
     ids: IdRows | None
     duplicates: int
     forgotten: int
@@ -89,6 +92,7 @@ def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subt
         rejects=[reject for one in subtotals for reject in one.rejects],
         times=united(interval for one in subtotals for interval in one.times),
         newest_ms=max(one.newest_ms for one in subtotals),
+        spooled=spool_numbers.joined(one.spooled for one in subtotals),
         ids=id_rows.joined(ids) if ids else None,
         duplicates=sum(one.duplicates for one in subtotals),
         forgotten=sum(one.forgotten for one in subtotals),

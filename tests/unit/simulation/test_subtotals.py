@@ -14,10 +14,11 @@ from surecount.explain.search import Steps
 from surecount.explain.trail import Trail
 from surecount.history.log import KafkaLog
 from surecount.history.stores import SUBTOTALS
-from surecount.kafka import topics
+from surecount.kafka import consumer_groups, topics
 from surecount.kafka.reader import TopicReader
+from surecount.kafka.spool_positions import HEADER, SpoolPosition, group_of
 from surecount.outputs.totals import Total
-from tests.simulation.histories.rules import DAY
+from tests.simulation.histories.rules import DAY, ms_of
 from tests.simulation.meter import JANUARY, Meter
 from tests.support.examples import full_suite_only
 from tests.unit.simulation.test_bills import KEPT
@@ -120,6 +121,40 @@ def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, a
     assert closed["totals"]["monthly"]["sum"] == {"amount": {"": 12, "void": 5, "void recount": 6}[amendments]}
     ranged = [meter.ask("audit", *JANUARY, *fresh)["books"] for fresh in ((), ("--fresh",))]
     assert ranged[0] == ranged[1]
+
+
+def spool(meter, numbers):
+    """Send events as a spool does, which then stops."""
+    for number in numbers:
+        event = {"id": f"s{number}", "ts": meter.run.world.now_ms, "customer": "bob", "env": "live", "amount": 1}
+        meter.run.produce("shop.in", json.dumps(event), headers=[(HEADER, f"edge {number}".encode())])
+    assert meter.run.cluster.settle()
+    end = max(numbers) + 1
+    stored = SpoolPosition("edge", "run", end, end, 0, 0, meter.run.world.now_ms, "stopped").offset_and_metadata
+    consumer_groups.commit(meter.kafka, group_of(meter.run.pipeline, "edge"), {("shop.in", 0): end}, stored.metadata)
+
+
+def test_a_followed_close_takes_the_numbers_of_a_spool_from_subtotals(meter, monkeypatch):
+    spool(meter, [0, 1, 2])
+    follow_until(meter, "2025-01-20")
+    spool(meter, [3, 4])
+    follow_until(meter, "2025-02-20")
+    spool(meter, [5])
+
+    with raw_reads(monkeypatch) as read:
+        meter.close()
+
+    assert read["2025-01"] == 0
+    assert meter.ask("audit")["spools"] == meter.ask("audit", "--fresh")["spools"]
+    assert meter.ask("audit")["spools"][0]["in_kafka"] == 6
+
+
+@pytest.mark.parametrize(("later", "kind"), [([3], "spool_missing"), ([3, 2], "spool_out_of_order")])
+def test_the_fault_of_a_spool_is_found_in_subtotals(meter, later, kind):
+    for numbers in ([0, 1], later):
+        spool(meter, numbers)
+        assert meter.follow() == []
+    assert kinds(meter.ask("audit", expect=1)["differences"]) == {kind}
 
 
 def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, monkeypatch):
@@ -264,6 +299,20 @@ def test_the_follower_finds_a_copy_that_passes_by_the_ids_in_subtotals(meter, mo
         shutil.rmtree(meter.run.stack.savepoints_dir / SUBTOTALS)
     misjudge(monkeypatch, duplicate=False)
     meter.send(7, id="e1", at="2025-01-01")
+    assert "clean_doubled" in kinds(meter.follow())
+
+
+def test_the_follower_does_not_excuse_a_stored_replay_of_another_generation(simulate, monkeypatch):
+    meter = make(simulate, source='[source]\ndeduplicate = "inline"')
+    meter.run.world.advance(DAY)
+    meter.send(1)
+    event = {"id": "twice", "ts": ms_of("2025-01-01T12:00:00Z"), "customer": "ada", "env": "live", "amount": 1}
+    origin = {"pathway": "main", "topic": "shop.in", "partition": "0", "offset": "9", "replayed": "0@0/g2"}
+    meter.run.produce("shop.replay", json.dumps(event), headers={f"surecount.{n}": v for n, v in origin.items()})
+    assert meter.run.cluster.settle()
+    assert meter.follow() == []
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(1, id="twice", at="2025-01-01")
     assert "clean_doubled" in kinds(meter.follow())
 
 
