@@ -74,7 +74,8 @@ def read_batches(
     gather = batcher(pipeline, schedule.shortest_ms(pipeline, batch_time_ms))
     # Somebody waits for the end of a bounded job, and for a replay or a void.
     if not arguments.bounded and [*topics] != [pipeline.topics.replay]:
-        gather = gather.scheduled(java.BatchSchedule(*schedule.of_job(pipeline, job, batch_time_ms)))
+        checkpoint_ms = environment.get_checkpoint_config().get_checkpoint_interval()
+        gather = gather.scheduled(java.BatchSchedule(*schedule.of_job(pipeline, job, batch_time_ms, checkpoint_ms)))
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 

@@ -22,6 +22,7 @@ class Schedule(NamedTuple):
     beat_ms: int
     lead_ms: int
     closing_ms: int
+    checkpoint_ms: int = 0
 
 
 def shortest_ms(pipeline: Pipeline, batch_time_ms: int) -> int:
@@ -30,16 +31,18 @@ def shortest_ms(pipeline: Pipeline, batch_time_ms: int) -> int:
     return shortest
 
 
-def of_job(pipeline: Pipeline, job: Job, batch_time_ms: int) -> Schedule:
-    """Return the schedule of the ingest job or the aggregate job."""
+def of_job(pipeline: Pipeline, job: Job, batch_time_ms: int, checkpoint_ms: int = 0) -> Schedule:
+    """Return the schedule of the ingest job or the aggregate job. ``checkpoint_ms`` is its interval, if it is known."""
     shortest = shortest_ms(pipeline, batch_time_ms)
     # A partition must not count as idle while its records wait in a batch.
     beat = max(shortest, min(pipeline.source.idle_after // 4, _LONGEST_MS))
+    # Beats between checkpoints that come so often would only cut their batches in two.
+    awaited = checkpoint_ms if 0 < checkpoint_ms <= min(pipeline.source.idle_after // 3, _LONGEST_MS) else 0
     if job.kind != "aggregate":
-        return Schedule(shortest, beat, 0, 0)
+        return Schedule(shortest, beat, 0, 0, awaited)
     closing = closing_ms(pipeline)
     if not pipeline.has_running:
-        return Schedule(shortest, beat, 0, closing)
+        return Schedule(shortest, beat, 0, closing, awaited)
     # Rounds of running totals begin at multiples of their intervals. A batch ends in time to reach each.
     rounds = gcd(*(aggregate.running or 0 for aggregate in pipeline.aggregate))
     beat = next((ms for ms in range(beat, shortest, -1) if rounds % ms == 0), shortest)

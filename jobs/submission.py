@@ -173,6 +173,8 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             "execution.buffer-timeout.interval": "0 ms",
             "execution.checkpointing.interval": f"{pipeline.checkpoint.interval} ms",
             "execution.checkpointing.timeout": f"{pipeline.checkpoint.timeout} ms",
+            # Sources make no watermarks, so they need no timer for them.
+            "pipeline.auto-watermark-interval": "0 ms",
             "pipeline.max-parallelism": str(pipeline.state.max_parallelism),
             "pipeline.object-reuse": "true",
             "pipeline.global-job-parameters": ",".join(f"{name}:{value}" for name, value in _parameters(pipeline)),

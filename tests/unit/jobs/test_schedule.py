@@ -10,14 +10,14 @@ from surecount import config
 from surecount.engine import window_bounds
 
 
-def of_job(*aggregates, kind="aggregate", **source):
+def of_job(*aggregates, kind="aggregate", checkpoint_ms=0, **source):
     settings = {
         "name": "shop",
         "source": {"topics": ["in"], "event_time": "kafka", **source},
         "aggregate": [{"name": f"a{number}", "key": [], **more} for number, more in enumerate(aggregates)],
     }
     pipeline = config.parse(settings, "shop.toml")
-    return pipeline, schedule.of_job(pipeline, pipeline.job(kind), pipeline.performance.batch_time)
+    return pipeline, schedule.of_job(pipeline, pipeline.job(kind), pipeline.performance.batch_time, checkpoint_ms)
 
 
 @pytest.mark.parametrize(("idle_after", "times"), [("1 s", (125, 250)), ("30 s", (400, 7_500)), ("1 h", (400, 10_000))])
@@ -53,3 +53,18 @@ def test_a_batch_ends_in_time_for_each_round_of_running_totals(intervals, beat_m
 
 def test_ingest_waits_for_no_window():
     assert of_job({"window": "1 s"}, kind="ingest", event_id="id")[1].closing_ms == 0
+
+
+@pytest.mark.parametrize(
+    ("checkpoint_ms", "idle_after", "more", "awaited"),
+    [
+        (10_000, "30 s", {}, 10_000),
+        (10_000, "20 s", {}, 0),
+        (60_000, "1 h", {}, 0),
+        (-1, "30 s", {}, 0),
+        (10_000, "30 s", {"running": "1 s"}, 0),
+    ],
+)
+def test_a_batch_waits_for_a_checkpoint_only_if_that_comes_soon(checkpoint_ms, idle_after, more, awaited):
+    _, found = of_job({"window": "1 h", **more}, checkpoint_ms=checkpoint_ms, idle_after=idle_after)
+    assert found.checkpoint_ms == awaited

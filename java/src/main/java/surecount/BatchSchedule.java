@@ -12,14 +12,16 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask;
  *
  * <ul>
  *   <li>It ends at the next <em>beat</em>: {@code leadMs} before a multiple of {@code beatMs} on the clock. So the
- *       batches of all subtasks reach a {@link PieceGatherer} together.
+ *       batches of all subtasks reach a {@link PieceGatherer} together. It skips the beats of its first {@code
+ *       checkpointMs}, in which a checkpoint is expected to end it.
  *   <li>It ends sooner if it is expected to close a window, but not before {@code shortestMs}. Windows end only at
  *       multiples of {@code closingMs}. That is 0 for a job without windows.
  * </ul>
  *
  * <p>A wrong expectation costs only time. A checkpoint ends a batch in any case.
  */
-public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long closingMs) implements Serializable {
+public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long closingMs, long checkpointMs)
+        implements Serializable {
 
     /** A record may wait so long for its fetch. */
     static final long FETCH_MS = 250;
@@ -52,7 +54,7 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
 
     /** Returns when a batch ends whose first record has come at {@code sinceMs}. */
     long endMs(long sinceMs, Seen seen) {
-        long beat = nextMultiple(sinceMs + leadMs, beatMs) - leadMs;
+        long beat = nextMultiple(sinceMs + checkpointMs + leadMs, beatMs) - leadMs;
         return closingMs == 0 ? beat : Math.min(beat, Math.max(sinceMs + shortestMs, nextClosingMs(seen)));
     }
 

@@ -24,7 +24,11 @@ import org.slf4j.LoggerFactory;
 final class ChannelWatch {
 
     private static final Logger LOG = LoggerFactory.getLogger(ChannelWatch.class);
-    private static final long PERIOD_MS = 200;
+    /** The pause between two looks grows from the first to the longest. Each task of a slot looks at its worker. */
+    private static final long FIRST_PAUSE_MS = 200;
+
+    private static final long LONGEST_PAUSE_MS = 1_000;
+    private static final long PAUSE_STEP_MS = 10;
     /** gRPC notes the cause just after the end of a stream, and a dead worker's streams end one by one. */
     private static final long SETTLE_MS = 50;
     private static final String SWITCH = "surecount.replace-internals";
@@ -98,8 +102,8 @@ final class ChannelWatch {
 
     private void run() {
         try {
-            while (!isClosed && lost.isEmpty()) {
-                Thread.sleep(PERIOD_MS);
+            for (long pauseMs = FIRST_PAUSE_MS; !isClosed && lost.isEmpty(); pauseMs += PAUSE_STEP_MS) {
+                Thread.sleep(Math.min(pauseMs, LONGEST_PAUSE_MS));
                 look();
             }
         } catch (InterruptedException closed) {

@@ -13,7 +13,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.metrics.MetricsRepo
  * its broker answers.
  *
  * <p>Kafka's consumer creates an instance for its property {@code metric.reporters}, and passes it its metrics. An idle
- * consumer gets an empty answer every half second.
+ * consumer gets an empty answer at least once a second.
  */
 public final class Fetches implements MetricsReporter {
 

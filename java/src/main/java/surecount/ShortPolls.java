@@ -3,6 +3,7 @@ package surecount;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.Supplier;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -30,7 +31,12 @@ final class ShortPolls {
     /** Shortens the polls of a consumer that has not polled yet. */
     void install(KafkaConsumer<?, ?> consumer) {
         ConsumerDelegate<?, ?> delegate = Internals.get(consumer, "delegate");
-        var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", this::longest, this::polled);
+        SilentFetches fetches = SilentFetches.of(consumer);
+        Supplier<Duration> longest = () -> {
+            fetches.setSilent(uncommitted.isEmpty());
+            return longest();
+        };
+        var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", longest, this::polled);
         Internals.set(consumer, "delegate", timed);
     }
 

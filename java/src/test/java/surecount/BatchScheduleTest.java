@@ -18,7 +18,7 @@ class BatchScheduleTest {
 
     @Test
     void theBatchesOfAllSubtasksEndTogetherBeforeABeat() {
-        var schedule = new BatchSchedule(400, 2_500, 500, 0);
+        var schedule = new BatchSchedule(400, 2_500, 500, 0, 0);
         for (long sinceMs : new long[] {9_500, 10_000, 11_999}) {
             assertEquals(12_000, schedule.endMs(sinceMs, new BatchSchedule.Seen()));
         }
@@ -26,7 +26,7 @@ class BatchScheduleTest {
 
     @Test
     void aBatchThatShouldCloseAWindowDoesNotWaitForTheBeat() {
-        var schedule = new BatchSchedule(400, 4_000, 0, HOUR);
+        var schedule = new BatchSchedule(400, 4_000, 0, HOUR, 0);
         assertEquals(12_000, schedule.endMs(8_100, seen(HOUR / 2, 8_000)));
         assertEquals(9_000 + BatchSchedule.FETCH_MS, schedule.endMs(8_100, seen(HOUR - 1_001, 8_000)));
         assertEquals(8_500, schedule.endMs(8_100, seen(HOUR - 2, 8_000)));
@@ -35,8 +35,15 @@ class BatchScheduleTest {
     }
 
     @Test
+    void aBatchWaitsForACheckpointThatIsExpectedButAWindowDoesNot() {
+        var schedule = new BatchSchedule(400, 7_500, 0, HOUR, 10_000);
+        assertEquals(22_500, schedule.endMs(7_000, seen(HOUR / 2, 7_000)));
+        assertEquals(9_000 + BatchSchedule.FETCH_MS, schedule.endMs(7_000, seen(HOUR - 2_001, 7_000)));
+    }
+
+    @Test
     void theTimeOfDecodingDoesNotDelayTheNextWindow() {
-        var schedule = new BatchSchedule(400, 4_000, 0, HOUR);
+        var schedule = new BatchSchedule(400, 4_000, 0, HOUR, 0);
         var seen = new BatchSchedule.Seen();
         seen.batchEnded(8_000);
         seen.set(HOUR - 2_001, 8_700);
@@ -48,7 +55,7 @@ class BatchScheduleTest {
     @Test
     void theRestOfABacklogDoesNotWaitForTheBeat() throws Exception {
         byte[] recordBatch = Testing.recordBatch(new RecordBatchEncoder(null, true, 5_000), utf8("x"));
-        Testing.with(new Batcher(2, 1 << 20, 400).scheduled(new BatchSchedule(400, 4_000, 0, 0)), harness -> {
+        Testing.with(new Batcher(2, 1 << 20, 400).scheduled(new BatchSchedule(400, 4_000, 0, 0, 0)), harness -> {
             harness.processElement(recordBatch, 0);
             harness.setProcessingTime(3_000);
             assertEquals(0, sent(harness).size());
