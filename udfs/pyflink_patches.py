@@ -99,6 +99,12 @@ def _replace_all() -> None:
     _keep_freed_memory()
     _forget_removed_segments()
     _copy_segments_at_once()
+    _wake_less_often()
+
+
+def _wake_less_often() -> None:
+    """Let the threads that wait for gRPC wake once a second, not ten times. A message wakes them in any case."""
+    replace("MAXIMUM_WAIT_TIMEOUT", 1.0)
 
 
 def _copy_segments_at_once() -> None:
