@@ -22,6 +22,8 @@ import org.apache.flink.types.Row;
  * <ul>
  *   <li>A <em>flush</em> sends all that is held: after some time, at a size, when a window can close, before a barrier,
  *       and at the end of the input. So no piece is ever in state.
+ *   <li>The senders of a backlog are not in step, and nobody waits for them. So pieces wait longer, until one comes
+ *       whose timestamp is {@link Batcher#LAST}.
  *   <li>The pieces of a bucket are concatenated in their order. A <em>signal</em> stays an element of its own, in its
  *       place: an event time of 8 bytes, or markers, which begin with a negative int64.
  *   <li>A watermark follows the pieces that came before it. While none are held, it passes at once.
@@ -45,6 +47,11 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     /** A watermark that moves by more is catching up, and nobody waits for the windows that it closes. */
     static final long LIVE_STEP_MS = 30_000;
 
+    /** The pieces of a backlog wait so much longer for each further sender, up to the second limit. */
+    static final long SENDER_MS = 1_000;
+
+    static final long BACKLOG_MS = 5_000;
+
     private final Placement placement;
     private final long maxMs;
     private boolean isOfIds;
@@ -54,6 +61,9 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     private transient long bytes;
     private transient long sentBytes;
     private transient Deadline deadline;
+    private transient long backlogMs;
+    private transient long heldSinceMs;
+    private transient boolean holdsLast;
     private transient Watermark heldWatermark;
     private transient long lastWatermarkMs;
 
@@ -96,6 +106,8 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         held = new TreeMap<>();
         lastWatermarkMs = PartitionWatermarks.NONE;
         deadline = new Deadline(getProcessingTimeService(), () -> flush(false));
+        int senders = getRuntimeContext().getTaskInfo().getNumberOfParallelSubtasks();
+        backlogMs = Math.min(SENDER_MS * (senders - 1), BACKLOG_MS);
         idSenders = new IdSenders();
         touched = new BitSet();
     }
@@ -106,6 +118,11 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         byte[] piece = (byte[]) element.getValue().getField(1);
         if (!isOfIds || piece.length != IdSenders.BYTES) {
             hold(bucket, piece);
+            if (piece.length > 0 && !isSignal(piece) && !holdsLast) {
+                holdsLast = !element.hasTimestamp() || element.getTimestamp() == Batcher.LAST;
+                long lastMs = heldSinceMs + backlogMs;
+                deadline.set(maxMs + (holdsLast ? Math.min(nowMs(), lastMs) : lastMs));
+            }
             return;
         }
         idSenders.note(piece);
@@ -121,10 +138,16 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         }
         if (held.isEmpty()) {
             idWatermark = idSenders.watermark();
-            deadline.set(getProcessingTimeService().getCurrentProcessingTime() + maxMs);
+            heldSinceMs = nowMs();
+            holdsLast = false;
+            deadline.set(heldSinceMs + maxMs);
         }
         held.computeIfAbsent(bucket, any -> new ArrayList<>()).add(piece);
         bytes += piece.length;
+    }
+
+    private long nowMs() {
+        return getProcessingTimeService().getCurrentProcessingTime();
     }
 
     private void flush(boolean isFull) {

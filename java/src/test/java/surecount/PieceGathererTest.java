@@ -67,6 +67,28 @@ class PieceGathererTest {
     }
 
     @Test
+    void thePiecesOfABacklogWaitForOtherSendersUntilItEnds() throws Exception {
+        var harness = new OneInputStreamOperatorTestHarness<>(gatherer(), 128, 3, 0);
+        try {
+            harness.open();
+            long longest = WAIT + 2 * PieceGatherer.SENDER_MS;
+            harness.processElement(Row.of(1, utf8("a")), MORE);
+            harness.setProcessingTime(longest - 1);
+            assertEquals(List.of(), sent(harness));
+            harness.setProcessingTime(longest);
+            assertEquals(List.of(element(101, utf8("a"), LAST)), sent(harness));
+
+            harness.processElement(Row.of(1, utf8("b")), MORE);
+            harness.processElement(Row.of(1, utf8("c")), LAST);
+            harness.processElement(Row.of(1, utf8("d")), MORE);
+            harness.setProcessingTime(longest + WAIT);
+            assertEquals(List.of(element(101, utf8("bcd"), LAST)), sent(harness));
+        } finally {
+            harness.close();
+        }
+    }
+
+    @Test
     void aWindowThatCanCloseDoesNotWaitUnlessTheJobCatchesUp() throws Exception {
         Testing.with(gatherer().closingAt(60_000), harness -> {
             harness.processWatermark(50_000);
