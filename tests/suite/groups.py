@@ -67,9 +67,11 @@ _SLOW_UNIT = """
 """
 """Files that take many seconds even with few examples."""
 _ALL_CORES = "-n auto --dist worksteal"
+_WITHOUT_SKIPS = f"{_ALL_CORES} -r fE"
+"""`make test` skips hundreds of slow tests. Their list would hide its outcome."""
 
 QUICK = (
-    Group("quick", 2, 2 * THIRD, "unit/*", _ALL_CORES, rank=Rank.ALWAYS, is_sample=True, without=_SLOW_UNIT),
+    Group("quick", 2, 2 * THIRD, "unit/*", _WITHOUT_SKIPS, rank=Rank.ALWAYS, is_sample=True, without=_SLOW_UNIT),
     Group("story", 2, THIRD, "cluster/test_story", rank=Rank.ALWAYS),
 )
 """The groups of `make test`."""
