@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from surecount.config import Job, Pipeline
 from surecount.engine.placement import buckets_by_subtask
 
-JOB_CORES = 0.10
+JOB_CORES = 0.08
 """What a job takes at any rate and parallelism, about half of it in the JobManager."""
-SUBTASK_CORES = 0.10
+SUBTASK_CORES = 0.04
 """What a subtask takes at any rate, also in silence: checkpoints, timers and polls."""
 EVENT_S = 5.1e-6
 """CPU seconds for an event."""
-EVENT_WITH_ID_S = 24e-6
+EVENT_WITH_ID_S = 14e-6
 """CPU seconds for an event, with inline deduplication."""
 
 
