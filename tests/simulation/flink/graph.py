@@ -130,6 +130,13 @@ class StreamExecutionEnvironment:
     def getCheckpointConfig(self) -> Self:
         return self
 
+    def get_checkpoint_config(self) -> Self:
+        return self
+
+    def get_checkpoint_interval(self) -> int:
+        """Unknown. It only times batches, and the simulation has its own times for these."""
+        return -1
+
     def disableCheckpointing(self) -> None:
         self.takes_checkpoints = False
 
