@@ -19,7 +19,7 @@ from surecount.amend.weights import Weights
 from surecount.audit import audit
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.copy_books import CopyQuestion
-from surecount.audit.follow.proven import ALIVE_MS, SUFFIX, Proven, check, digests_of
+from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
 from surecount.audit.view.tables import Contents, Open
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -238,7 +238,7 @@ class Closer:
     def _followed(self, entry: Close, draft: Draft) -> Proven:
         """Ask the files of a continuous audit."""
         folder = self.audit_folder and own_folder(self.audit_folder, self.pipeline)
-        if folder is None or not any(folder.glob(f"{self.pipeline.name}.*{SUFFIX}")):
+        if folder is None or not is_followed(folder, self.pipeline.name):
             return Proven()
         self.on_step("asking the continuous audit")
         rows, log = digests_of(draft.lines()), Log(self.pipeline, self.timeout_s)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing, nullcontext
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -13,10 +13,11 @@ from surecount import clock
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
+from surecount.audit.follow import digest_files, id_files
 from surecount.audit.follow.entries import Entries
 from surecount.audit.follow.ingest import IngestFollower
-from surecount.audit.follow.keeping import Keeping
-from surecount.audit.follow.proven import ALIVE_MS, SUFFIX, Proofs, Proven, check, digests_of
+from surecount.audit.follow.keeping import Keeping, pause_after
+from surecount.audit.follow.proven import ALIVE_MS, Proofs, Proven, check, digests_of
 from surecount.audit.follow.reading import read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.share import ALL, Share
@@ -106,7 +107,7 @@ class Follower:
         self._ingest_past, self._is_indexed = past if pipeline.is_inline else ingest_past, log is None
         self._ingest: IngestFollower | None = None
         self._proofs: Proofs | None = None
-        self._ingest_at, self._ingest_problem = -math.inf, ""
+        self._ingest_due, self._ingest_problem = -math.inf, ""
         self._keeping = Keeping(pipeline)
         self._cut: Cut | None = None
         """That of the last whole step."""
@@ -145,22 +146,18 @@ class Follower:
                 follow()
 
         self._log.on_batch = follow_at_times
-        with ExitStack() as files:
-            if self._share.sample >= 1:
-                self._proofs = files.enter_context(closing(Proofs(self._store.file(SUFFIX))))
-            if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.deduplicates:
-                ingest = IngestFollower(
-                    self._store.file("ids"), self._pipeline.source.horizon, self._ahead_ms, self._timeout_s
-                )
-                self._ingest = files.enter_context(closing(ingest))
-            while True:
-                on_turn()
-                follow()
-                if not self._problem:
-                    self._take_turn(on_problem)
-                    self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
-                    self._keep_proofs()
-                clock.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
+        if self._share.sample >= 1:
+            self._proofs = Proofs(self._store.file(digest_files.SUFFIX))
+        if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.deduplicates:
+            self._ingest = IngestFollower(self._store.file(id_files.SUFFIX), self._ahead_ms, self._timeout_s)
+        while True:
+            on_turn()
+            follow()
+            if not self._problem:
+                self._take_turn(on_problem)
+                self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
+                self._keep_proofs()
+            clock.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
 
     def _attempt(self, work: Callable[[], None], on_problem: Callable[[str], None]) -> None:
         try:
@@ -188,7 +185,7 @@ class Follower:
 
     def _take_turn(self, on_problem: Callable[[str], None]) -> None:
         """At times, store the subtotals, and judge deduplication."""
-        if self._listed is None and clock.monotonic() - self._ingest_at >= _TURN_S:
+        if self._listed is None and clock.monotonic() >= self._ingest_due:
             self._follow_ingest(on_problem)
         if (cut := self._cut) is None or not self._keeping.is_due:
             return
@@ -213,7 +210,7 @@ class Follower:
             if error.message != self._ingest_problem:
                 on_problem(f"{'deduplication' if self._listed else 'ingest'}: {error.message}")
             self._ingest_problem = error.message
-        self._ingest_at = clock.monotonic()
+        self._ingest_due = clock.monotonic() + pause_after(self._ingest.searched_s)
 
     def _follow_ingest_job(self, ingest: IngestFollower) -> None:
         versions = self._ingest_past().versions
@@ -262,7 +259,8 @@ class Follower:
         self._keep_proofs()
         rows, is_exact = digests_of(self._log.statement(close)), self._recount.versions[-1].exact_from_ms == 0
         log = Log(self._pipeline, self._timeout_s)
-        return check(self._store.file(SUFFIX).parent, self._pipeline.name, log, close, rows, has_exact_floats=is_exact)
+        folder = self._store.file(digest_files.SUFFIX).parent
+        return check(folder, self._pipeline.name, log, close, rows, has_exact_floats=is_exact)
 
     def check_journal(self, now_ms: int) -> None:
         """Prove the new entries of the journal, and save. Of several shards, the first one does that."""

@@ -1,12 +1,12 @@
 """Follow deduplication: judge what the job has read since the last step, against the ids of earlier steps.
 
-Those of an inline job are in its subtotals. A database has all others: the ids of an ingest job, those that recounts
+Those of an inline job are in its subtotals. A shelf has all others: the ids of an ingest job, those that recounts
 have marked, and those of records for which no subtotal could be written.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
@@ -14,11 +14,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from surecount import clock
 from surecount.audit.books.report import Report
 from surecount.audit.events import CLEAN, EVENTS, MARKED, REJECTS
-from surecount.audit.follow.database import Database
+from surecount.audit.follow.id_files import OwnIds, Sought
+from surecount.audit.follow.reading import subtotals_of
 from surecount.audit.follow.residual_table import CHECKPOINTS
-from surecount.audit.follow.stored_ids import Elsewhere, StoredIds, subtotals_of, with_ranges
+from surecount.audit.follow.stored_ids import Elsewhere, StoredIds, with_ranges
 from surecount.audit.inline.listed import Listed
 from surecount.audit.inline.proof import ListProof
 from surecount.audit.inline.replays import OwnReplays
@@ -28,7 +30,7 @@ from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import NEVER
-from surecount.audit.records.wide_ints import Ints
+from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.store import Subtotals
@@ -46,29 +48,21 @@ from surecount.kafka.reader import Ranges
 if TYPE_CHECKING:
     from surecount.config import Pipeline
 
-_TABLES = """
-CREATE TABLE IF NOT EXISTS ids (slice INTEGER, id INTEGER, row BLOB, PRIMARY KEY (slice, id, row)) WITHOUT ROWID;
-CREATE TEMP TABLE wanted (id INTEGER, slice INTEGER, PRIMARY KEY (id, slice)) WITHOUT ROWID
-"""
-_FIND = "SELECT row FROM wanted CROSS JOIN ids ON ids.id = wanted.id AND ids.slice = "
-_LEAST_SLICE_MS = 3_600_000
+_SPARE_MS = 3_600_000
 _SOUGHT_EVERYWHERE = 1_000
-"""So many duplicates of a part are sought in all slices, if the likely ones lack their events."""
+"""So many duplicates of a part are sought in all files, if the likely ones lack their events."""
 
 
 @dataclass
 class IdsHead:
-    """What the file of ids has besides them. Times are event times in ms.
+    """What the shelf of ids has besides them. Times are event times in ms.
 
-    - ``width``: the length of a slice. ``slices``: those that have ids.
     - ``positions``: the next offsets to read. ``reached``: the watermark of each partition of the clean topic.
     - ``dropped``: earlier ids are not kept. ``deleted``: Kafka had deleted outputs up to then before they were read.
     - ``doubted``: events up to then are not proven. Nor are those with the times of ``doubts``.
     - ``elsewhere``: with inline deduplication, the offsets that need no subtotal. None in a file of 0.3.0: all.
     """
 
-    width: int
-    slices: list[int] = field(default_factory=list)
     positions: Positions = field(default_factory=dict)
     reached: Positions = field(default_factory=dict)
     partitions: list[list[object]] = field(default_factory=list)
@@ -90,17 +84,14 @@ class IngestFollower:
     ``ahead_ms`` limits event times, as in Evidence.
     """
 
-    def __init__(self, file: Path, horizon_ms: int, ahead_ms: Callable[[], int], timeout_s: float) -> None:
+    def __init__(self, folder: Path, ahead_ms: Callable[[], int], timeout_s: float) -> None:
         self._evidence, self._timeout_s = Evidence(ahead_ms), timeout_s
-        self._database = Database(file, _TABLES)
-        with self._database.errors():
-            self.head = IdsHead(**self._database.head() or {"width": max(_LEAST_SLICE_MS, horizon_ms)})
+        self._ids = OwnIds(folder)
+        self.head = IdsHead(**self._ids.head)
+        self.searched_s = 0.0
+        """How long the last step has looked for earlier ids."""
         self._listed: Listed | None = None
         self._suspects: list[set[str]] = []
-
-    def close(self) -> None:
-        """Close the file."""
-        self._database.close()
 
     def step(
         self,
@@ -132,33 +123,32 @@ class IngestFollower:
         unread = {at: gone for at, gone in cut.unread.items() if gone.end > read.get(at, 0)}
         cut = replace(cut, sources=sources, outputs=outputs, skipped=continued, unread=unread, notes=())
         versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
-        step = _Step(self._database, replace(self.head), versions, continued)
-        with self._database.errors():
-            self._database.connection.rollback()  # a step may have failed
-            if pipeline.is_inline:
-                report = self._inline(pipeline, cut, versions, step, store)
-            else:
-                upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
-                read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
-                report = upstream.ingest(cut, read_by_now, step.proven_from, step)
-            if not self._is_lasting(report, is_quiet=cut.quiet):
-                self._database.connection.rollback()
-                return
-            head = step.finish(positions((at, end) for at, (_, end) in ranges.items()))
-            if gaps := sorted({topic for topic, _ in ranges.keys() - continued}):
-                what = "deduplication" if pipeline.is_inline else "ingest"
-                note = f"Kafka had deleted records of {', '.join(gaps)}, so {what} is proven from here on only"
-                report = replace(report, notes=(*report.notes, note))
-            if step.unchecked:
-                note = f"{step.unchecked:,} kept records are not proven: subtotals with earlier ids are lost"
-                report = replace(report, notes=(*report.notes, note))
-            if not report.balanced:
-                head.doubted = self._evidence.latest(cut.at_ms)
-            elif gaps or step.has_forgotten:  # a late record among these shows in its window
-                watermark = min(offsets(self.head.reached).values(), default=NEVER)
-                head.doubts = united([*as_times(head.doubts), (watermark, self._evidence.latest(cut.at_ms) + 1)])
-            on_verdict(report, step.passed)
-            self._database.commit(asdict(head))
+        step = _Step(self._ids, replace(self.head), versions, continued)
+        self._ids.roll_back()  # a step may have failed
+        if pipeline.is_inline:
+            report = self._inline(pipeline, cut, versions, step, store)
+        else:
+            upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
+            read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
+            report = upstream.ingest(cut, read_by_now, step.proven_from, step)
+        self.searched_s = step.searched_s
+        if not self._is_lasting(report, is_quiet=cut.quiet):
+            return
+        head = step.finish(positions((at, end) for at, (_, end) in ranges.items()))
+        if gaps := sorted({topic for topic, _ in ranges.keys() - continued}):
+            what = "deduplication" if pipeline.is_inline else "ingest"
+            note = f"Kafka had deleted records of {', '.join(gaps)}, so {what} is proven from here on only"
+            report = replace(report, notes=(*report.notes, note))
+        if step.unchecked:
+            note = f"{step.unchecked:,} kept records are not proven: subtotals with earlier ids are lost"
+            report = replace(report, notes=(*report.notes, note))
+        if not report.balanced:
+            head.doubted = self._evidence.latest(cut.at_ms)
+        elif gaps or step.has_forgotten:  # a late record among these shows in its window
+            watermark = min(offsets(self.head.reached).values(), default=NEVER)
+            head.doubts = united([*as_times(head.doubts), (watermark, self._evidence.latest(cut.at_ms) + 1)])
+        on_verdict(report, step.passed)
+        self._ids.commit(asdict(head), head.dropped)
         self.head = head
 
     def _inline(
@@ -197,12 +187,12 @@ class IngestFollower:
 
 
 class _Step(Earlier):
-    """Looks up the ids of one step, and adds them, in a transaction."""
+    """Looks up the ids of one step, and adds them."""
 
     has_ids = True
 
     def __init__(
-        self, database: Database, head: IdsHead, versions: Sequence[ConfigVersion], read: frozenset[tuple[str, int]]
+        self, ids: OwnIds, head: IdsHead, versions: Sequence[ConfigVersion], read: frozenset[tuple[str, int]]
     ) -> None:
         super().__init__()
         self.pathway_partitions = PathwayPartitions(map(tuple, head.partitions))  # type: ignore[arg-type]
@@ -217,13 +207,15 @@ class _Step(Earlier):
         """Ids up to this event time may be in subtotals that are gone, with their records."""
         self.unchecked = 0
         """The number of kept records that are so old."""
-        self._sql, self._head, self._slices = database.connection, head, {*head.slices}
+        self.searched_s = 0.0
+        self._ids = ids
+        self._head = head
+        self._is_inline = versions[-1].pipeline.is_inline
         sources = [version.pipeline.source for version in versions]
         self._horizon = horizon = max(source.horizon for source in sources)
         # Ingest holds an id for a horizon longer than it takes its records, and a little more.
         self._kept_ms = 2 * horizon + max(source.remember or horizon for source in sources)
-        self._recent = (max(self.reached.values(), default=NEVER) - 2 * horizon) // head.width
-        self._neighbours = -(-horizon // head.width)
+        self._recent_ms = max(self.reached.values(), default=NEVER) - 2 * horizon - _SPARE_MS
         self.proven_from: int = head.dropped + horizon
         """An earlier duplicate may be of a record whose id is no longer kept here."""
 
@@ -245,32 +237,54 @@ class _Step(Earlier):
         return replace(since_then, clean=max(self._head.deleted, self.lost_ms + self._horizon if is_lacking else NEVER))
 
     def joined(self, events: Rows, markers: Markers) -> Rows:
-        slices, is_known = events["time"] // self._head.width, np.isin(events["found"], (CLEAN, MARKED))
-        recent = [one for one in self._head.slices if one >= self._recent]
-        known = [self._find(events["id"], recent), self._find_old(events["id"], slices)]
-        if self.stored is not None:
-            known += self.stored.near(events["id"], events["time"], self._horizon, self._recent * self._head.width)
-        with_clean = np.concatenate([events["id"][is_known], *(rows["id"] for rows in known)])
-        is_copy = ~is_known & (events["found"] != REJECTS)
-        if len(lacking := np.setdiff1d(events["id"][is_copy], with_clean)[:_SOUGHT_EVERYWHERE]):
-            known.append(self._find(lacking, self._head.slices))
-            known += self.stored.anywhere(lacking) if self.stored is not None else []
-        # A subtotal has a record that the job has failed on as kept, so the database has to tell otherwise.
+        is_known = np.isin(events["found"], (CLEAN, MARKED))
+        began = clock.monotonic()
+        earlier = self._earlier(events, is_known)
+        self.searched_s += clock.monotonic() - began
+        # A subtotal has a record that the job has failed on as kept, so the shelf has to tell otherwise.
         is_needed = (events["found"] == REJECTS) | (is_known & (not self.is_stored or events["found"] == MARKED))
-        is_kept = is_needed & (events["time"] >= self._dropped)
-        self._add(events[is_kept], slices[is_kept])
+        kept = events.compress(is_needed & (events["time"] >= self._dropped))
+        kept["is_earlier"] = True
+        self._ids.add(kept)
         self._note_unchecked(events["time"][events["found"] == CLEAN])
         passed = events[markers.are_void(events["id"]) & (events["found"] == CLEAN)]
         for digest, time, origin in passed[["id", "time", "origin"]].tolist():
             if (void := markers.void_of(digest)) and origin not in self._taken(void):
                 self.passed.setdefault(void.id, []).append(time)
-        return np.concatenate([events, self._once(np.concatenate(known))])
+        return np.concatenate([events, earlier])
 
-    def _once(self, rows: Rows) -> Rows:
-        """Files may overlap. Leave out repeated records, those that the job has failed on, and forgotten ones."""
-        if self.stored is None:
+    def _earlier(self, events: Rows, is_known: Mask) -> Rows:
+        """The earlier records of some events.
+
+        A kept record must have no other within the horizon, nor among the recent ones. A copy needs only one, which
+        mostly has its event time. So it is sought there, then within the horizon, and then everywhere.
+        """
+        is_copy = ~is_known & (events["found"] != REJECTS)
+        ids = np.ascontiguousarray(events["id"])
+        times = np.ascontiguousarray(events["time"])
+        sought = [Sought(ids[~is_copy], times[~is_copy], self._horizon), Sought(ids[is_copy], times[is_copy], 0)]
+        found = self._near(sought, self._recent_ms, ids)
+        if not is_copy.any():
+            return self._once(found)
+
+        is_lacking = is_copy & ~np.isin(ids, ids[is_known])
+        is_lacking[is_lacking] = ~np.isin(ids[is_lacking], self._once(found)["id"])
+        if is_lacking.any():
+            found += self._near([Sought(ids[is_lacking], times[is_lacking], self._horizon)], self._recent_ms, ids[:0])
+            lacking = np.setdiff1d(ids[is_lacking], self._once(found)["id"])
+            found += self._near([], NEVER, lacking[:_SOUGHT_EVERYWHERE])
+        return self._once(found)
+
+    def _near(self, sought: Sequence[Sought], recent_ms: int, of_recent: U64) -> list[Rows]:
+        found = self._ids.near(sought, recent_ms, of_recent)
+        return found if self.stored is None else found + self.stored.near(sought, recent_ms, of_recent)
+
+    def _once(self, found: Sequence[Rows]) -> Rows:
+        """Files may overlap. Leave out repeated records, forgotten ones, and those that an inline job has failed on."""
+        rows = np.concatenate([np.zeros(0, EVENTS), *found])
+        rows = np.unique(rows[rows["time"] >= self._head.dropped].view(f"V{EVENTS.itemsize}")).view(EVENTS)
+        if not self._is_inline:
             return rows
-        rows = np.unique(rows[rows["time"] >= self._head.dropped])
         has_failed = np.isin(rows["origin"], rows["origin"][rows["found"] == REJECTS])
         return rows.compress(~has_failed | (rows["found"] == MARKED))
 
@@ -281,12 +295,9 @@ class _Step(Earlier):
             self._head.doubts = united([*as_times(self._head.doubts), *times_of(old)])
 
     def finish(self, read: Positions) -> IdsHead:
-        """Drop old ids, and return the new head."""
-        first = self._dropped // self._head.width
-        self._sql.execute("DELETE FROM ids WHERE slice < ?", (first,))
+        """The new head."""
         return replace(
             self._head,
-            slices=sorted(one for one in self._slices if one >= first),
             positions=read,
             dropped=self._dropped,
             reached=positions(self.reached.items()),
@@ -300,35 +311,3 @@ class _Step(Earlier):
 
     def _taken(self, void: Void) -> set[int]:
         return {self.pathway_partitions.first(*one.origin[:3]) + one.origin.offset for one in void.taken}
-
-    def _find(self, ids: U64, slices: Sequence[int]) -> Rows:
-        """The earlier records with some ids in some slices."""
-        if slices:
-            self._want(ids, np.zeros(len(ids), np.int64))
-        return _rows([row for one in slices for (row,) in self._sql.execute(f"{_FIND}?", (one,))])
-
-    def _find_old(self, ids: U64, own: Ints) -> Rows:
-        """The earlier records with some ids in those slices that are within the horizon of their own, and old."""
-        is_old = own - self._neighbours < self._recent
-        self._want(ids[is_old], own[is_old])
-        query = f"{_FIND}wanted.slice + :step WHERE wanted.slice + :step < :recent"
-        found = set[bytes]()
-        for step in range(-self._neighbours, self._neighbours + 1) if is_old.any() else ():
-            found.update(row for (row,) in self._sql.execute(query, {"step": step, "recent": self._recent}))
-        return _rows(found)
-
-    def _want(self, ids: U64, slices: Ints) -> None:
-        self._sql.execute("DELETE FROM wanted")
-        pairs = zip(np.array(ids).view(np.int64).tolist(), slices.tolist(), strict=True)
-        self._sql.executemany("INSERT OR IGNORE INTO wanted VALUES (?, ?)", sorted(pairs))
-
-    def _add(self, events: Rows, slices: np.ndarray) -> None:  # type: ignore[type-arg]
-        events["is_earlier"] = True
-        rows = events.view(f"V{EVENTS.itemsize}").tolist()
-        keyed = zip(slices.tolist(), events["id"].astype(np.int64).tolist(), rows, strict=True)
-        self._sql.executemany("INSERT OR IGNORE INTO ids VALUES (?, ?, ?)", sorted(keyed))
-        self._slices.update(np.unique(slices).tolist())
-
-
-def _rows(stored: Iterable[bytes]) -> Rows:
-    return np.frombuffer(b"".join(sorted(stored)), EVENTS)

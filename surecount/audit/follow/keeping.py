@@ -22,10 +22,15 @@ from surecount.kafka.topics import ids_of
 if TYPE_CHECKING:
     from surecount.config import Pipeline
 
-SHORTEST_TURN_S = 10.0
+_SHORTEST_TURN_S = 10.0
 _LONGEST_TURN_S = 600.0
 _PAUSE_FACTOR = 50
 """Between two turns it waits so many times as long as the last one has worked, within these limits."""
+
+
+def pause_after(worked_s: float) -> float:
+    """The seconds until the next turn."""
+    return min(max(_PAUSE_FACTOR * worked_s, _SHORTEST_TURN_S), _LONGEST_TURN_S)
 
 
 class Keeping:
@@ -72,8 +77,7 @@ class Keeping:
 
     def end_turn(self, cut: Cut) -> list[str]:
         """Tidy up, and plan the next turn. Returns a note if the store has begun to fail."""
-        pause_s = _PAUSE_FACTOR * (clock.monotonic() - self._turn_began)
-        self._next_turn = clock.monotonic() + min(max(pause_s, SHORTEST_TURN_S), _LONGEST_TURN_S)
+        self._next_turn = clock.monotonic() + pause_after(clock.monotonic() - self._turn_began)
         if (store := self.store) is None:
             return []
         upkeep.tidy(store, {at: begin for at, (begin, _) in cut.sources.items()})

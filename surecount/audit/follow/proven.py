@@ -1,29 +1,28 @@
-"""What a continuous audit has proven, in a file that outlives Kafka's records. ``surecount close`` reads it."""
+"""What a continuous audit has proven, in files that outlive Kafka's records. ``surecount close`` reads them."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
+from itertools import islice
 from pathlib import Path
+
+from confluent_kafka import Message
 
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.differences import Difference
-from surecount.audit.follow.database import Database
-from surecount.audit.follow.window_digests import Digest, Window, add_digest, add_output, mismatches
+from surecount.audit.follow import digest_files
+from surecount.audit.follow.digest_files import DigestFiles, shelves_in
+from surecount.audit.follow.window_digests import Digest, Window, add_outputs, mismatches
 from surecount.audit.records.times import NEVER, format_rfc3339
 from surecount.audit.subtotals.times import Times, as_times, meets
 from surecount.journal.entries import Close, Positions, offsets, positions
+from surecount.kafka.alignment import Run
 from surecount.kafka.reader import Ranges, offset_of
 
-SUFFIX = "windows"
 ALIVE_MS = 120_000
 """An audit that runs writes its head more often than this."""
-_TABLES = """
-CREATE TABLE IF NOT EXISTS windows (start INTEGER, aggregate, key, digest, PRIMARY KEY (start, aggregate, key))
-WITHOUT ROWID
-"""
 _AT_ONCE = 20_000
 
 
@@ -55,16 +54,11 @@ class ProofsHead:
 
 
 class Proofs:
-    """Writes the file. Its methods raise SurecountError."""
+    """Writes the digests and their head into a folder. Its methods raise SurecountError."""
 
-    def __init__(self, file: Path) -> None:
-        self._database = Database(file, _TABLES)
-        with self._database.errors():
-            self.head = ProofsHead(**self._database.head())
-
-    def close(self) -> None:
-        """Close the file."""
-        self._database.close()
+    def __init__(self, folder: Path) -> None:
+        self._files = DigestFiles(folder)
+        self.head = ProofsHead(**self._files.head)
 
     def read(self, log: Log, kept: Ranges, latest_ms: Callable[[], int]) -> None:
         """Add the new outputs among the ``kept`` ones. Deleted ones are of windows that start by ``latest_ms``."""
@@ -73,10 +67,8 @@ class Proofs:
         head = self.head if is_whole else replace(self.head, lacking=latest_ms())
         read |= {at: max(begin, read.get(at, 0)) for at, (begin, _) in kept.items()}
         for runs in log.read({at: (read[at], end) for at, (_, end) in kept.items()}):
-            for at, messages in runs:
-                for message in messages:
-                    add_output(digests, message.value())
-                read[at] = offset_of(messages[-1]) + 1
+            add_outputs(digests, _values(runs))
+            read |= {at: offset_of(messages[-1]) + 1 for at, messages in runs}
             if len(digests) > _AT_ONCE:
                 self.save(replace(head, outputs=positions(read.items())), digests)
                 digests = {}
@@ -87,14 +79,13 @@ class Proofs:
         """Replace the head, and add digests."""
         if head == self.head and not digests:
             return
-        with self._database.errors(), self._database.connection as sql:
-            for (aggregate, start, key), digest in digests.items():
-                where = "SELECT digest FROM windows WHERE start = ? AND aggregate = ? AND key = ?"
-                for (known,) in sql.execute(where, (start, aggregate, key)).fetchall():
-                    add_digest(digest, json.loads(known))
-                sql.execute("REPLACE INTO windows VALUES (?, ?, ?, ?)", (start, aggregate, key, json.dumps(digest)))
-            self._database.commit(asdict(head))
+        self._files.commit(asdict(head), digests)
         self.head = head
+
+
+def is_followed(folder: Path, pipeline: str) -> bool:
+    """Whether a folder has the files of a pipeline's continuous audit."""
+    return bool(shelves_in(folder, pipeline))
 
 
 @dataclass(frozen=True)
@@ -118,8 +109,9 @@ class Proven:
 def digests_of(lines: Iterable[bytes]) -> dict[Window, Digest]:
     """The digests of the rows of a statement."""
     digests: dict[Window, Digest] = {}
-    for line in lines:
-        add_output(digests, line.rstrip(b"\n"))
+    values = (line.rstrip(b"\n") for line in lines)
+    while some := [*islice(values, _AT_ONCE)]:
+        add_outputs(digests, some)
     return digests
 
 
@@ -139,8 +131,8 @@ def check(
         ranges = {at: (first.get(at, 0), last.get(at, 0)) for at in frozen if first.get(at, 0) < last.get(at, 0)}
         if any(begin < kept[at][0] for at, (begin, _) in ranges.items()):
             return False
-        for message in (message for runs in log.read(ranges) for run in runs for message in run.messages):
-            add_output(into, message.value(), sign)
+        for runs in log.read(ranges):
+            add_outputs(into, _values(runs), sign)
         return True
 
     def has(start: int) -> bool:
@@ -178,6 +170,10 @@ def check(
     return replace(proven, rows=frozenset(close.aggregates.keys() - unproven), differences=differences)
 
 
+def _values(runs: Iterable[Run]) -> list[bytes | None]:
+    return [value for run in runs for value in map(Message.value, run.messages)]
+
+
 def _rounded(shape: Mapping[str, list[dict[str, str]]], has_exact_floats: bool) -> Collection[str]:
     return () if has_exact_floats else {one["name"] for one in shape["measures"] if one["type"] == "float"}
 
@@ -186,15 +182,10 @@ def _read(folder: Path, pipeline: str, close: Close) -> tuple[list[ProofsHead], 
     """The heads of one audit or of all its shards, and the digests of the first. No heads if a shard is missing."""
     found: dict[int, list[ProofsHead]] = {}
     digests: dict[int, dict[Window, Digest]] = {}
-    files = [folder / f"{pipeline}.{SUFFIX}", *folder.glob(f"{pipeline}.*-of-*.{SUFFIX}")]
-    for file in sorted(filter(Path.exists, files), key=lambda file: ".1-of-" not in file.name):
-        with closing(Database(file)) as database, database.errors():
-            database.connection.execute("BEGIN")
-            head = ProofsHead(**database.head())
-            rows = database.connection.execute(
-                "SELECT * FROM windows WHERE start >= ? AND start < ?", (close.begin, close.end)
-            )
-            digests.setdefault(head.shards, {(name, start, key): json.loads(one) for start, name, key, one in rows})
+    for shelf in shelves_in(folder, pipeline):
+        stored, of_period = digest_files.read(shelf, close.begin, close.end)
+        head = ProofsHead(**stored)
+        digests.setdefault(head.shards, of_period)
         found.setdefault(head.shards, []).append(head)
     whole = [shards for shards, heads in found.items() if len(heads) == shards]
     newest = max(whole, key=lambda shards: found[shards][0].at_ms, default=0)

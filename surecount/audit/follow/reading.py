@@ -12,9 +12,10 @@ from surecount.audit.outputs.rejects import Reject
 from surecount.audit.subtotals import helpers
 from surecount.audit.subtotals.choice import Piece, size
 from surecount.audit.subtotals.collector import Collector
+from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
-from surecount.audit.subtotals.subtotal import within
+from surecount.audit.subtotals.subtotal import Subtotal, within
 from surecount.garbage import rare_garbage_collection
 from surecount.history.log import OnProgress, Reader
 from surecount.kafka.alignment import Run
@@ -125,12 +126,30 @@ def _counted(recount: RunningRecount, ranges: Ranges, open_reader: OpenReader, b
             yield _Progress(before + reader.offsets_read, None if reader.done else reader.clock)
 
 
-def batches(ranges: Ranges, open_reader: OpenReader) -> Iterator[list[Run]]:
+def subtotals_of(
+    ranges: Ranges, store: Subtotals | None, inputs: Inputs, open_reader: OpenReader
+) -> Iterator[Subtotal]:
+    """The subtotals of some ranges. What is not stored yet is counted, and kept."""
+    for own, file in store.pieces(ranges) if store else [(ranges, None)]:
+        if store and file and (subtotal := store.read(file, with_ids=True)):
+            yield subtotal
+            continue
+        collector = store and Collector(store, inputs, {at: begin for at, (begin, _) in own.items()})
+        for runs in batches(own, open_reader, inputs.aggregates):
+            for counted in inputs.counted(runs):
+                if collector:
+                    collector.add(counted)
+                yield counted.subtotal
+        if collector:
+            collector.flush({at: end for at, (_, end) in own.items()})
+
+
+def batches(ranges: Ranges, open_reader: OpenReader, aggregates: int = 1) -> Iterator[list[Run]]:
     """The records of some ranges, in batches that are worth judging."""
     if ranges := _not_empty(ranges):
         with open_reader(ranges) as reader:
             while not reader.done:
-                yield _batch(reader, _BATCH)
+                yield batch_for(reader, aggregates)
 
 
 def _clock_of(file: File) -> int | None:

@@ -7,7 +7,6 @@ the machine stops.
 from __future__ import annotations
 
 import fcntl
-import os
 import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -17,6 +16,7 @@ from typing import IO, Any
 import orjson
 import pyarrow as pa
 
+from surecount.audit.follow.durable import replace_file, unusable
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
@@ -158,6 +158,8 @@ class Store:
         name = pipeline if share.shards == 1 else f"{pipeline}.{share.shard}-of-{share.shards}"
         self._file, self._status = folder / f"{name}.state", folder / f"{name}.json"
         self._lock: IO[bytes]
+        self.size = 0
+        """The bytes of the state that was saved last."""
         try:
             folder.mkdir(parents=True, exist_ok=True)
             self._lock = (folder / f"{name}.lock").open("wb")
@@ -167,7 +169,7 @@ class Store:
                 f"another audit uses {self._file}", "end it first, or choose another --state"
             ) from error
         except OSError as error:
-            raise _unusable(folder, error) from error
+            raise unusable(folder, error) from error
 
     def close(self) -> None:
         """Let go of the lock."""
@@ -200,7 +202,7 @@ class Store:
             return None
         except (OSError, ValueError, KeyError, TypeError, OverflowError, MemoryError) as error:
             if isinstance(error, OSError) and error.errno:  # Arrow raises one without a number for a cut table
-                raise _unusable(self._file, error) from error
+                raise unusable(self._file, error) from error
             raise SurecountError(f"{self._file} is damaged: {error}", f"restore it, or {_BEGIN_AGAIN}") from error
 
     def save(self, state: State) -> None:
@@ -213,12 +215,12 @@ class Store:
                 with pa.ipc.new_stream(file, table.schema) as stream:
                     stream.write_table(table)
 
-        _replace(self._file, write)
+        self.size = replace_file(self._file, write)
 
     def save_status(self, status: Status) -> None:
         """Replace the status, which :func:`status_of` reads."""
         content = orjson.dumps({"version": _STATUS_VERSION, **asdict(self._share), **asdict(status)})
-        _replace(self._status, lambda file: file.write(content))
+        replace_file(self._status, lambda file: file.write(content))
 
 
 def status_of(folder: Path, pipeline: str) -> Status | None:
@@ -256,27 +258,6 @@ def _from_version_2(table: pa.Table) -> pa.Table:
     for name, value in (("found", 0), ("outputs", 2)):
         table = table.append_column(name, pa.repeat(value, len(table)))
     return table
-
-
-def _replace(path: Path, write: Any) -> None:
-    new = path.with_name(f"{path.name}.new")
-    try:
-        with new.open("wb") as file:
-            write(file)
-            file.flush()
-            os.fsync(file.fileno())
-        new.replace(path)
-        folder = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
-    except OSError as error:
-        raise _unusable(path, error) from error
-
-
-def _unusable(path: Path, error: OSError) -> SurecountError:
-    return SurecountError(f"{path}: {error.strerror or error}", "choose a --state folder that you can write")
 
 
 def _listed(offsets: Mapping[TopicPartition, int]) -> list[Any]:

@@ -8,45 +8,24 @@ from contextlib import contextmanager
 import numpy as np
 
 from surecount.audit.events import CLEAN, EVENTS, MARKED
-from surecount.audit.follow.reading import OpenReader, batches
+from surecount.audit.follow.id_files import IdFiles
+from surecount.audit.follow.reading import OpenReader, subtotals_of
 from surecount.audit.inline.kept_events import as_events, events_of
 from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
-from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.choice import size
-from surecount.audit.subtotals.collector import Collector
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
-from surecount.audit.subtotals.subtotal import Subtotal
-from surecount.audit.subtotals.times import are_near
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.kafka.reader import NoAnswerError, Ranges
 
 Elsewhere = list[list[object]]
-"""Offsets whose ids are in no file, but in the follower's own database: topic, partition, begin and end."""
-
-
-def subtotals_of(
-    ranges: Ranges, store: Subtotals | None, inputs: Inputs, open_reader: OpenReader
-) -> Iterator[Subtotal]:
-    """The subtotals of some ranges. What is not stored yet is counted, and kept."""
-    for own, file in store.pieces(ranges) if store else [(ranges, None)]:
-        if store and file and (subtotal := store.read(file, with_ids=True)):
-            yield subtotal
-            continue
-        collector = store and Collector(store, inputs, {at: begin for at, (begin, _) in own.items()})
-        for runs in batches(own, open_reader):
-            for counted in inputs.counted(runs):
-                if collector:
-                    collector.add(counted)
-                yield counted.subtotal
-        if collector:
-            collector.flush({at: end for at, (_, end) in own.items()})
+"""Offsets whose ids are in no file, but in the follower's own ids: topic, partition, begin and end."""
 
 
 def with_ranges(elsewhere: Elsewhere, ranges: Ranges) -> Elsewhere:
@@ -61,7 +40,7 @@ def with_ranges(elsewhere: Elsewhere, ranges: Ranges) -> Elsewhere:
     return found
 
 
-class StoredIds:
+class StoredIds(IdFiles[File]):
     """The kept records before the offsets ``until``. Its methods raise NoAnswerError if the store fails."""
 
     def __init__(self, store: Subtotals, until: Offsets, numbers: PathwayPartitions, replays: OwnReplays) -> None:
@@ -69,7 +48,7 @@ class StoredIds:
         self._replays = replays
         self._ranges = {at: (0, end) for at, end in until.items()}
         self._numbers = numbers
-        self._files: Sequence[File] = ()
+        self._with_times: Sequence[File] = ()
 
     def complete(
         self, elsewhere: Elsewhere, begins: Offsets, inputs: Inputs, open_reader: OpenReader, now_ms: int
@@ -93,27 +72,16 @@ class StoredIds:
                 pass
             if size(in_kafka) and not all(file for _, file in store.pieces(in_kafka)):
                 read_by = now_ms  # they could not be stored
-        self._files = [file for file in store.files() if file.times and self._has_earlier(file)]
+        self._with_times = [file for file in store.files() if file.times and self._has_earlier(file)]
         return read_by, store.manifest.expired_ms
 
-    def near(self, ids: U64, times: Ints, horizon_ms: int, recent_ms: int) -> list[Rows]:
-        """The records with some ids, among those that are recent, or within the horizon of each id's time."""
-        found = []
-        for file in self._files:
-            is_recent = file.times[-1][1] > recent_ms
-            wanted = ids if is_recent else ids[are_near(file.times, times, horizon_ms)]
-            if len(wanted):
-                found.append(self._kept(file, wanted))
-        return found
-
-    def anywhere(self, ids: U64) -> list[Rows]:
-        """The records with some ids."""
-        return [self._kept(file, ids) for file in self._files]
+    def _files(self) -> Sequence[File]:
+        return self._with_times
 
     def _has_earlier(self, file: File) -> bool:
         return any(begin < min(end, self._ranges.get(at, (0, 0))[1]) for at, (begin, end) in file.ranges.items())
 
-    def _kept(self, file: File, ids: U64) -> Rows:
+    def _with_ids(self, file: File, ids: U64) -> Rows:
         with _as_passing():
             version, found = self._store.with_ids(file, ids)
         if not len(found.rows):

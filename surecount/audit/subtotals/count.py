@@ -21,6 +21,7 @@ from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject, content_under, with_origin
+from surecount.audit.records.event_times import is_kafka_time
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import NEVER
@@ -67,6 +68,7 @@ class Inputs:
         self._truths = list(map(_truth, versions))
         self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
         self._measures = list(map(measures_of, plans.all))
+        self.aggregates = len(plans.all)
         self._id_fields = [version.pipeline.source.id_fields for version in versions]
         self._numbers = PathwayPartitions()
 
@@ -75,7 +77,9 @@ class Inputs:
     ) -> Iterator[CountedBatch]:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
-            newest_ms = max(max(timestamps), int(judged.times[judged.wanted.any(axis=0)].max(initial=NEVER)))
+            latest_stamp = max(timestamps)
+            newest_ms = max(latest_stamp, int(judged.times[judged.wanted.any(axis=0)].max(initial=NEVER)))
+            has_untimed = not (is_kafka_time(min(timestamps)) and is_kafka_time(latest_stamp))
             ids = None
             if self._listed is not None:
                 fates = self._listed.fates(several)
@@ -92,7 +96,8 @@ class Inputs:
                 for row, reason in judged.rejected.items()
                 if reason not in (COPY, FORGOTTEN)
             ]
-            subtotal = replace(self.subtotal(version, several, judged), rejects=rejects, newest_ms=newest_ms, ids=ids)
+            subtotal = self.subtotal(version, several, judged)
+            subtotal = replace(subtotal, rejects=rejects, newest_ms=newest_ms, has_untimed=has_untimed, ids=ids)
             if detail == Detail.DIGESTS and self._reads_raw_topics:
                 subtotal = replace(subtotal, spooled=spool_numbers.of_runs(several))
             yield CountedBatch(several, timestamps, judged, subtotal)
@@ -121,6 +126,7 @@ class Inputs:
             rejects=(),
             times=times_of(np.concatenate([events.times[events.wanted.any(axis=0)], judged.times[forgotten]])),
             newest_ms=NEVER,
+            has_untimed=False,
             spooled={},
             ids=None,
             duplicates=len(rows_with(judged, COPY)),

@@ -14,7 +14,8 @@ from typing import Any
 from xxhash import xxh3_64_hexdigest
 
 from surecount.audit.records.times import NEVER
-from surecount.audit.subtotals.file_format import DAMAGE, File, Opened
+from surecount.audit.subtotals.archive import DAMAGE
+from surecount.audit.subtotals.file_format import File, Opened
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.history.stores import Folder

@@ -8,8 +8,6 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-import numpy as np
-
 from surecount import clock
 from surecount.audit.offsets.matching import U64
 from surecount.audit.subtotals import choice
@@ -103,7 +101,7 @@ class Subtotals:
         """The version of a file, and its rows with some ids. Raises SurecountError, such as LostFileError."""
         version = self._version_of(file)
         with self.manifest.opened(file.name) as opened:
-            rows = opened.with_ids(np.sort(ids))
+            rows = opened.with_ids(ids)
         self._note_use(file)
         return version, rows
 
@@ -128,6 +126,7 @@ class Subtotals:
                 newest_ms=subtotal.newest_ms,
                 level=level,
                 at_ms=clock.now_ms() if at_ms is None else at_ms,
+                has_untimed=subtotal.has_untimed,
             )
             self.manifest.add(file, encode(file, subtotal))
         except SurecountError as error:

@@ -56,6 +56,7 @@ class Subtotal:
     - ``rejects``: what the rejects topic must have, each with the Kafka timestamp of its record
     - ``times``: those of the events that count, or may have
     - ``newest_ms``: the latest event time or Kafka timestamp
+    - ``has_untimed``: whether a record has an invalid Kafka timestamp, so that Kafka's time index lacks it
     - ``spooled``: the numbers of the records that spools have sent, unless an ingest job has copied them
 
     With inline deduplication:
@@ -73,6 +74,7 @@ class Subtotal:
     rejects: Sequence[tuple[Reject, int]]
     times: Times
     newest_ms: int
+    has_untimed: bool
     spooled: SpoolNumbers
     ids: IdRows | None
     duplicates: int
@@ -92,6 +94,7 @@ def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subt
         rejects=[reject for one in subtotals for reject in one.rejects],
         times=united(interval for one in subtotals for interval in one.times),
         newest_ms=max(one.newest_ms for one in subtotals),
+        has_untimed=any(one.has_untimed for one in subtotals),
         spooled=spool_numbers.joined(one.spooled for one in subtotals),
         ids=id_rows.joined(ids) if ids else None,
         duplicates=sum(one.duplicates for one in subtotals),

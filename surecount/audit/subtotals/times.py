@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 
 from surecount.audit.records.times import NEVER
-from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.records.wide_ints import Ints
 
 Times = tuple[tuple[int, int], ...]
 """Ascending intervals, each with its first ms since 1970 and the one after its last."""
@@ -51,11 +51,3 @@ def united(intervals: Iterable[tuple[int, int]]) -> Times:
 def meets(intervals: Times, begin: int, end: int) -> bool:
     """Whether they have a time from ``begin`` to before ``end``."""
     return any(first < end and begin < after for first, after in intervals)
-
-
-def are_near(intervals: Times, times: Ints, distance_ms: int) -> Mask:
-    """Whether each time is within a distance of the intervals."""
-    is_near: Mask = np.zeros(len(times), bool)
-    for begin, end in intervals:
-        is_near |= (begin - distance_ms <= times) & (times < end + distance_ms)
-    return is_near

@@ -38,7 +38,8 @@ _COUNTING = [kind for kind, measure in CLASSES.items() if measure.needs_sets]
 OF_ONE_KEY = ("lower_bound.", *(f"{mark}{kind}." for kind in _COUNTING for mark in ("", "partial_", "unsettled_")))
 """How the names of the numbers begin that ``ALL_KEYS`` lacks."""
 
-_KEY_BYTES = 2_400
+KEY_BYTES = 2_400
+"""A view cuts the texts of a key that would be longer."""
 _PRESENT = {measure.presence: measure for measure in CLASSES.values()}
 _MARKS = {f"{mark}_{kind}": (mark, kind) for mark in ("partial", "unsettled") for kind in CLASSES}
 _MARKS |= {"lower_bound": ("lower_bound", _COUNTING[0])}
@@ -162,7 +163,7 @@ def stored_key(value: str | int | bool | None, fields: int) -> str | int | bool 
         return value
     text = str(value)
     escaped = text.replace("␀", "␀␀").replace("\0", "␀0")
-    data, limit = escaped.encode(), _KEY_BYTES // fields
+    data, limit = escaped.encode(), KEY_BYTES // fields
     if len(data) <= limit:
         return escaped
     kept = data[: max(0, limit - 80)].decode(errors="ignore").rstrip("␀")

@@ -66,7 +66,7 @@ FAULTS = {
         "surecount.audit.follow.residual_table", "starts <= reach.input", "np.full(len(starts), reach.input > NEVER)"
     ),
     "followed_windows_stay_unproven": Planted("surecount.audit.follow.proven", "if has_lost or not", "if True or not"),
-    "digests_lack_outputs": Planted("surecount.audit.follow.proven", "add_output(digests, message.value())", "pass"),
+    "digests_lack_outputs": Planted("surecount.audit.follow.proven", "add_outputs(digests, _values(runs))", "pass"),
 }
 
 

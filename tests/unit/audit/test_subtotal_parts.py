@@ -8,7 +8,7 @@ import pytest
 
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
-from surecount.audit.subtotals.times import are_near, meets, times_of, united
+from surecount.audit.subtotals.times import meets, times_of, united
 
 PARTITIONS = [("in", 0), ("in", 1), ("other", 0)]
 
@@ -20,8 +20,7 @@ def test_few_intervals_have_all_times(seed):
     intervals = united(interval for times in several for interval in times_of(times))
     assert len(intervals) <= 8
     assert all(first[1] < second[0] for first, second in pairwise(intervals))
-    assert are_near(intervals, np.concatenate(several), 0).all()
-    assert all(meets(intervals, time, time + 1) for time in several[0].tolist())
+    assert all(meets(intervals, time, time + 1) for time in np.concatenate(several).tolist())
 
 
 def test_a_late_event_does_not_fill_the_months_after_it():

@@ -24,13 +24,15 @@ from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount import config
 from surecount.audit.adjustments.outputs import Shapes, parse
-from surecount.audit.events import EVENTS, id_digests
-from surecount.audit.follow import proven
-from surecount.audit.follow.database import Database
+from surecount.audit.events import id_digests
+from surecount.audit.follow import digest_files, id_files, proven
 from surecount.audit.follow.ingest import IdsHead
+from surecount.audit.follow.shelf import Shelf
 from surecount.audit.follow.state import Store, status_of
 from surecount.audit.outputs.results import MalformedError, OutputReader
+from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals.manifest import checked_json
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import code
@@ -307,7 +309,11 @@ def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Sc
 
 
 @with_running
-def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scenario, copy: Path) -> None:
+@pytest.mark.parametrize("is_migrated", [False, True])
+def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scenario, copy: Path, is_migrated) -> None:
+    if is_migrated:
+        proven.Proofs(copy / "audit" / f"shop.{digest_files.SUFFIX}")
+    assert (copy / "audit" / "shop.windows").exists() != is_migrated
     close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
     statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     rows = proven.digests_of(statement.splitlines())
@@ -317,24 +323,27 @@ def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scena
 
 @with_running
 def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
-    with closing(Database(copy / "audit" / "shop.ids")) as database:
-        head = IdsHead(**database.head())
-        slices, rows = zip(*database.connection.execute("SELECT slice, row FROM ids"), strict=True)
-    events = np.frombuffer(b"".join(rows), EVENTS)
-    assert {*slices} == {*head.slices}
-    expected = zip(
-        id_digests([event["id"] for event in BEFORE])["id"].tolist(), (event["ts"] for event in BEFORE), strict=True
-    )
-    assert {*expected} <= {*events[["id", "time"]].tolist()}
+    old, folder = copy / "audit" / "shop.ids", copy / "audit" / f"shop.{id_files.SUFFIX}"
+    content = old.read_bytes()
+    id_files.OwnIds(folder)
+    old.write_bytes(content)  # as after a crash before its deletion
+    id_files.OwnIds(folder)
+    assert not old.exists()
+
+    own, ids = id_files.OwnIds(folder), np.array(id_digests([event["id"] for event in BEFORE])["id"])
+    events = np.concatenate(own.near([], NEVER, ids))
+    assert IdsHead(**own.head).positions
+    assert len(np.unique(events)) == len(events)
+    assert {*zip(ids.tolist(), (event["ts"] for event in BEFORE), strict=True)} <= {*events[["id", "time"]].tolist()}
 
 
 @with_running
-@pytest.mark.parametrize("suffix", ["ids", "windows"])
+@pytest.mark.parametrize("suffix", [id_files.SUFFIX, digest_files.SUFFIX])
 def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
-    with closing(Database(copy / "audit" / f"shop.{suffix}")) as database:
-        database.commit({"version": 99})
-        with pytest.raises(NewerFormatError):
-            database.head()
+    (folder := copy / "audit" / f"shop.{suffix}").mkdir()
+    (folder / "head.json").write_bytes(checked_json({"version": 99}))
+    with pytest.raises(NewerFormatError):
+        Shelf(folder)
 
 
 @pytest.mark.parametrize("release", RELEASES[2:], ids=str)

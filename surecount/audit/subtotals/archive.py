@@ -1,0 +1,141 @@
+"""The one kind of file that the audit keeps: a ZIP archive of tables. Each member has ZIP's checksum.
+
+Rows with an event id are in *parts*, by a hash of that id. A part's ids are a member of their own, as plain numbers.
+So a look-up reads 8 bytes for each row of the parts that it needs, and the other columns only if it finds an id.
+"""
+
+from __future__ import annotations
+
+import io
+import zipfile
+from collections.abc import Mapping
+from typing import IO, Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from surecount.audit.offsets.matching import U64, among
+from surecount.audit.records.wide_ints import Mask
+from surecount.audit.spill import Rows, leading_bits
+
+DAMAGE = (zipfile.BadZipFile, pa.ArrowException, ValueError, KeyError, TypeError, EOFError, RuntimeError, OSError)
+"""What reading a damaged file may raise."""
+
+Members = Mapping[str, bytes]
+
+_PART_ROWS = 20_000
+"""A part has about so many rows at most."""
+_MOST_BITS = 16
+_IDS = ".u64"
+_RISING = ("position", "origin", "time", "watermark", "content", "value")
+"""Differences need fewer bits than these columns have."""
+_SPARE_BITS = 5
+"""A look-up first tests ids against a table with about 2^5 places for each sought one."""
+
+
+def packed(members: Members) -> bytes:
+    """The content of a file."""
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, "w") as archive:
+        for name, member in members.items():
+            archive.writestr(zipfile.ZipInfo(name), member)
+    return content.getvalue()
+
+
+def parquet(table: pa.Table, **options: Any) -> bytes:
+    """A table as a member."""
+    sink = pa.BufferOutputStream()
+    pq.write_table(table, sink, compression="zstd", write_statistics=False, **options)
+    return bytes(sink.getvalue())
+
+
+def id_members(rows: Rows, order: str) -> dict[str, bytes]:
+    """Divide rows by their column ``id``. Each part is sorted by the column ``order``."""
+    bits = _bits(len(rows))
+    numbers = leading_bits(rows["id"], bits)
+    ordered = np.argsort(rows[order], kind="stable")
+    ordered = ordered[np.argsort(numbers[ordered].astype(np.uint16), kind="stable")]
+    ends = np.cumsum(np.bincount(numbers, minlength=1 << bits))
+    as_bytes = rows.view(f"V{rows.dtype.itemsize}")  # these are copied many times faster
+    members = {}
+    for number, chosen in enumerate(np.split(ordered, ends[:-1])):
+        part = as_bytes.take(chosen).view(rows.dtype)
+        members[f"ids-{number}{_IDS}"] = part["id"].tobytes()
+        members[f"ids-{number}.parquet"] = _other_columns(part)
+    return members
+
+
+def in_parts(ids: U64) -> U64:
+    """Sort ids by their parts. A look-up in many files is faster if this is done once."""
+    numbers = leading_bits(ids, _MOST_BITS).astype(np.uint16)
+    if (numbers[:-1] <= numbers[1:]).all():
+        return ids
+    return ids[np.argsort(numbers, kind="stable")]
+
+
+class Archive:
+    """Reads a file. It raises one of :data:`DAMAGE` if what it reads is not what was written."""
+
+    def __init__(self, stream: IO[bytes]) -> None:
+        self._archive = zipfile.ZipFile(stream)
+
+    def read(self, name: str) -> bytes:
+        """A member."""
+        return self._archive.read(name)
+
+    def table(self, name: str) -> pa.Table:
+        """A member that is a table."""
+        return pq.ParquetFile(pa.BufferReader(self.read(name))).read(use_threads=False)
+
+    def id_rows(self, kind: np.dtype[np.void], size: int) -> Rows:
+        """All rows with ids. ``size`` is their number."""
+        found = [self._rows(number, self._ids(number), kind) for number in range(1 << _bits(size))]
+        return np.concatenate([rows.view(f"V{kind.itemsize}") for rows in found]).view(kind)
+
+    def with_ids(self, ids: U64, kind: np.dtype[np.void], size: int) -> Rows:
+        """Those of the ``size`` rows that have some ids."""
+        ids = in_parts(ids)
+        bits = _bits(size)
+        bounds = leading_bits(ids, bits).searchsorted(np.arange((1 << bits) + 1))
+        found = [np.zeros(0, kind)]
+        for number in np.flatnonzero(np.diff(bounds)).tolist():
+            own = self._ids(number)
+            is_sought = _are_among(own, ids[bounds[number] : bounds[number + 1]])
+            if is_sought.any():
+                found.append(self._rows(number, own, kind)[is_sought])
+        return np.concatenate(found)
+
+    def _ids(self, number: int) -> U64:
+        return np.frombuffer(self.read(f"ids-{number}{_IDS}"), "<u8")
+
+    def _rows(self, number: int, ids: U64, kind: np.dtype[np.void]) -> Rows:
+        table = self.table(f"ids-{number}.parquet")
+        rows = np.zeros(len(ids), kind)
+        rows["id"] = ids
+        for name in table.column_names:
+            rows[name] = table[name].to_numpy()
+        return rows
+
+
+def _bits(rows: int) -> int:
+    return (rows // _PART_ROWS).bit_length()
+
+
+def _other_columns(rows: Rows) -> bytes:
+    names = [name for name in rows.dtype.names or () if name != "id"]
+    schema = pa.schema(pa.field(name, pa.from_numpy_dtype(rows.dtype[name]), nullable=False) for name in names)
+    table = pa.table({name: np.ascontiguousarray(rows[name]) for name in names}, schema)
+    codes = [name for name in names if rows.dtype[name] == np.uint8]
+    encodings = {name: "DELTA_BINARY_PACKED" for name in names if name in _RISING}
+    return parquet(table, use_dictionary=codes, column_encoding=encodings)
+
+
+def _are_among(ids: U64, sought: U64) -> Mask:
+    """A table of the last bits rules most ids out, ten times as fast as a binary search."""
+    places = 1 << (len(sought).bit_length() + _SPARE_BITS)
+    is_taken = np.zeros(places, bool)
+    is_taken[sought.view(np.int64) & (places - 1)] = True
+    found: Mask = is_taken.take(ids.view(np.int64) & (places - 1))
+    found[found] = among(ids[found], np.sort(sought))
+    return found
