@@ -39,6 +39,7 @@ MOVED = {
     "surecount.audit.offsets.retention": "surecount._released.audit_retention",
     "surecount.audit.offsets.stages": "surecount.history.cuts.stages",
     "surecount.audit.offsets.topic_identity": "surecount.history.deletions.topic_identity",
+    "surecount.audit.view.comparison": "surecount._released.view_comparison",
     "surecount.engine.distinct_sets": "surecount._released.distinct_sets",
     "surecount.engine.kept_sets": "surecount._released.kept_sets",
     "surecount.engine.measures.picks": "surecount.engine.measures.kinds",

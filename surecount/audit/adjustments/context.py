@@ -16,8 +16,9 @@ from surecount.audit.adjustments.log import Log
 from surecount.audit.adjustments.merging import AsOf, Merged, Output, merged
 from surecount.audit.adjustments.outputs import Shapes, Stated, Window
 from surecount.audit.adjustments.records import Batch, Numbers
-from surecount.audit.adjustments.sheets import Sheets
+from surecount.audit.adjustments.sheets import Sheet, by_window
 from surecount.audit.adjustments.tally import Fields, fields_of
+from surecount.audit.by_key import ByKey
 from surecount.audit.inline.listed import FORGOTTEN, Listed, rows_with
 from surecount.audit.offsets.origins import Origins
 from surecount.audit.offsets.version_plans import Plans
@@ -70,7 +71,7 @@ class Context:
     is_part: bool = False
     again: Collection[str] = ()
     numbers: Numbers = field(default_factory=Numbers)
-    sheets: Sheets = field(default_factory=Sheets)
+    sheets: ByKey[Window, Sheet] = field(default_factory=by_window)
     found: Findings = field(default_factory=Findings)
     lacks_input: set[str] = field(default_factory=set)
     """The recounts of whose input Kafka has deleted something."""

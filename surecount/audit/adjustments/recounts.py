@@ -20,6 +20,7 @@ from surecount.audit.adjustments.moves import Side
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.records import Batch, ids_of, judge, timestamps_of, within
 from surecount.audit.adjustments.recounted_windows import judge_recount as judge_recount  # a released name
+from surecount.audit.adjustments.sheets import add_tally
 from surecount.audit.adjustments.tally import Tally
 from surecount.audit.adjustments.voids import Voids
 from surecount.audit.adjustments.window_count import WindowCount
@@ -69,7 +70,7 @@ class Recounting:
 
     def _add_tally(self, window: Window, tally: Tally) -> None:
         self._context.log.on_batch()
-        self._context.sheets.count(window, ("counted", self._entry.number), tally)
+        add_tally(self._context.sheets, window, ("counted", self._entry.number), tally)
 
     def run(self) -> None:
         """Add the tallies of its windows to the sheets, and its moves to the books."""

@@ -1,20 +1,20 @@
-"""Collect what is known of each key and window. Beyond a limit it goes to a temporary file, in parts by a hash."""
+"""What the proof of a journal knows of one key and window."""
 
 from __future__ import annotations
 
-import pickle
-from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import IO, Literal
+from typing import Literal
 
+from surecount import _released
 from surecount.audit.adjustments.merging import Stored
 from surecount.audit.adjustments.outputs import Window
 from surecount.audit.adjustments.tally import Tally
-from surecount.audit.spill import writing
+from surecount.audit.by_key import ByKey
+
+__getattr__ = _released.names(audit_sheets="Sheets")
 
 KEPT = 200_000
 """The number of tallies, outputs and distinct values in memory."""
-_PARTS = 256
 
 Role = tuple[Literal["counted", "taken", "rest"], int]
 """Which records a tally has, with the number of an entry: those of a recount, those that a void took, or left."""
@@ -43,55 +43,12 @@ class Sheet:
         self.rows += other.rows
 
 
-class Sheets:
-    """The sheets of all windows. Its methods raise SurecountError if the file cannot be written."""
+def by_window() -> ByKey[Window, Sheet]:
+    """A place for the sheets of all windows."""
+    return ByKey(Sheet, KEPT)
 
-    def __init__(self) -> None:
-        self._sheets: dict[Window, Sheet] = {}
-        self._size = 0
-        self._file: IO[bytes] | None = None
-        self._stored: list[list[int]] = [[] for _ in range(_PARTS)]  # positions in the file
 
-    def close(self) -> None:
-        """Delete the file."""
-        if self._file is not None:
-            self._file.close()
-
-    def of(self, window: Window, size: int = 1) -> Sheet:
-        """The sheet to add something to, at once."""
-        if self._size >= KEPT:
-            self._store()
-        self._size += size
-        if (sheet := self._sheets.get(window)) is None:
-            sheet = self._sheets[window] = Sheet()
-        return sheet
-
-    def count(self, window: Window, role: Role, tally: Tally) -> None:
-        """Add records."""
-        values = sum(len(value) for value in tally.values.values() if isinstance(value, set))
-        self.of(window, 1 + values // 8).count(role, tally)
-
-    def __iter__(self) -> Iterator[tuple[Window, Sheet]]:
-        if (file := self._file) is None:
-            yield from self._sheets.items()
-            return
-        self._store()
-        for positions in self._stored:
-            joined: dict[Window, Sheet] = {}
-            for position in positions:
-                file.seek(position)
-                for window, sheet in pickle.load(file):  # the file has no name, and only this process has written it
-                    if (known := joined.setdefault(window, sheet)) is not sheet:
-                        known.join(sheet)
-            yield from joined.items()
-
-    def _store(self) -> None:
-        parts: dict[int, list[tuple[Window, Sheet]]] = {}
-        for pair in self._sheets.items():
-            parts.setdefault(hash(pair[0]) % _PARTS, []).append(pair)
-        with writing(self._file) as file:
-            self._file = file
-            for number, pairs in parts.items():
-                self._stored[number].append(file.tell())
-                pickle.dump(pairs, file)
-        self._sheets, self._size = {}, 0
+def add_tally(sheets: ByKey[Window, Sheet], window: Window, role: Role, tally: Tally) -> None:
+    """Add records to a window's sheet."""
+    values = sum(len(value) for value in tally.values.values() if isinstance(value, set))
+    sheets.of(window, 1 + values // 8).count(role, tally)

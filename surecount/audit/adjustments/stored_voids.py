@@ -13,6 +13,7 @@ import pyarrow.compute as pc
 
 from surecount.audit.adjustments.context import Context
 from surecount.audit.adjustments.outputs import Window
+from surecount.audit.adjustments.sheets import add_tally
 from surecount.audit.adjustments.tally import Tally
 from surecount.audit.adjustments.window_count import by_window
 from surecount.audit.markers import digests_of
@@ -79,7 +80,7 @@ class StoredVoids:
                     if is_before and not is_recounted:
                         found.append((window, void.number, deepcopy(tally)))
         for window, number, tally in found:
-            context.sheets.count(window, ("rest", number), tally)
+            add_tally(context.sheets, window, ("rest", number), tally)
         return True
 
     @cached_property

@@ -13,7 +13,7 @@ from surecount.audit.adjustments.findings import Wrong, compared, listed
 from surecount.audit.adjustments.merging import Output, is_before
 from surecount.audit.adjustments.outputs import Stated, Window
 from surecount.audit.adjustments.records import Batch, Events, ids_of, judge, within
-from surecount.audit.adjustments.sheets import Role, Sheet
+from surecount.audit.adjustments.sheets import Role, Sheet, add_tally
 from surecount.audit.adjustments.stored_voids import StoredVoids
 from surecount.audit.adjustments.tally import ADDITIVE, Fields, Name, Tally, additive, tallies_of_events
 from surecount.audit.records.times import FOREVER, NEVER
@@ -161,7 +161,7 @@ class Voids:
                     rows[window, ("rest", other.number)].append(row)
         found = tallies_of_events(events.fields, events.times, events.columns, rows.values()) if rows else ()
         for (window, role), tally in zip(rows, found, strict=True):
-            context.sheets.count(window, role, tally)
+            add_tally(context.sheets, window, role, tally)
 
     def _still_counts(self, void: Void, window: Window, position: str) -> None:
         if void.number > self._context.proven or void.id in self._context.again:

@@ -6,7 +6,7 @@ The audit of the jobs holds results and corrections against the input. So both t
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from itertools import islice
@@ -26,8 +26,7 @@ from surecount.audit.view.books import (
     reason_of,
     without,
 )
-from surecount.audit.view.comparison import Comparison, is_added
-from surecount.audit.view.digests import Numbers, RowKey, Totals
+from surecount.audit.view.digests import Numbers, RowKey
 from surecount.audit.view.merged_rows import MergedRows
 from surecount.audit.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of, stored_time
 from surecount.garbage import rare_garbage_collection
@@ -43,9 +42,6 @@ if TYPE_CHECKING:
     from confluent_kafka import Message
 
     from surecount.config import Pipeline
-
-_MAX_PARTS = 64
-"""How many parts the second reading looks at. Each has a 4,096th of all rows."""
 
 
 @dataclass(frozen=True)
@@ -139,49 +135,22 @@ class TableAudit:
     def report(self, opened: Open) -> Report:
         """Compare a database with the records up to its own positions. Raises SurecountError."""
         began = clock.monotonic()
-        merged = {one.name for one in self._pipeline.spec().aggregates if one.others}
-        while True:
-            with TemporaryFile() as file:
-                compared = Comparison(merged, file, self._pipeline.source.horizon)
-                reading = self._read(opened, compared.add_found, compared.add_expected, compared.rows)
-                if not compared.to_merge:
-                    rows = compared.rows.differences()
-                    unlike = [_difference(reading.contents.store, *one) for one in islice(rows, NAMED)]
-                    more = sum(1 for _ in rows)
-                    break
-            merged |= compared.to_merge
-        contents, in_books = reading.contents, self._check_books(reading)
-        uneven = compared.expected.uneven(compared.found)
-        listed = self._look_at(opened, frozenset(uneven[:_MAX_PARTS]), merged) if uneven else []
-        others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *in_books]
-        count = len(others) + max(len(listed), bool(uneven)) + len(uneven[_MAX_PARTS:]) + len(unlike) + more
-        listed += unlike
-        rows_compared, uncompared = compared.rows_found + compared.rows.compared, compared.rows.uncompared
-        books = ViewBooks(contents.store, contents.database, rows_compared, reading.since, count, uncompared)
+        with TemporaryFile() as file, rare_garbage_collection():
+            rows = MergedRows(file, self._pipeline.source.horizon)
+            reading = self._read(opened, rows)
+            contents, differing = reading.contents, rows.differences()
+            unlike = [_difference(contents.store, *one) for one in islice(differing, NAMED)]
+            more = sum(1 for _ in differing)
+        others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *self._check_books(reading)]
+        count = len(others) + len(unlike) + more
+        books = ViewBooks(contents.store, contents.database, rows.compared, reading.since, count, rows.uncompared)
         return Report(
-            pipeline=self._pipeline.name, books=(), differences=(*listed[:NAMED], *others[:NAMED]),
+            pipeline=self._pipeline.name, books=(), differences=(*unlike, *others[:NAMED]),
             difference_count=count, rejected_by_reason={}, notes=(), seconds=clock.monotonic() - began, views=(books,),
         )  # fmt: skip
 
-    def _look_at(self, opened: Open, parts: frozenset[int], merged: Collection[str]) -> list[Difference]:
-        """Compare the sums of some parts row by row. The aggregates ``merged`` are in no part."""
-        expected, found = Totals(parts), Totals(parts)
-
-        def adding_to(totals: Totals) -> Take:
-            def take(row_key: RowKey, numbers: Numbers) -> None:
-                if row_key[1] not in merged:  # a measure may have been added since the first reading
-                    totals.add(row_key, {name: one for name, one in numbers.items() if is_added(name)})
-
-            return take
-
-        contents = self._read(opened, adding_to(found), adding_to(expected)).contents
-        return [_difference(contents.store, *one) for one in expected.differences(found)]
-
-    def _read(self, opened: Open, take_row: Take, take_record: Take, merged: MergedRows | None = None) -> _Reading:
-        """Read a database, then the results and corrections that it should have.
-
-        Only ``merged`` can tell which old rows Kafka has whole. Without it, they are left out.
-        """
+    def _read(self, opened: Open, rows: MergedRows) -> _Reading:
+        """Read a database, then the results and corrections that it should have."""
         starts, since = self._kept()
         corrections, scope = self._pipeline.topics.corrections, self._scope
         first, after = (stored_time(scope.begin), stored_time(scope.end)) if scope else ("", "~")
@@ -190,33 +159,31 @@ class TableAudit:
             return str(row_key[-2]) <= since
 
         def is_wanted(row_key: RowKey) -> bool:
-            is_asked = first <= str(row_key[-2]) < after and str(row_key[-1]) > contents.kept_since
-            return is_asked and (merged is not None or not is_old(row_key))
+            return first <= str(row_key[-2]) < after and str(row_key[-1]) > contents.kept_since
 
-        if merged is not None and since:
-            merged.old = is_old
-        with rare_garbage_collection():
-            with opened() as contents:
-                reading = _Reading(contents, max(since, contents.kept_since), starts, counts=Counter(contents.unshown))
-                for row_key, numbers in contents.rows:
-                    if row_key[0] == ALL_KEYS:
-                        reading.counts[str(row_key[1])] += int(numbers["count"] or 0)
-                    if not is_wanted(row_key):
-                        continue
-                    is_deleted = row_key[0] == CORRECTIONS and is_old(row_key)
-                    if not (is_deleted and int(row_key[3] or 0) < starts.get((corrections, int(row_key[2] or 0)), 0)):
-                        take_row(row_key, numbers)
-                    elif merged is not None:
-                        merged.add_deleted((WINDOWS, row_key[1], *row_key[4:]))
-            for at, message in self._records(starts, contents):
-                is_rounded = (offset := offset_of(message)) < contents.rounded_until.get(at, 0)
-                for row_key, numbers in rows_of(at[1], offset, message.value(), is_rounded=is_rounded):
-                    if row_key[0] == ALL_KEYS:
-                        reading.booked[at, str(row_key[1])] += int(numbers["count"] or 0)
-                    elif ID in numbers:
-                        reading.book_adjustment((at, str(row_key[1])), str(numbers[ID]), int(numbers["count"] or 0))
-                    if is_wanted(row_key):
-                        take_record(row_key, numbers)
+        if since:
+            rows.old = is_old
+        with opened() as contents:
+            reading = _Reading(contents, max(since, contents.kept_since), starts, counts=Counter(contents.unshown))
+            for row_key, numbers in contents.rows:
+                if row_key[0] == ALL_KEYS:
+                    reading.counts[str(row_key[1])] += int(numbers["count"] or 0)
+                if not is_wanted(row_key):
+                    continue
+                is_deleted = row_key[0] == CORRECTIONS and is_old(row_key)
+                if not (is_deleted and int(row_key[3] or 0) < starts.get((corrections, int(row_key[2] or 0)), 0)):
+                    rows.add_found(row_key, numbers)
+                else:
+                    rows.add_deleted((WINDOWS, row_key[1], *row_key[4:]))
+        for at, message in self._records(starts, contents):
+            is_rounded = (offset := offset_of(message)) < contents.rounded_until.get(at, 0)
+            for row_key, numbers in rows_of(at[1], offset, message.value(), is_rounded=is_rounded):
+                if row_key[0] == ALL_KEYS:
+                    reading.booked[at, str(row_key[1])] += int(numbers["count"] or 0)
+                elif ID in numbers:
+                    reading.book_adjustment((at, str(row_key[1])), str(numbers[ID]), int(numbers["count"] or 0))
+                if is_wanted(row_key):
+                    rows.add_expected(row_key, numbers)
         return reading
 
     def _check_books(self, reading: _Reading) -> list[Difference]:
@@ -269,11 +236,15 @@ def _difference(store: str, row_key: RowKey, expected: Numbers, found: Numbers) 
     """A difference between a table and the topics."""
     table, aggregate, *fields, start, end = row_key
 
-    def shown(numbers: Mapping[str, Any]) -> str:
+    def shown(numbers: Mapping[str, Any], others: Mapping[str, Any]) -> str:
+        if "count" in others and not numbers:
+            return "nothing"
         texts = {name: repr(one)[:100] if isinstance(one, str) else one for name, one in numbers.items()}
-        return ", ".join(f"{name} {text}" for name, text in sorted(texts.items())) or "nothing"
+        lacking = [f"no {name}" for name in sorted(others.keys() - numbers.keys())]
+        return ", ".join([*(f"{name} {text}" for name, text in sorted(texts.items())), *lacking])
 
-    detail = f"the {store} store has {shown(found)} in its {table} up to {end}, but Kafka has {shown(expected)}"
+    in_store = f"{shown(found, expected)} in its {table} up to {end}"
+    detail = f"the {store} store has {in_store}, but Kafka has {shown(expected, found)}"
     key = {str(name): value for name, value in zip(fields[::2], fields[1::2], strict=False)} if fields else None
     return Difference("view_differs", detail, aggregate=str(aggregate), start=str(start), key=key)
 

@@ -65,7 +65,7 @@ def test_an_added_sum_is_null_where_an_output_lacks_it(view: dict[str, str]) -> 
     fill(pipeline, pipeline.view, values)
     assert audit(pipeline, values).balanced
     [first, *_] = audit(pipeline, [values[0].replace(b'"n": 1', b'"n": 1, "m": 0'), values[1]]).differences
-    assert "has count 2, late 1, sum.n 2 in" in first.detail and "sum.m 2" in first.detail
+    assert "has no sum.m in" in first.detail and "sum.m 2" in first.detail
 
 
 def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
@@ -102,6 +102,8 @@ def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs Linux")
 def test_a_full_disk_is_named(monkeypatch):
-    monkeypatch.setattr(merged_rows, "_IN_MEMORY", 1)
+    monkeypatch.setattr(merged_rows, "_IN_MEMORY", 0)
     with pytest.raises(SurecountError, match="No space left"), Path("/dev/full").open("r+b") as file:
-        merged_rows.MergedRows(file).add_deleted(("windows", "usage"))
+        rows = merged_rows.MergedRows(file)
+        for _ in range(2):
+            rows.add_deleted(("windows", "usage"))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import IO
 
-from surecount.audit.view.digests import Digests, Numbers, RowKey
+from surecount._released.view_digests import Digests
+from surecount.audit.view.digests import Numbers, RowKey
 from surecount.audit.view.merged_rows import MergedRows
 from surecount.audit.view.row_keys import CORRECTIONS
 
