@@ -224,7 +224,7 @@ class _Attempt:
         counted = self._count(plan, raw.begins, replayed, scope)
         with Adjustments(pipeline, f"recount-{head['number']}", options.reason, plan.cut) as adjustments:
             comparison = self._compare(plan, counted, adjustments)
-            if comparison.lowered and raw.begins != raw.lows:
+            if comparison.lowered and raw.may_skip_records:
                 return None
             self._check_doubts(raw, comparison)
             if note := recount_rejects.check_failures(

@@ -6,15 +6,20 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from surecount import _released
+from surecount.audit.subtotals.hints import are_all_timed
+from surecount.audit.subtotals.store import Subtotals
 from surecount.config import Pipeline
 from surecount.engine.spec import MIN_KAFKA_MS
 from surecount.history.deletions.inputs import deleted_input, raw_ends
 from surecount.history.log import KafkaLog, Offsets
+from surecount.history.partitions import between
 from surecount.history.runs import Gap, Runs
+from surecount.history.versions import NO_PAST, Past
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
+from surecount.kafka.reader import Ranges
 
 
 @dataclass(frozen=True)
@@ -22,6 +27,7 @@ class Input:
     """The raw partitions: the first offsets that Kafka has, those to begin at, and those of the cut.
 
     ``indexed`` are the first that can matter by Kafka's time index, which lacks records with invalid timestamps.
+    If subtotals know that there are no such records before them, the index ``is_whole``.
     ``gaps`` has the likely limits of deleted event times, ``doubts`` the certain ones.
     """
 
@@ -31,6 +37,12 @@ class Input:
     ends: Offsets
     gaps: tuple[Gap, ...]
     doubts: tuple[Gap, ...]
+    is_whole: bool = False
+
+    @property
+    def may_skip_records(self) -> bool:
+        """Whether a record before ``begins`` may count."""
+        return self.begins != self.lows and not self.is_whole
 
 
 def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int]:
@@ -39,8 +51,10 @@ def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int
     return {at: known[at][0] for at in ends}
 
 
-def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, journal: Journal) -> Input:
-    """Ask Kafka for the input of some windows. Raises SurecountError."""
+def find_input(
+    pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, journal: Journal, past: Past = NO_PAST
+) -> Input:
+    """Ask Kafka for the input of some windows. ``past`` is that of the aggregate job. Raises SurecountError."""
     ends = raw_ends(pipeline, cut)
     lows = first_offsets(pipeline, ends)
     sources = runs.sources(pipeline)
@@ -54,10 +68,18 @@ def find_input(pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, 
     if earliest > MIN_KAFKA_MS:
         found = KafkaLog(pipeline.kafka).at_time(ends, earliest)
         indexed = {at: min(max(lows[at], found[at]), end) if at in found else end for at, end in ends.items()}
+        if indexed != lows and _is_index_whole(pipeline, past, between(lows, indexed)):
+            return Input(lows, indexed, indexed, ends, gaps, doubts, is_whole=True)
         # Records that the index lacks show as a lower count, but only if the jobs have counted them by these rules.
         if not runs.had_other_rules(pipeline, spans):
             begins = {at: first if at in found else lows[at] for at, first in indexed.items()}
     return Input(lows, begins, indexed, ends, gaps, doubts)
+
+
+def _is_index_whole(pipeline: Pipeline, past: Past, skipped: Ranges) -> bool:
+    """Behind an ingest job, subtotals have the clean topic, and so do not tell."""
+    store = None if pipeline.has_ingest else Subtotals.of(pipeline, past)
+    return store is not None and are_all_timed(store, skipped)
 
 
 __getattr__ = _released.names(recount_input="Trimmed")

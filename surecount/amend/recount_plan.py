@@ -20,7 +20,7 @@ from surecount.flink.run_ledger import now_ms
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.log import Offsets
 from surecount.history.runs import Earlier, Gap, Runs, runs_of
-from surecount.history.versions import History
+from surecount.history.versions import NO_PAST, History
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
@@ -72,7 +72,7 @@ def plan(pipeline: Pipeline, ranges: Sequence[Range], cut: Cut, runs: Runs, jour
     if not spans:
         return Plan((), tuple(left_open), cut, None, tuple(notes))
     refuse_gaps(pipeline, spans, runs.gaps(pipeline, cut.topic_ids))
-    found = find_input(pipeline, cut, spans, runs, journal)
+    found = find_input(pipeline, cut, spans, runs, journal, history.get("aggregate", NO_PAST))
     refuse_gaps(pipeline, spans, found.gaps)
     check_outputs(pipeline, spans, cut, journal, history)
     _refuse_other_windows(pipeline, spans, cut, earlier)

@@ -1,4 +1,4 @@
-"""Tell a search where the records of some event ids are. It learns offsets only, and reads the records itself."""
+"""Tell a search where records are, by their event ids or their times. It reads the records itself."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from surecount.audit.markers import digests_of
+from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
 from surecount.errors import SurecountError
@@ -52,3 +53,13 @@ def hints(
             for at, ends in own.items() if is_enough(file) and not file.has_forgotten else ():
                 covered[at].append(ends)
     return Hints(covered, places, max(0, len(ids) - len(found)))
+
+
+def are_all_timed(store: Subtotals, ranges: Ranges) -> bool:
+    """Whether files have all records of some ranges, and each has a valid Kafka timestamp."""
+    whole = {at: (begin, FOREVER) for at, (begin, _) in ranges.items()}
+    for own, file in store.pieces(whole, open_ended=ranges):
+        is_inside = any(begin < min(end, ranges[at][1]) for at, (begin, end) in own.items())
+        if is_inside and (file is None or file.has_untimed):
+            return False
+    return True
