@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
+from typing import Any
 
 import numpy as np
 from xxhash import xxh3_128_digest
@@ -41,25 +42,46 @@ EVENTS = np.dtype(
 # The order within an event: clean records, markers, records in no topic, and duplicates.
 _RANKS = np.array([2, 0, 0, 3, 1], np.uint8)
 _DIGEST = np.dtype([*ID.descr, ("unused", "<u4")])
+_UNESCAPED = bytes(code for code in range(0x20, 0x7F) if chr(code) not in "'\\")
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
 
 
 def id_digests(ids: Sequence[object]) -> Rows:
     """The digests of event ids. Each is the value of its field, or a tuple of several."""
-    digests = b"".join(map(xxh3_128_digest, map(str.encode, map(repr, ids))))
-    return np.frombuffer(digests, _DIGEST)[["id", "check"]].astype(ID)
+    return _digests(map(str.encode, map(repr, ids)))
+
+
+def _digests(spelled: Iterable[bytes]) -> Rows:
+    return np.frombuffer(b"".join(map(xxh3_128_digest, spelled)), _DIGEST)[["id", "check"]].astype(ID)
+
+
+def _digests_of_columns(columns: Sequence[list[Any]]) -> Rows:
+    """Like :func:`id_digests`. Texts without anything to escape are spelled together, which is twice as fast."""
+    first, *others = columns
+    if not (first and all(map(_is_plain, columns))):
+        return id_digests([*zip(*columns, strict=True)] if others else first)
+    before, after = ("('", "')") if others else ("'", "'")
+    rows = map("', '".join, zip(*columns, strict=True)) if others else first
+    text = before + f"{after}\n{before}".join(rows) + after
+    return _digests(text.encode().split(b"\n"))
+
+
+def _is_plain(column: list[Any]) -> bool:
+    if {*map(type, column)} != {str}:
+        return False
+    text = "".join(column)
+    return text.isascii() and not text.encode().translate(None, _UNESCAPED)
 
 
 def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
     """The digests of the ids of accepted records, and 0 for the others. Without ``event_id``, origins are the ids."""
     if not fields:
         return rows_of(ID, len(origins), id=origins)
-    first, *others = (judged.columns[field] for field in fields)
+    columns = [judged.columns[field] for field in fields]
     accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
-    values = [*zip(first, *others, strict=True)] if others else first
     if accepted.all():
-        return id_digests(values)
-    ids[accepted] = id_digests([*compress(values, accepted.tolist())])
+        return _digests_of_columns(columns)
+    ids[accepted] = _digests_of_columns([[*compress(column, accepted.tolist())] for column in columns])
     return ids
 
 

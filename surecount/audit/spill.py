@@ -50,10 +50,14 @@ def leading_bits(keys: npt.NDArray[np.uint64], bits: int) -> npt.NDArray[np.int6
 
 
 class Spill:
-    """Tables with a column ``key``. Its methods raise SurecountError if the file cannot be written."""
+    """Tables with a column ``key``. Its methods raise SurecountError if the file cannot be written.
 
-    def __init__(self, key: str, level: int = 0) -> None:
-        self._key, self._level = key, level
+    It holds ``scale`` times :data:`ROWS`.
+    """
+
+    def __init__(self, key: str, level: int = 0, scale: int = 1) -> None:
+        self._key, self._level, self._scale = key, level, scale
+        self._rows = scale * ROWS
         self._waiting: dict[str, list[Rows]] = {}
         self._size = 0
         self._file: IO[bytes] | None = None
@@ -70,7 +74,7 @@ class Spill:
         if len(rows):
             self._waiting.setdefault(table, []).append(rows)
             self._size += len(rows)
-            if self._size > ROWS:
+            if self._size > self._rows:
                 self._store()
 
     def parts(self) -> Iterator[dict[str, Rows]]:
@@ -81,10 +85,10 @@ class Spill:
         self._store()
         firsts, first = sum(bounds for *_, bounds in self._chunks), 0
         while first < _PARTS:
-            end = max(first + 1, int(np.searchsorted(firsts, firsts[first] + ROWS, "right")) - 1)  # type: ignore[index]
+            end = max(first + 1, int(np.searchsorted(firsts, firsts[first] + self._rows, "right")) - 1)  # type: ignore[index]
             # The hash has bits for nine levels.
-            if firsts[end] - firsts[first] > ROWS and self._level < 8:  # type: ignore[index]
-                with closing(Spill(self._key, self._level + 1)) as finer:
+            if firsts[end] - firsts[first] > self._rows and self._level < 8:  # type: ignore[index]
+                with closing(Spill(self._key, self._level + 1, self._scale)) as finer:
                     for table, rows in self._read(first, end):
                         finer.add(table, rows)
                     yield from finer.parts()

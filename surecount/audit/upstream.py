@@ -66,6 +66,8 @@ class Earlier:
     """
 
     has_ids = False
+    scale = 1
+    """That of the spill by id."""
 
     def __init__(self) -> None:
         self.pathway_partitions = PathwayPartitions()
@@ -123,7 +125,7 @@ class Upstream:
         raw, accounts = RawVerdicts(earlier.pathway_partitions), PathwayAccounts(earlier.pathway_partitions)
         beginnings = self._beginnings(cut, raw.pathway_partitions, earlier)
         id_fields = (version.pipeline.source.id_fields for version in self._versions)
-        with closing(Spill("origin")) as by_origin, closing(Spill("id")) as by_id:
+        with closing(Spill("origin")) as by_origin, closing(Spill("id", scale=earlier.scale)) as by_id:
             add_events = partial(by_id.add, "events")
             journal = self._journal_after_cut()
             markers = Markers(journal, pipeline.topics.replay, id_fields, add_events)

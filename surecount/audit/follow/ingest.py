@@ -190,6 +190,8 @@ class _Step(Earlier):
     """Looks up the ids of one step, and adds them."""
 
     has_ids = True
+    scale = 7
+    """Each part opens the recent files again. And ten minutes of 1,000 events/s then need no temporary file."""
 
     def __init__(
         self, ids: OwnIds, head: IdsHead, versions: Sequence[ConfigVersion], read: frozenset[tuple[str, int]]
@@ -281,7 +283,7 @@ class _Step(Earlier):
 
     def _once(self, found: Sequence[Rows]) -> Rows:
         """Files may overlap. Leave out repeated records, forgotten ones, and those that an inline job has failed on."""
-        rows = np.concatenate([np.zeros(0, EVENTS), *found])
+        rows: Rows = np.concatenate([np.zeros(0, EVENTS), *found])
         rows = np.unique(rows[rows["time"] >= self._head.dropped].view(f"V{EVENTS.itemsize}")).view(EVENTS)
         if not self._is_inline:
             return rows

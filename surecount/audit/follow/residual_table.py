@@ -28,7 +28,7 @@ from surecount.audit.subtotals.times import Times, times_of
 from surecount.audit.windows import windows_of
 from surecount.history.deletions.retention import Reach
 
-MERGED_ROWS = 1_000_000
+MERGED_ROWS = 200_000
 """New rows of a divided table are merged when there are as many of them, or as many as residuals."""
 DIVIDED_ROWS = 50_000
 """The number of new rows to collect. A table with more residuals is divided into parts."""

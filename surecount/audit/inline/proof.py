@@ -70,7 +70,8 @@ class ListProof:
         self._versions = versions = versions or [ConfigVersion(pipeline, is_recorded=False)]
         self._sources = [version.pipeline.source for version in versions]
         self._kept_ms: list[int] = [source.remember or source.horizon for source in self._sources]
-        self._numbers, self._differences, self._by_id = self._earlier.pathway_partitions, Differences(), Spill("id")
+        self._numbers, self._differences = self._earlier.pathway_partitions, Differences()
+        self._by_id = Spill("id", scale=self._earlier.scale)
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))

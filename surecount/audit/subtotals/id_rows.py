@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import marshal
 from collections.abc import Sequence
 from itertools import repeat
 from typing import NamedTuple
@@ -42,6 +43,8 @@ and digests of records that are not accepted are 0."""
 _CONTENT_MASK = np.uint64((1 << 24) - 1)
 _OFFSET_MASK = np.uint64((1 << OFFSET_BITS) - 1)
 _BITS = np.uint64(OFFSET_BITS)
+_WITHOUT_REFERENCES = 2
+"""The last version of ``marshal`` whose bytes do not depend on which objects are shared."""
 
 
 class IdRows(NamedTuple):
@@ -129,10 +132,18 @@ def _contents(judged: Judged, plans: Sequence[AggregatePlan]) -> U64:
     fields = dict.fromkeys(field for plan in plans for field in plan.fields)
     aggregates = np.packbits(events.wanted, axis=0).tolist()
     times = repeat(0) if judged.events is None else events.times.tolist()
-    values = zip(times, *aggregates, *(events.columns[field] for field in fields), strict=False)
-    digests = np.fromiter(map(xxh3_64_intdigest, map(str.encode, map(repr, values))), np.uint64, len(events.times))
+    values = [*zip(times, *aggregates, *(events.columns[field] for field in fields), strict=False)]
+    digests = np.fromiter(map(xxh3_64_intdigest, _as_bytes(values)), np.uint64, len(events.times))
     if judged.events is None:
         return digests & _CONTENT_MASK
     of_records = np.zeros(len(judged.times), np.uint64)
     np.add.at(of_records, judged.of_events, digests)
     return of_records & _CONTENT_MASK
+
+
+def _as_bytes(values: Sequence[tuple[object, ...]]) -> list[bytes]:
+    """Bytes that are equal only for equal values. ``marshal`` is five times as fast as ``repr``."""
+    try:
+        return [*map(marshal.dumps, values, repeat(_WITHOUT_REFERENCES))]  # type: ignore[arg-type]
+    except ValueError:  # a user's function has made a type of its own
+        return [repr(value).encode() for value in values]
