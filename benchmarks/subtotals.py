@@ -10,6 +10,7 @@ import sys
 import time
 import uuid
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
@@ -53,25 +54,28 @@ class _Cost(NamedTuple):
 def run(session: Session, sizes: Sequence[int]) -> None:
     """Print the cost of each command at each size. Raises SurecountError if one fails, or the statement is wrong."""
     on = session.stage(1)
-    rows = []
+    rows: list[list[str]] = []
     before: tuple[int, dict[str, _Cost]] = 0, {}
     for events in sizes:
-        costs, stored = _measure(on, events)
+        costs, stored = _measure(on, events, counts_each_way=not rows)
         for name, cost in costs.items():
-            further_s = cost.cpu_s - before[1][name].cpu_s if before[1] else None
+            further_s = cost.cpu_s - before[1][name].cpu_s if name in before[1] else None
             further = "" if further_s is None else f"{further_s / (events - before[0]) * 1e6:.1f}"
             peak = f"{cost.peak_bytes >> 20:,}" if cost.peak_bytes else ""
             written = f"{cost.written_bytes / events:.0f}" if cost.peak_bytes else ""
             kept = f"{stored / events:.1f}" if name == "audit --follow" else ""
-            wall = f"{cost.wall_s:.1f}" if cost.wall_s and name != "audit --follow" else ""
+            wall = f"{cost.wall_s:.1f}" if cost.wall_s and not name.startswith("audit --follow") else ""
             rows.append([f"{events:,}", name, wall, f"{cost.cpu_s:.1f}", further, peak, written, kept])
         before = events, costs
     heads = "events", "program", "s", "CPU s", "µs for each further event", "peak MiB", "B written", "B stored"
     out.print(markdown(heads, rows), highlight=False, soft_wrap=True, markup=False)
 
 
-def _measure(on: Stage, events: int) -> tuple[dict[str, _Cost], int]:
-    """Returns the cost of the job and of each command, and the size of the store."""
+def _measure(on: Stage, events: int, *, counts_each_way: bool) -> tuple[dict[str, _Cost], int]:
+    """Returns the cost of the job and of each command, and the size of the store.
+
+    One follower always counts all records. With ``counts_each_way``, two audits and two shards do so before it.
+    """
     name = f"kept{uuid.uuid4().hex[:8]}"
     end = datetime.now(UTC).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
     begin = (end - timedelta(days=1)).replace(day=1)
@@ -90,10 +94,13 @@ def _measure(on: Stage, events: int) -> tuple[dict[str, _Cost], int]:
     costs["the job"] = _Cost(usage.cpu_between(began, ended))
     _command(on, "stop", file)
     store = on.stack.savepoints_dir / SUBTOTALS / f"{name}.aggregate"
-    _, costs["audit --fresh"] = _command(on, "audit", file, "--fresh", "--json")
-    _, costs["the first audit"] = _command(on, "audit", file, "--json")
-    shutil.rmtree(store)
-    costs["audit --follow"] = _follow(on, file, name, events)
+    if counts_each_way:
+        _, costs["audit --fresh"] = _command(on, "audit", file, "--fresh", "--json")
+        _, costs["the first audit"] = _command(on, "audit", file, "--json")
+        shutil.rmtree(store)
+        costs |= _follow_in_shards(on, file)
+        shutil.rmtree(store)
+    costs["audit --follow"] = _follow(on, file)
     stored = sum(one.stat().st_size for one in store.glob("*.*"))
     _, costs["audit --from --to"] = _command(on, "audit", file, *month, "--json")
     said, costs["close"] = _command(on, "close", file, *month, "--name", "month", "--json")
@@ -135,16 +142,27 @@ def _fill(on: Stage, topic: str, events: int, begin_ms: int, end_ms: int) -> tup
     return json.dumps(["api-gateway", uuids(drawn.ids[[row]])[0].as_py()]), int(drawn.tokens.sum())
 
 
-def _follow(on: Stage, file: Path, name: str, events: int) -> _Cost:
+def _follow_in_shards(on: Stage, file: Path) -> dict[str, _Cost]:
+    """Two shards at once. As on two hosts, they have only the store in common."""
+
+    def follow(shard: int) -> _Cost:
+        return _follow(on, file, "--shard", f"{shard}/2", "--state", str(on.folder / f"host{shard}"))
+
+    with ThreadPoolExecutor(2) as threads:
+        first, second = threads.map(follow, (1, 2))
+    return {"audit --follow --shard 1/2": first, "audit --follow --shard 2/2": second}
+
+
+def _follow(on: Stage, file: Path, *arguments: str) -> _Cost:
     """Follow until all is judged, and the ids are proven."""
-    line = _line(on, "audit", file, "--follow", "--json")
+    line = _line(on, "audit", file, "--follow", "--json", *arguments)
     with subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         verdicts = set()
         for progress in map(json.loads, process.stdout):
             if progress["difference_count"]:
                 process.kill()
-                raise SurecountError(f"{name} differs at {events:,} events: {progress}", exit_code=1)
+                raise SurecountError(f"{file.stem} differs: {progress}", exit_code=1)
             verdicts.add(progress["verdict_ms"])
             if len(verdicts - {0}) > 1:  # a step begins after the turn before it
                 break

@@ -18,13 +18,16 @@ from surecount.audit.follow.entries import Entries
 from surecount.audit.follow.ingest import IngestFollower
 from surecount.audit.follow.keeping import Keeping, pause_after
 from surecount.audit.follow.proven import ALIVE_MS, Proofs, Proven, check, digests_of
-from surecount.audit.follow.reading import read, read_given_up
+from surecount.audit.follow.reading import Stored, read, read_given_up
 from surecount.audit.follow.running_recount import Findings, RunningRecount
+from surecount.audit.follow.saving import Saving
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store, Watch
 from surecount.audit.inline.listed import Listed
 from surecount.audit.offsets.deleted_records import judge_unread
 from surecount.audit.records.times import format_rfc3339
+from surecount.audit.subtotals import claims
+from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.times import united
 from surecount.errors import SurecountError
 from surecount.garbage import give_back_memory
@@ -109,6 +112,8 @@ class Follower:
         self._proofs: Proofs | None = None
         self._ingest_due, self._ingest_problem = -math.inf, ""
         self._keeping = Keeping(pipeline)
+        self._claims = claims.Claims(share.shard, share.shards)
+        self._saving = Saving(store)
         self._cut: Cut | None = None
         """That of the last whole step."""
         self._pipeline, self._store, self._share = pipeline, store, share
@@ -121,7 +126,6 @@ class Follower:
         self._log = log or Log(pipeline, timeout_s)
         self._problem, self._is_judged = "", False
         self._notes: list[str] = []
-        self._saved: object = None
         self._saved_at = clock.monotonic()
         self.pause_s = 0.0
         """How long to wait before the next step, so that saving does not take most of the time."""
@@ -192,7 +196,7 @@ class Follower:
         self._keeping.begin_turn()
         if self._listed is not None:
             self._follow_ingest(on_problem)
-        if notes := self._keeping.end_turn(cut):
+        if notes := self._keeping.end_turn(cut, tidies=self._share.shard == 1):
             self._notes += notes
             self._save(behind=0)
 
@@ -329,8 +333,9 @@ class Follower:
             {one: (reached.get(one, begin), end) for one, (begin, end) in ranges.items()}
             for ranges in (cut.sources, cut.outputs)
         )
+        stored = self._shared_store(sources, past)
         with self._listed.opened(past.versions) if self._listed else nullcontext():
-            read(self._recount, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times)
+            read(self._recount, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times, stored)
             self._take_given_up(cut)
         # After a restore from an older snapshot, the job first has to come back to where it was.
         if all(begin <= end for begin, end in sources.values()):
@@ -339,6 +344,15 @@ class Follower:
             self._is_judged = True
             self._cut = cut
         self._save(behind=0)
+
+    def _shared_store(self, sources: Ranges, past: Past) -> Stored | None:
+        """The store, if shards divide the counting of these records. So they begin to as soon as they fall behind."""
+        is_ahead = any(begin > end for begin, end in sources.values())
+        if self._share.shards == 1 or self._share.sample < 1 or is_ahead or size(sources) < claims.LEAST_OFFSETS:
+            return None
+        self._keeping.detach()
+        store = self._keeping.store_for(self._recount, past)
+        return None if store is None else Stored(store, (), self._timeout_s, self._claims)
 
     def _pass_deleted(self, cut: Cut, past: Past) -> None:
         """Go on after the records that Kafka has deleted before the audit read them."""
@@ -398,7 +412,7 @@ class Follower:
             self._save(behind=total - done)
 
     def _save(self, behind: int) -> None:
-        """Tell what was found, then save the state if it has changed."""
+        """Tell what was found, then save the state if that is due."""
         found, recount = self._recount.findings(), self._recount
         notes, self._notes = [*self._notes, *found.notes], []
         state = recount.state
@@ -407,10 +421,7 @@ class Follower:
         status = Status(*of_job, state.filtered, *of_journal)
         self._on_progress(Progress(status, replace(found, notes=tuple(notes))))
         began = clock.monotonic()
-        content = dict(state.positions), state.windows, state.differences, state.unjudged, asdict(journal)
-        if content != self._saved:
-            self._store.save(state)
-            self._saved = content
+        self._saving.save_if_due(state)
         self._store.save_status(status)
         self._saved_at = clock.monotonic()
         self.pause_s = _PAUSE_PER_SAVE * (self._saved_at - began)

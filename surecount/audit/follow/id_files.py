@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 import numpy as np
 
@@ -17,10 +17,15 @@ from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.archive import id_members, in_parts
-from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.times import Times, times_of
 
-F = TypeVar("F", File, Shelved)
+
+class _HasTimes(Protocol):
+    @property
+    def times(self) -> Times: ...
+
+
+F = TypeVar("F", bound=_HasTimes)
 
 SUFFIX = "event-ids"
 MOST_ROWS = 1_000_000

@@ -53,14 +53,19 @@ class Keeping:
     def attach(self, recount: RunningRecount, past: Past, cut: Cut) -> None:
         """Collect what a recount reads from its present positions on, unless it does already."""
         self._partitions = cut.sources.keys()
-        if past.store is None or not past.versions or recount.collector is not None:
-            return
+        if recount.collector is None and (store := self.store_for(recount, past)) is not None:
+            recount.collector = Collector(store, recount.inputs, self._positions(recount))
+
+    def store_for(self, recount: RunningRecount, past: Past) -> Subtotals | None:
+        """The store, by the rules of a recount. None without a run ledger."""
+        if past.store is None or not past.versions:
+            return None
         if recount is not self._recount or self.store is None:
             manifest = self.store.manifest if self.store and self.store.manifest.folder == past.store else None
             self.store = Subtotals(manifest or Manifest(past.store), recount.versions, self._topic_ids)
             self.store.refresh()
         self._recount = recount
-        recount.collector = Collector(self.store, recount.inputs, self._positions(recount))
+        return self.store
 
     def detach(self) -> None:
         """Write what is collected. Call it before the recount is replaced, or skips offsets."""
@@ -75,12 +80,13 @@ class Keeping:
         if self.store is not None:
             self.store.refresh()
 
-    def end_turn(self, cut: Cut) -> list[str]:
+    def end_turn(self, cut: Cut, *, tidies: bool) -> list[str]:
         """Tidy up, and plan the next turn. Returns a note if the store has begun to fail."""
         self._next_turn = clock.monotonic() + pause_after(clock.monotonic() - self._turn_began)
         if (store := self.store) is None:
             return []
-        upkeep.tidy(store, {at: begin for at, (begin, _) in cut.sources.items()})
+        if tidies:
+            upkeep.tidy(store, {at: begin for at, (begin, _) in cut.sources.items()})
         is_new = bool(store.problem) and not self._told
         self._told = store.problem
         store.reset()

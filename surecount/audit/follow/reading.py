@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import closing
+from functools import partial
 from typing import NamedTuple
 
 from surecount.audit.follow.running_recount import RunningRecount
@@ -11,6 +12,7 @@ from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.subtotals import helpers
 from surecount.audit.subtotals.choice import Piece, size
+from surecount.audit.subtotals.claims import Claims
 from surecount.audit.subtotals.collector import Collector
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
@@ -32,11 +34,15 @@ _LARGE_BYTES = 16 << 20
 
 
 class Stored(NamedTuple):
-    """Subtotals to use and to add to. In the ``skipped`` partitions, earlier records do no harm."""
+    """Subtotals to use and to add to. In the ``skipped`` partitions, earlier records do no harm.
+
+    What is missing is divided among shards by their ``claims``, and otherwise among helper processes.
+    """
 
     subtotals: Subtotals
     skipped: Collection[TopicPartition]
     timeout_s: float
+    claims: Claims | None = None
 
 
 class _Progress(NamedTuple):
@@ -88,7 +94,12 @@ def _input(
         yield from _counted(recount, sources, open_reader, 0)
         return
     progress = _Progress()
-    with closing(helpers.pieces(stored.subtotals, sources, stored.skipped, stored.timeout_s)) as pieces:
+    if stored.claims is None:
+        pieces = helpers.pieces(stored.subtotals, sources, stored.skipped, stored.timeout_s)
+    else:
+        count = partial(subtotals_of, store=stored.subtotals, inputs=recount.inputs, open_reader=open_reader)
+        pieces = stored.claims.pieces(stored.subtotals, count, sources)
+    with closing(pieces):
         before = 0
         for piece in pieces:
             if piece is None:
@@ -106,12 +117,16 @@ def _taken(
     subtotal = store.read(file, with_ids=recount.needs_ids) if file else None
     if file is None or subtotal is None:
         recount.collector = Collector(store, recount.inputs, {at: begin for at, (begin, _) in ranges.items()})
-        yield from _counted(recount, ranges, open_reader, before)
-        recount.collector.flush({at: end for at, (_, end) in ranges.items()})
-        recount.collector = None
+        try:
+            yield from _counted(recount, ranges, open_reader, before)
+            recount.collector.flush({at: end for at, (_, end) in ranges.items()})
+        finally:
+            recount.collector = None
     elif recount.can_take(subtotal):
         recount.take_subtotal(subtotal if size(ranges) == size(file.ranges) else within(subtotal, ranges))
         recount.stored += file.records
+        for at, (_, end) in _not_empty(ranges).items():
+            recount.skip(at, end)
         del subtotal
         yield _Progress(before + size(ranges), _clock_of(file))
     else:

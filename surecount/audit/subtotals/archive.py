@@ -91,7 +91,8 @@ class Archive:
     def id_rows(self, kind: np.dtype[np.void], size: int) -> Rows:
         """All rows with ids. ``size`` is their number."""
         found = [self._rows(number, self._ids(number), kind) for number in range(1 << _bits(size))]
-        return np.concatenate([rows.view(f"V{kind.itemsize}") for rows in found]).view(kind)
+        joined: Rows = np.concatenate([rows.view(f"V{kind.itemsize}") for rows in found]).view(kind)
+        return joined
 
     def with_ids(self, ids: U64, kind: np.dtype[np.void], size: int) -> Rows:
         """Those of the ``size`` rows that have some ids."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable
-from typing import NamedTuple
+from typing import NamedTuple, Protocol, TypeVar
 
 from surecount.audit.subtotals.file_format import File
 from surecount.kafka.partition import TopicPartition
@@ -12,6 +12,19 @@ from surecount.kafka.reader import Ranges
 
 _BEGIN, _END = 0, 1
 _Place = frozenset[tuple[TopicPartition, int]]
+
+
+class Ranged(Protocol):
+    """A file, or anything else that stands for some offsets of each partition."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def ranges(self) -> Ranges: ...
+
+
+R = TypeVar("R", bound=Ranged)
 
 
 class Piece(NamedTuple):
@@ -37,24 +50,33 @@ def divided(ranges: Ranges, parts: int) -> list[Ranges]:
 
 def pieces(files: Iterable[File], ranges: Ranges, open_ended: Collection[TopicPartition] = ()) -> list[Piece]:
     """The pieces of some ranges, in order. In the ``open_ended`` partitions, a file may have earlier records, too."""
+    return [Piece(*pair) for pair in _pairs(files, ranges, open_ended)]
+
+
+def gaps(taken: Iterable[Ranged], ranges: Ranges) -> list[Ranges]:
+    """The pieces of some ranges that nothing has, in order."""
+    return [own for own, one in _pairs(taken, ranges, ()) if one is None]
+
+
+def _pairs(files: Iterable[R], ranges: Ranges, open_ended: Collection[TopicPartition]) -> list[tuple[Ranges, R | None]]:
     reached = {at: begin for at, (begin, _) in ranges.items()}
-    found = []
+    found: list[tuple[Ranges, R | None]] = []
 
     def add_gap(until: dict[TopicPartition, int]) -> None:
         gap = {at: (begin, max(begin, until[at])) for at, begin in reached.items()}
         if size(gap):
-            found.append(Piece(gap))
+            found.append((gap, None))
 
     for file in in_a_row(file for file in files if _fits(file, ranges, open_ended)):
         own = {at: _clipped(file.ranges.get(at, (0, 0)), bounds) for at, bounds in ranges.items()}
         add_gap({at: begin for at, (begin, _) in own.items()})
-        found.append(Piece(own, file))
+        found.append((own, file))
         reached = {at: max(reached[at], end) for at, (_, end) in own.items()}
     add_gap({at: end for at, (_, end) in ranges.items()})
     return found
 
 
-def in_a_row(files: Iterable[File]) -> list[File]:
+def in_a_row(files: Iterable[R]) -> list[R]:
     """Choose files that follow each other in all partitions. Where writers overlap, the longest chain wins."""
     chains: dict[_Place, int] = {}
     ranked = []
@@ -62,7 +84,7 @@ def in_a_row(files: Iterable[File]) -> list[File]:
         length = size(file.ranges) + chains.get(_place(file, _END), 0)
         chains[_place(file, _BEGIN)] = max(length, chains.get(_place(file, _BEGIN), 0))
         ranked.append((length, size(file.ranges), file))
-    row: list[File] = []
+    row: list[R] = []
     for *_, file in sorted(ranked, key=lambda item: item[:2], reverse=True):
         at = bisect_left(row, _total(file, _BEGIN), key=lambda other: _total(other, _BEGIN))
         if (at == 0 or _precedes(row[at - 1], file)) and (at == len(row) or _precedes(file, row[at])):
@@ -75,7 +97,7 @@ def are_adjacent(first: File, second: File) -> bool:
     return _place(first, _END) == _place(second, _BEGIN)
 
 
-def _fits(file: File, ranges: Ranges, open_ended: Collection[TopicPartition]) -> bool:
+def _fits(file: Ranged, ranges: Ranges, open_ended: Collection[TopicPartition]) -> bool:
     """Whether a file has some of the ranges, and nothing that it may not have."""
     shared = 0
     for at, (begin, end) in file.ranges.items():
@@ -91,13 +113,13 @@ def _clipped(own: tuple[int, int], bounds: tuple[int, int]) -> tuple[int, int]:
     return begin, end
 
 
-def _precedes(first: File, second: File) -> bool:
+def _precedes(first: Ranged, second: Ranged) -> bool:
     return all(end <= second.ranges.get(at, (0, 0))[_BEGIN] for at, (_, end) in first.ranges.items())
 
 
-def _total(file: File, side: int) -> int:
+def _total(file: Ranged, side: int) -> int:
     return sum(ends[side] for ends in file.ranges.values())
 
 
-def _place(file: File, side: int) -> _Place:
+def _place(file: Ranged, side: int) -> _Place:
     return frozenset((at, ends[side]) for at, ends in file.ranges.items() if ends[side])

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from surecount.amend import void_measures
-from surecount.audit.subtotals import rules, upkeep
+from surecount.audit.subtotals import claims, rules, upkeep
 from surecount.explain.search import Steps
 from surecount.explain.trail import Trail
 from surecount.history.log import KafkaLog
@@ -365,3 +365,66 @@ def test_a_gap_in_march_leaves_january_proven(simulate):
     assert meter.close("--audit", "follow")["audit"]["unproven"] == []
     march = meter.ask("close", "--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar", "--audit", "follow")
     assert march["audit"]["unproven"]
+
+
+@pytest.mark.parametrize("known", ["nothing", "all times are valid", "a time is invalid"])
+def test_a_recount_under_new_rules_skips_the_months_whose_subtotals_have_only_valid_timestamps(simulate, known):
+    meter = make(simulate)
+    meter.live_until("2025-01-10")
+    is_untimed = known == "a time is invalid"
+    if is_untimed:
+        event = {"id": "x", "ts": meter.run.world.now_ms, "customer": "ada", "env": "live", "amount": 1}
+        meter.run.produce("shop.in", json.dumps(event), timestamp=5)
+    meter.live_until("2025-03-05")
+    meter.send(4)
+    meter.send(2, env="test")
+    meter.live_until("2025-04-10")
+    if known != "nothing":
+        assert meter.follow() == []
+    meter.upgrade('["live"]', '["test"]')
+
+    done = meter.ask("recount", "--from", "2025-03-01", "--to", "2025-04-01", *REASON)
+
+    is_whole = done["offsets"]["shop.in"] == len(meter.run.read("shop.in"))
+    assert is_whole == (known != "all times are valid")
+    assert meter.ask("audit", "--fresh")["books"][1]["sums"]["adjusted"] == {"amount": -2}
+
+
+def follow_shard(meter, shard, for_ms=90_000):
+    line = "audit", "--follow", "--json", "--state", f"host{shard}", "--shard", f"{shard}/2"
+    done = meter.run.attempt(*line, kill_after_ms=for_ms)
+    for lock in meter.run.world.folder.glob("host*/*.lock"):
+        lock.unlink()
+    assert done.killed, done.err
+    return [*map(json.loads, done.out.splitlines())]
+
+
+def test_shards_count_each_record_once_between_them_and_find_a_wrong_output(meter, monkeypatch):
+    monkeypatch.setattr(claims, "LEAST_OFFSETS", 4)
+    meter.live_until("2025-02-02")
+    result, *_ = KafkaLog(meter.kafka).messages(topics.offsets(meter.kafka, ["shop.results"]))
+    meter.run.produce("shop.results", result.value(), key=result.key())
+
+    with raw_reads(monkeypatch) as read:
+        lasts = [follow_shard(meter, shard)[-1] for shard in (2, 1)]
+
+    assert read.total() == len(meter.run.read("shop.in"))
+    assert sorted(last["difference_count"] for last in lasts) == [0, 1]
+    assert sum(last["windows_judged"] for last in lasts) == len(meter.run.read("shop.results"))
+
+
+def test_a_shard_counts_what_a_dead_one_has_claimed(meter, monkeypatch):
+    monkeypatch.setattr(claims, "LEAST_OFFSETS", 4)
+    meter.live_until("2025-02-02")
+    folder = meter.run.stack.savepoints_dir / SUBTOTALS / "shop.aggregate" / "claims"
+    folder.mkdir(parents=True)
+    (folder / "dead.json").write_text(json.dumps({"shard": 1, "ranges": [["shop.in", 0, 0, 3]]}))
+
+    with raw_reads(monkeypatch) as read:
+        assert not any(line["verdict_ms"] for line in follow_shard(meter, 2, for_ms=100_000))
+        assert read.total() == len(meter.run.read("shop.in")) - 3
+        last = follow_shard(meter, 2, for_ms=200_000)[-1]
+
+    assert read.total() == len(meter.run.read("shop.in"))
+    assert last["verdict_ms"] and not last["difference_count"]
+    assert not [*folder.iterdir()]

@@ -9,7 +9,6 @@ from typing import Any
 import pyarrow as pa
 import pytest
 
-from surecount.audit.follow import state as states
 from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import OpenReject, State, Status, Store, status_of
 from surecount.audit.outputs.rejects import Reject
@@ -54,7 +53,7 @@ def test_a_crash_while_saving_leaves_the_old_state(tmp_path: Path, monkeypatch: 
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(states.os, "fsync", crash)
+        patch.setattr("os.fsync", crash)
         with pytest.raises(KeyboardInterrupt):
             store.save(replace(STATE, windows=10))
     assert store.load() == STATE
