@@ -12,7 +12,8 @@ from typing import Any
 from surecount import clock
 from surecount.amend import close_doubts, recount_plan
 from surecount.amend.close_doubts import CODES, LEFT_OPEN, OTHER_WINDOWS, UNSETTLED, VIEW_GAPS, Obstacle
-from surecount.amend.period_rows import FromView, from_kafka, from_view
+from surecount.amend.period_outputs import read_rows
+from surecount.amend.period_rows import FromView, from_view
 from surecount.amend.recount_range import kept_from
 from surecount.amend.void import settle
 from surecount.amend.weights import Weights
@@ -156,7 +157,7 @@ class Closer:
             is_read = False
             with suppress(DeletedError):
                 if has_all():
-                    draft.add(from_kafka(self.pipeline, period, cut, self.on_progress, self.timeout_s))
+                    draft.add(read_rows(self.pipeline, period, cut, self.on_progress, self.timeout_s))
                     is_read = has_all()
             if is_read:
                 yield draft, None

@@ -1,31 +1,27 @@
-"""Collect the rows of a period that is being closed: from Kafka, or from the view once Kafka has deleted outputs."""
+"""Collect the rows of a period that is being closed from the view, once Kafka has deleted outputs."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import lru_cache
 
-from surecount import clock, config
-from surecount.amend.totals import Written, read_totals
+from surecount import _released, clock, config
 from surecount.config import Pipeline
-from surecount.engine.spec import DAY_MS, Aggregate
+from surecount.engine.spec import DAY_MS
 from surecount.engine.times import to_rfc3339
 from surecount.journal.entries import Cut, Positions, offsets, positions
 from surecount.journal.log import Journal
 from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError
-from surecount.outputs.parsing import parse
 from surecount.periods import later
 from surecount.periods.bounds import Period, RefusedError
-from surecount.periods.plain_rows import PlainRow, PlainRows
-from surecount.periods.rows import Row
 from surecount.periods.statement import Draft
 from surecount.view.database import UnavailableError
 from surecount.view.period_source import Source, opened, stores_of
 from surecount.view.records import Missing
 from surecount.waiting import WaitTimeoutError, wait_until
+
+__getattr__ = _released.names(period_rows="from_kafka")
 
 _STILL_S = 15.0
 """A view whose positions stand still for so long does not run."""
@@ -39,28 +35,6 @@ class FromView:
     setting: config.Store
     positions: Positions
     gaps: list[Missing]
-
-
-def from_kafka(
-    pipeline: Pipeline, period: Period, cut: Cut, on_progress: Callable[[int, int], object], timeout_s: float
-) -> Iterator[Row | PlainRow]:
-    """The rows up to a cut."""
-    cells = read_totals(pipeline, cut, period.spans, on_progress=on_progress, timeout_s=timeout_s)
-    return rows_of(period.aggregates, cells)
-
-
-def rows_of(aggregates: Iterable[Aggregate], cells: Iterable[Written]) -> Iterator[Row | PlainRow]:
-    """Merge the outputs of each cell, unless its window is open."""
-    spelled = lru_cache(maxsize=4096)(to_rfc3339)
-    plain = {aggregate.name: PlainRows(aggregate) for aggregate in aggregates}
-    for written in cells:
-        aggregate, start, end, key = written.cell
-        outputs = written.outputs
-        if len(outputs) == 1 and (row := plain[aggregate].of((aggregate, start, key, end), outputs[0].value)):
-            yield row
-        elif not (merged := written.merged()).is_open:
-            identity = {"aggregate": aggregate, "key": parse(key), "start": spelled(start), "end": spelled(end)}
-            yield {**identity, "late": merged.late, **merged.total.members()}
 
 
 def from_view(

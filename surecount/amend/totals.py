@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import groupby
 from operator import itemgetter
 from typing import Any, NamedTuple
+
+from confluent_kafka import Message
 
 from surecount.amend.sorting import Sorted
 from surecount.config import Pipeline
@@ -19,12 +22,16 @@ from surecount.history.scope import Scope
 from surecount.journal.entries import Cut, Span, offsets
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.reader import offset_of, where
+from surecount.kafka.reader import offset_of, partition_of, where
 from surecount.outputs.merging import Merged, Output, merge
 from surecount.outputs.parsing import UNREADABLE, parse, to_json
 
 _HEAD, _KEY, _START, _END = b'{"aggregate":"', b'","key":', b'},"start":"', b'","end":"'
+_COUNT = b'","count":'
 _FOREIGN = "only surecount may write to this topic; `surecount audit` lists such records"
+
+OutputRow = tuple[str, int, int, bytes, bool, int, int, bytes]
+"""The members of a cell, and those of an output."""
 
 
 class Cell(NamedTuple):
@@ -77,22 +84,35 @@ def read_totals(
     """
     if not spans:
         return
-    ranges = _ranges(pipeline, cut, min(span.begin for span in spans))
-    is_wanted = _in_spans(spans)
-    with Sorted[tuple[str, int, int, bytes, bool, int, int, bytes]]() as rows:
+    ranges = output_ranges(pipeline, cut, spans)
+    is_wanted = in_spans(spans)
+    with Sorted[OutputRow]() as rows:
         for runs in KafkaLog(pipeline.kafka, timeout_s=timeout_s).scan(ranges, on_progress):
-            for (topic, partition), messages in runs:
-                is_correction, found = topic == pipeline.topics.corrections, []
-                for message in messages:
-                    try:
-                        cell = cell_of(value := message.value() or b"")
-                    except UNREADABLE:
-                        what = f"the record {where(message)} is no result of surecount"
-                        raise SurecountError(what, _FOREIGN, exit_code=1) from None
-                    if is_wanted(cell[0], cell[1]) and (keys is None or cell[3] in keys):
-                        found.append((*cell, is_correction, partition, offset_of(message), value))
-                rows.extend(found)
+            for (topic, _), messages in runs:
+                found = output_rows(messages, is_correction=topic == pipeline.topics.corrections)
+                rows.extend(row for row in found if is_wanted(row[0], row[1]) and (keys is None or row[3] in keys))
         yield from grouped(pipeline, rows)
+
+
+def output_rows(messages: Iterable[Message], *, is_correction: bool) -> Iterator[OutputRow]:
+    """A row for each record. Raises SurecountError for one that is no output."""
+    for message in messages:
+        value = message.value() or b""
+        try:
+            cell = cell_of(value)
+        except UNREADABLE:
+            what = f"the record {where(message)} is no result of surecount"
+            raise SurecountError(what, _FOREIGN, exit_code=1) from None
+        yield *cell, is_correction, partition_of(message), offset_of(message), value
+
+
+def by_spelled_window(messages: Iterable[Message]) -> Iterable[list[Message]]:
+    """Group records whose aggregate, start and end are spelled alike."""
+    groups: defaultdict[tuple[bytes, bytes], list[Message]] = defaultdict(list)
+    for message in messages:
+        head, _, rest = (message.value() or b"").partition(_START)
+        groups[head.partition(_KEY)[0], rest.partition(_COUNT)[0] or head].append(message)
+    return groups.values()
 
 
 def grouped(pipeline: Pipeline, rows: Iterable[tuple[Any, ...]]) -> Iterator[Written]:
@@ -110,7 +130,7 @@ def cell_of(value: bytes) -> tuple[str, int, int, bytes]:
     """The members of an output's cell. What the job has spelled needs no parser: a key holds no object."""
     head, _, rest = value.partition(_START)
     aggregate, _, key = head.partition(_KEY)
-    bounds = rest.partition(b'","count":')[0]
+    bounds = rest.partition(_COUNT)[0]
     if len(bounds) < len(rest) and aggregate.startswith(_HEAD) and key:
         return *_window(aggregate, bounds), key + b"}"
     members = parse(value)
@@ -124,12 +144,14 @@ def _window(aggregate: bytes, bounds: bytes) -> tuple[str, int, int]:
     return aggregate[len(_HEAD) :].decode(), start, end
 
 
-def _in_spans(spans: Sequence[Span]) -> Callable[[str, int], bool]:
+def in_spans(spans: Sequence[Span]) -> Callable[[str, int], bool]:
+    """Tells whether the spans have an aggregate's window, by its start."""
     return lru_cache(maxsize=4096)(lambda aggregate, start: any(span.has(aggregate, start) for span in spans))
 
 
-def _ranges(pipeline: Pipeline, cut: Cut, since: int) -> dict[TopicPartition, tuple[int, int]]:
-    """The offsets that may have outputs of windows that start at ``since`` or later."""
+def output_ranges(pipeline: Pipeline, cut: Cut, spans: Sequence[Span]) -> dict[TopicPartition, tuple[int, int]]:
+    """The offsets before a cut that may have outputs of some spans."""
+    since = min(span.begin for span in spans)
     results, corrections = pipeline.topics.results, pipeline.topics.corrections
     ends = {at: end for at, end in offsets(cut.outputs).items() if at[0] in (results, corrections) and end}
     begins = {at: low for at, (low, _) in topics.offsets(pipeline.kafka, [results, corrections]).items()}

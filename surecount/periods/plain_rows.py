@@ -1,4 +1,4 @@
-"""Turn a result into the row of a statement without parsing it. Pure.
+"""Turn results into the rows of a statement without parsing them. Pure.
 
 Most windows have one result and nothing else. If it is spelled as a row would be, the row is that text with ``late``.
 All other outputs are parsed and merged, which takes longer.
@@ -7,13 +7,14 @@ All other outputs are parsed and merged, which takes longer.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from decimal import Decimal
 from typing import NamedTuple
 
 from surecount.engine.spec import Aggregate, Field
 from surecount.outputs.measures import COUNT_PATTERN, KINDS
 from surecount.outputs.values import Amount
-from surecount.periods.rows import Order, dumps
+from surecount.periods.rows import dumps
 
 _WHOLE = r"(?:0|[1-9][0-9]{0,59})"
 _INTEGER = rf"(?!-0)-?{_WHOLE}"
@@ -22,13 +23,18 @@ _TIME = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](
 _KEY_VALUES = {"string": r'"[^"\\\x00-\x1f\ud800-\udfff]*"', "int": _INTEGER, "bool": "true|false"}
 # Quotes in a text are escaped, and a key holds no object. So no key has these bytes.
 _SUMS = b',"sum":{'
+_LATE_AND_SUMS = b',"late":0' + _SUMS
+_NOTHING = "(?!)"
 
 
-class PlainRow(NamedTuple):
-    """A row without late records and marks. ``sums`` are in the order of its aggregate."""
+class PlainBlock(NamedTuple):
+    """The lines of some rows of one window, without late records and marks. ``sums`` are in its aggregate's order."""
 
-    order: Order
-    line: bytes
+    aggregate: str
+    start: int
+    end: int
+    text: bytes
+    rows: int
     records: int
     sums: list[Amount]
 
@@ -37,18 +43,24 @@ class PlainRows:
     """Makes the rows of an aggregate. One with floats or ``latest`` has none: their spelling takes more to check."""
 
     def __init__(self, aggregate: Aggregate) -> None:
-        pattern = _pattern(aggregate)
-        self._match = None if pattern is None else re.compile(pattern).fullmatch
-        self._types = [_decimal if field.type == "decimal" else int for field in aggregate.sums]
+        self._aggregate = aggregate
+        # With the empty group, each match is a tuple.
+        self._pattern = re.compile(f"^{_pattern(aggregate) or _NOTHING}()$", re.MULTILINE)
 
-    def of(self, order: Order, result: bytes) -> PlainRow | None:
-        """The row of a window whose only output is this one. None if it has to be parsed."""
-        found = self._match and self._match(result.decode(errors="surrogateescape"))
-        if not found:
+    def is_plain(self, result: bytes) -> bool:
+        """Whether a result needs no parser."""
+        return self._pattern.fullmatch(result.decode(errors="surrogateescape")) is not None
+
+    def block(self, start: int, end: int, results: Sequence[bytes]) -> PlainBlock | None:
+        """The rows of some keys of a window, each of which has only this result. None unless all are plain."""
+        text = b"\n".join(results).decode(errors="surrogateescape")
+        found = self._pattern.findall(text)
+        if not len(found) == len(results) == text.count("\n") + 1:
             return None
-        count, *sums = found.groups()
-        line = result.replace(_SUMS, b',"late":0' + _SUMS, 1) + b"\n"
-        return PlainRow(order, line, int(count), [read(text) for read, text in zip(self._types, sums, strict=True)])
+        counts, *amounts, _ = zip(*found, strict=True)
+        sums = [*map(_sum, self._aggregate.sums, amounts)]
+        lines = b"\n".join([result.replace(_SUMS, _LATE_AND_SUMS, 1) for result in results]) + b"\n"
+        return PlainBlock(self._aggregate.name, start, end, lines, len(results), sum(map(int, counts)), sums)
 
 
 def _pattern(aggregate: Aggregate) -> str | None:
@@ -84,8 +96,11 @@ def _number(field: Field) -> str | None:
     return rf'"(?!-0\.0+")-?{_WHOLE}\.[0-9]{{{field.scale}}}"'
 
 
-def _decimal(quoted: str) -> Amount:
-    return Decimal(quoted[1:-1])
+def _sum(field: Field, written: Sequence[str]) -> Amount:
+    if field.type == "int":
+        return sum(map(int, written))
+    unscaled = sum(int(text[1:-1].replace(".", "")) for text in written)
+    return Decimal(f"{unscaled}e-{field.scale}")
 
 
 def _object(members: list[str]) -> str:

@@ -154,9 +154,9 @@ class Totals:
         if lacks_sum:
             self.marked["without_sum"] += 1
 
-    def add_plain(self, count: int, sums: Iterable[Amount]) -> None:
-        """Add a row without late records and marks, which has all sums of the aggregate in their order."""
-        self.rows += 1
+    def add_plain(self, rows: int, count: int, sums: Iterable[Amount]) -> None:
+        """Add rows without late records and marks, which have all sums of the aggregate in their order."""
+        self.rows += rows
         self.count += count
         for summed, value in zip(self.aggregate.sums, sums, strict=True):
             self._add_sum(summed.name, value)

@@ -12,15 +12,17 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
+from itertools import islice
 from typing import IO, Any
 
-from surecount.engine.spec import Aggregate
+from surecount.engine.spec import FOREVER, NEVER, Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.journal.entries import Close
 from surecount.outputs.parsing import UNREADABLE
-from surecount.periods.plain_rows import PlainRow
-from surecount.periods.rows import Row, Totals, dumps, fitted, has_float_sum, loads, ms_of, order_of, read
+from surecount.periods.plain_rows import PlainBlock
+from surecount.periods.row_file import Block, RowFile
+from surecount.periods.rows import Order, Row, Totals, dumps, fitted, has_float_sum, loads, ms_of, order_of, read
 from surecount.periods.sections import Index
 from surecount.periods.shapes import aggregate_of, has_key_of
 from surecount.versions import version_of
@@ -47,7 +49,7 @@ def summary(close: Close) -> dict[str, Any]:
 
 
 class Draft:
-    """The rows of a statement that is being made, in a temporary file that no kill leaves behind.
+    """The rows of a statement that is being made.
 
     ``totals`` are by aggregate. ``left_out`` counts the rows with other key fields than their aggregate has now.
     ``index`` is that of the last :meth:`text`.
@@ -59,28 +61,26 @@ class Draft:
         self.last_end = 0
         self.index = Index(0, 0)
         self._bytes = 0
-        self._database = sqlite3.connect("")  # SQLite unlinks this file at once
-        self._database.execute("CREATE TABLE rows (aggregate, start, key, end, line)")
+        self._file = RowFile()
 
     def close(self) -> None:
         """Delete the rows."""
-        self._database.close()
+        self._file.close()
 
-    def add(self, rows: Iterable[Row | PlainRow]) -> None:
+    def add(self, rows: Iterable[Row | PlainBlock]) -> None:
         """Add rows in any order."""
         with _on_disk():
-            self._database.executemany("INSERT INTO rows VALUES (?, ?, ?, ?, ?)", self._counted(rows))
+            self._file.add(self._counted(rows))
 
     def lines(self) -> Iterator[bytes]:
         """The rows, in no order."""
-        return (line for (line,) in self._database.execute("SELECT line FROM rows"))
+        return self._file.lines()
 
     def sorted_lines(self, aggregate: str, begin: int, end: int) -> Iterator[bytes]:
         """The rows of some windows, in the order of a statement."""
         with _on_disk():
-            self._database.execute("CREATE INDEX IF NOT EXISTS ordered ON rows (aggregate, start, key, end)")
-        query = "SELECT line FROM rows WHERE aggregate = ? AND start >= ? AND start < ? ORDER BY start, key, end"
-        return (line for (line,) in self._database.execute(query, (aggregate, begin, end)))
+            for lines in self._file.windows(aggregate, begin, end):
+                yield from lines
 
     @contextmanager
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
@@ -91,34 +91,39 @@ class Draft:
         with tempfile.TemporaryFile() as file:
             with _on_disk():
                 file.write(head)
-                rows = self._database.execute("SELECT * FROM rows ORDER BY aggregate, start, key, end")
-                while some := rows.fetchmany(_ROWS_AT_ONCE):
-                    text = b"".join([row[-1] for row in some])
-                    self.index.add(some[0][:-1], text)
+                for first, text in self._pieces():
+                    self.index.add(first, text)
                     digest.update(text)
                     file.write(text)
                 file.seek(0)
             yield file, digest.hexdigest()
+
+    def _pieces(self) -> Iterator[tuple[Order, bytes]]:
+        """All rows in order, a few at a time, with the place of the first."""
+        for aggregate in sorted(self.totals):
+            for lines in self._file.windows(aggregate, NEVER, FOREVER):
+                while some := [*islice(lines, _ROWS_AT_ONCE)]:
+                    yield order_of(loads(some[0])), b"".join(some)
 
     def _version(self, close: Close) -> int:
         if "copies" in close.audit:
             return VERSION
         return 2 if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
 
-    def _counted(self, rows: Iterable[Row | PlainRow]) -> Iterator[tuple[Any, ...]]:
+    def _counted(self, rows: Iterable[Row | PlainBlock]) -> Iterator[Block]:
         for row in rows:
-            if isinstance(row, PlainRow):
-                order, line, count, sums = row
-                self.totals[order[0]].add_plain(count, sums)
+            if isinstance(row, PlainBlock):
+                self.totals[row.aggregate].add_plain(row.rows, row.records, row.sums)
+                aggregate, start, end, text = row[:4]
             elif (members := self._fitted(row)) is not None:
                 self.totals[row["aggregate"]].add(members)
-                order = order_of(members)
-                line = dumps(members) + b"\n"
+                aggregate, start, _, end = order_of(members)
+                text = dumps(members) + b"\n"
             else:
                 continue
-            self.last_end = max(self.last_end, order[-1])
-            self._bytes += len(line)
-            yield *order, line
+            self.last_end = max(self.last_end, end)
+            self._bytes += len(text)
+            yield aggregate, start, end, text
 
     def _fitted(self, row: Row) -> Row | None:
         """None for a row that is left out."""

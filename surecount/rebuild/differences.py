@@ -11,7 +11,7 @@ from hashlib import sha256
 from itertools import groupby, islice
 from typing import IO, Any
 
-from surecount.amend.period_rows import from_kafka
+from surecount.amend.period_outputs import read_rows
 from surecount.config import Pipeline
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate
 from surecount.history.log import KafkaLog, OnProgress
@@ -64,7 +64,7 @@ class Restating:
             if aggregates:
                 begin, end = min(close.begin for close in self._closes), max(close.end for close in self._closes)
                 whole = Period("", begin, end, "UTC", tuple(aggregates.values()))
-                draft.add(from_kafka(self._pipeline, whole, self._cut, on_progress, timeout_s))
+                draft.add(read_rows(self._pipeline, whole, self._cut, on_progress, timeout_s))
             self.periods = [self._of_period(close, draft) for close in self._closes]
 
     def stored(self) -> tuple[Restated, ...]:

@@ -1,16 +1,20 @@
-"""A row that is made without parsing has the same bytes, place and totals as one that was parsed."""
+"""Rows that are made without parsing have the same bytes, order and totals as those that were parsed."""
 
 import json
 import random
 from contextlib import closing
 
 import pytest
+from confluent_kafka import Message
 
-from surecount.amend.period_rows import rows_of
-from surecount.amend.totals import cell_of, grouped
+from surecount.amend.period_outputs import Outputs, merged_rows
+from surecount.amend.totals import grouped, output_rows
 from surecount.errors import SurecountError
 from surecount.outputs.parsing import UNREADABLE
-from surecount.periods.plain_rows import PlainRow, PlainRows
+from surecount.periods import row_file
+from surecount.periods.bounds import Period
+from surecount.periods.plain_rows import PlainRows
+from surecount.periods.rows import loads, order_of
 from surecount.periods.statement import Draft
 from tests.support import measured_view
 from tests.support.filled_view import shop
@@ -54,15 +58,30 @@ def result(chance):
     return text.replace(".000Z", "Z").encode()
 
 
-def rows(value):
-    cells = grouped(PIPELINE, [(*cell_of(value), False, 0, 0, value)])
-    return [*rows_of(PIPELINE.spec().aggregates, cells)]
+PERIOD = Period("", 0, 1 << 45, "UTC", PIPELINE.spec().aggregates)
 
 
-def drafted(value):
+def messages(values):
+    return [Message(partition=0, offset=offset, value=value) for offset, value in enumerate(values)]
+
+
+def quickly(results, corrections=()):
+    to_merge = []
+    outputs = Outputs(PERIOD, to_merge.extend)
+    outputs.add_corrections(messages(corrections))
+    yield from outputs.plain_blocks(messages(results))
+    yield from merged_rows(grouped(PIPELINE, sorted(to_merge)))
+
+
+def parsed(results, corrections=()):
+    late = output_rows(messages(corrections), is_correction=True)
+    yield from merged_rows(grouped(PIPELINE, sorted([*output_rows(messages(results), is_correction=False), *late])))
+
+
+def drafted(rows):
     with closing(Draft(PIPELINE.spec().aggregates)) as draft:
         try:
-            draft.add(rows(value))
+            draft.add(rows)
         except (SurecountError, *UNREADABLE):
             return "unreadable"
         [totals] = draft.totals.values()
@@ -70,16 +89,30 @@ def drafted(value):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_both_ways_give_the_same_row_however_a_result_is_spelled(seed, monkeypatch):
+def test_both_ways_give_the_same_row_however_a_result_is_spelled(seed):
     chance = random.Random(seed)
     usual = [result(chance) for _ in range(40)]
-    values = [*usual, *(value.replace(*change) for value in usual[:15] for change in OTHER_SPELLINGS)]
-    plain = [value for value in usual if isinstance(rows(value)[0], PlainRow)]
+    plain = [value for value in usual if PlainRows(*PERIOD.aggregates).is_plain(value)]
     assert plain == [value for value in usual if b"\\" not in value] != []
+    for value in (*usual, *(value.replace(*change) for value in usual[:15] for change in OTHER_SPELLINGS)):
+        assert drafted(quickly([value])) == drafted(parsed([value]))
 
-    quickly = [*map(drafted, values)]
-    monkeypatch.setattr(PlainRows, "of", lambda *_: None)
-    assert quickly == [*map(drafted, values)]
+
+@pytest.mark.parametrize("seed", range(6))
+def test_many_results_with_corrections_and_longer_windows_are_in_order(seed, monkeypatch):
+    chance = random.Random(seed)
+    monkeypatch.setattr(row_file, "SORTED_BYTES", chance.choice([500, 1 << 20]))
+    ends = [b'23:00:00Z"', b'23:00:00.500Z"', b'23:30:00Z"']
+    values = [result(chance).replace(ends[0], chance.choice(ends[: seed % 3 + 1])) for _ in range(60)]
+    results = [*{value.partition(b',"count":')[0]: value for value in values}.values()]
+    corrections = [value[:-1] + b',"late_by_ms":5}' for value in chance.sample(values, 5)]
+
+    lines, *_ = found = drafted(quickly(results, corrections))
+
+    assert found == drafted(parsed(results, corrections))
+    places = [order_of(loads(line)) for line in lines]
+    assert places == sorted({*places})
+    assert len(places) == len(results)
 
 
 def test_rows_with_floats_or_latest_values_are_parsed():
@@ -90,5 +123,6 @@ def test_rows_with_floats_or_latest_values_are_parsed():
     )
     [with_int] = shop({}, sum=["x"]).spec().aggregates
     [with_latest] = shop({}, sum=["x"], latest=["x"]).spec().aggregates
-    made = [PlainRows(one).of(("per_customer", 0, b"", 1), value) for one in (with_int, with_float, with_latest)]
-    assert [row is not None for row in made] == [True, False, False]
+    made = [PlainRows(one).block(0, 1, [value]) for one in (with_int, with_float, with_latest)]
+    assert [block is not None for block in made] == [True, False, False]
+    assert PlainRows(with_int).block(0, 1, [value + b"\n" + value, b"other"]) is None
