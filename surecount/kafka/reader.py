@@ -29,10 +29,10 @@ from surecount.kafka.security import for_librdkafka
 if TYPE_CHECKING:
     from surecount.config import Kafka
 
-_QUEUE_KIB = 64 * 1024
-_FETCH_BYTES = 4 << 20
+_QUEUE_KIB = 16 * 1024
+_FETCH_BYTES = 1 << 20
 _MAX_BATCH = 10_000
-_MAX_HELD_BYTES = 32 << 20
+_MAX_HELD_BYTES = 16 << 20
 # librdkafka reports the second one because auto.offset.reset is "error".
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
 

@@ -10,6 +10,7 @@ from surecount.audit.subtotals.count import CountedBatch, Inputs
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal, added
+from surecount.garbage import give_back_memory
 from surecount.history.dropped import UNREAD
 from surecount.history.log import Offsets
 from surecount.kafka.reader import Ranges, offset_of
@@ -57,6 +58,7 @@ class Collector:
             pile.loose_rows = 0
         self._records += subtotal.records.total()
         if self._records >= MOST_RECORDS or pile.merged_rows >= MOST_RECORDS // 2:
+            give_back_memory()  # writing the file is the peak
             self.flush(self._end)
 
     def flush(self, end: Offsets) -> None:
