@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import math
 from typing import NamedTuple
 
 from surecount.config import Pipeline
 
 _ROW_BYTES = 4
 _INLINE_ID_BYTES = 22
-_INGEST_ID_BYTES = 62
+_INGEST_ID_BYTES = 20
 _WRITES = 3
 _FOLLOWER_BYTES = 1 << 30
 _VALUE_BYTES = 24
 _INLINE_SPILL_BYTES = 45
 _INGEST_SPILL_BYTES = 100
 _MONTH_S = 31 * 86_400
+_COUNT_S = 25e-6
+"""CPU seconds to count a record. Shards divide them."""
+_FIRST_SHARD_S = 5e-6
+"""What the first shard takes for each record besides: all subtotals, outputs and ids."""
+_USABLE_CORES = 0.8
 
 
 class AuditSizes(NamedTuple):
@@ -41,3 +47,9 @@ def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, distinct
         memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * distinct_values),
         temporary=round(rate * _MONTH_S * spill),
     )
+
+
+def shards(rate: float) -> int | None:
+    """How many shards of ``audit --follow`` keep up without an ingest job, on a core each. None if no number does."""
+    spare_cores = _USABLE_CORES - rate * _FIRST_SHARD_S
+    return math.ceil(rate * _COUNT_S / spare_cores) if spare_cores > 0 else None

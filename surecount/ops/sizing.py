@@ -411,6 +411,10 @@ def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
         yield Need("audit", "ids of ingest", sizes.ids, "B", "in the folder of --state")
     yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging")
     yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
+    if not pipeline.has_ingest:
+        shards = audit_sizes.shards(load.rate)
+        how = "a core each" if shards else "none keep up at this rate: use `surecount audit --from`"
+        yield Need("audit", "shards of audit --follow", shards or 0, "", how)
     if sizes.temporary:
         yield Need("audit", "temporary file of close", sizes.temporary, "B", "for a month's ids")
 
