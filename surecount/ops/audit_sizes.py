@@ -21,6 +21,7 @@ _COUNT_S = 25e-6
 _FIRST_SHARD_S = 5e-6
 """What the first shard takes for each record besides: all subtotals, outputs and ids."""
 _USABLE_CORES = 0.8
+_LEAST_SPARE_CORES = 0.1
 
 
 class AuditSizes(NamedTuple):
@@ -49,7 +50,7 @@ def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, distinct
     )
 
 
-def shards(rate: float) -> int | None:
-    """How many shards of ``audit --follow`` keep up without an ingest job, on a core each. None if no number does."""
+def shards(rate: float) -> tuple[int, bool]:
+    """How many shards of ``audit --follow`` a rate needs without an ingest job, and whether the first keeps up."""
     spare_cores = _USABLE_CORES - rate * _FIRST_SHARD_S
-    return math.ceil(rate * _COUNT_S / spare_cores) if spare_cores > 0 else None
+    return math.ceil(rate * _COUNT_S / max(spare_cores, _LEAST_SPARE_CORES)), spare_cores > 0

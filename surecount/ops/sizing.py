@@ -412,9 +412,9 @@ def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging")
     yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
     if not pipeline.has_ingest:
-        shards = audit_sizes.shards(load.rate)
-        how = "a core each" if shards else "none keep up at this rate: use `surecount audit --from`"
-        yield Need("audit", "shards of audit --follow", shards or 0, "", how)
+        shards, keeps_up = audit_sizes.shards(load.rate)
+        how = "a core each" if keeps_up else "but the first falls behind at this rate"
+        yield Need("audit", "shards of audit --follow", shards, "", how)
     if sizes.temporary:
         yield Need("audit", "temporary file of close", sizes.temporary, "B", "for a month's ids")
 
