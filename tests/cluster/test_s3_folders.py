@@ -16,6 +16,7 @@ from surecount.flink import storage
 from surecount.flink.run_ledger import LEDGER, Ledger, TakenError
 from surecount.flink.storage import Folder
 from surecount.local.ports import HOST
+from tests.support import racing_shards
 from tests.support.s3 import READER, S3Server, needs_s3, s3_server
 from tests.support.snapshots import run
 
@@ -80,6 +81,12 @@ def test_of_commands_at_the_same_moment_one_adds_its_run(s3: S3Server) -> None:
         assert set(ids) == {recorded.job_id}
         assert [command for command in commands if command] == [recorded.parallelism]
     assert len(s3.objects(f"two/{LEDGER}")) == 4
+
+
+def test_shards_divide_a_range_by_their_claims(s3: S3Server) -> None:
+    counted, taken = racing_shards.race(Folder(s3.uri("shards")))
+    racing_shards.assert_each_takes_all_once(taken)
+    assert len(counted) < sum(map(len, taken))
 
 
 def test_errors_name_the_fix_and_no_setting(s3: S3Server) -> None:

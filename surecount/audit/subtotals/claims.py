@@ -77,6 +77,7 @@ class Claims:
             part = part if size(part) else free[0]
             with self._claimed(folder, part) as is_ours:
                 if not is_ours:
+                    clock.sleep(_WAIT_S)  # until the other one's claim is listed
                     continue
                 if all(part[at][0] == begin for at, (begin, _) in rest.items()):
                     yield Piece(part)

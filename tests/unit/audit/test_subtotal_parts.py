@@ -1,4 +1,4 @@
-"""The pure parts of the store: intervals of times, and the choice among files."""
+"""The parts of the store that need no Kafka: intervals of times, the choice among files, and claims."""
 
 import random
 from itertools import pairwise
@@ -9,6 +9,8 @@ import pytest
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.times import meets, times_of, united
+from surecount.flink.storage import Folder
+from tests.support import racing_shards
 
 PARTITIONS = [("in", 0), ("in", 1), ("other", 0)]
 
@@ -78,3 +80,10 @@ def test_divided_ranges_follow_each_other_and_are_of_one_size(seed):
         own = [range(*part[at]) for part in parts]
         assert [offset for offsets in own for offset in offsets] == [*range(begin, end)]
         assert max(map(len, own)) - min(map(len, own)) <= 1
+
+
+def test_shards_divide_a_range_by_their_claims_and_leave_none(tmp_path):
+    counted, taken = racing_shards.race(Folder(tmp_path.as_uri()))
+    racing_shards.assert_each_takes_all_once(taken)
+    assert len(counted) < sum(map(len, taken))
+    assert not [*(tmp_path / "claims").iterdir()]
