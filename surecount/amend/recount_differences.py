@@ -95,9 +95,10 @@ def compare(
         before = old.merged() if old else Merged(empty, empty, 0, False)
         if not differs(before.total, after) and before.replaced_by not in moved:
             continue
-        # The rounding of outputs without a remainder is no difference.
-        same = {name for name in before.added.rounding.keys() & after.values.keys() if before.added.agrees(after, name)}
         change = after.minus(before.added)
+        # The rounding of outputs without a remainder is no difference. But with other records, a small one is real.
+        rounded = () if change.count else before.added.rounding.keys() & after.values.keys()
+        same = {name for name in rounded if before.added.agrees(after, name)}
         change = Total.of_values(change.count, change.values | {name: empty.values[name] for name in same})
         adjustments.add(cell, change, total=after)
         changes.adjustments += 1

@@ -195,3 +195,11 @@ def test_a_total_is_merged_with_the_outputs_after_its_cut_in_any_order() -> None
         assert merged.total.members() == {"count": 3, "sum": {}, "distinct": {"u": 4}, "unsettled": {"distinct": ["u"]}}
         assert (merged.late, merged.added.count, merged.is_open) == (3, 3, False)
     assert merge([adjustment(0, {"id": "void-1", "open": True}, -1)], 10).is_open
+
+
+def test_a_small_float_is_adjusted_beside_outputs_that_are_too_large_to_show_it() -> None:
+    topics, base = Topics(), event(random.Random(0)) | {"k": "ada", "ts": 0}
+    topics.write([base | {"f": 1e16}], is_late=False)
+    topics.write([base | {"f": -1e16}], is_late=True)
+    topics.recount([*topics.events, base | {"f": 0.25}])
+    assert json.loads(topics.values[1][-1])["sum"]["f"] == 0.25
