@@ -276,4 +276,6 @@ class Questions:
         unproven_until = self._desk.read_by(self._deletions.doubted_until(INPUT))
         if self._deletions.has_lost(INPUT):  # a deleted output cannot prove when the job had read that input
             unproven_until = max(unproven_until, self._deletions.doubted_until(OUTPUTS))
+        if "late_by_ms" in output:  # a second correction can stand for a deleted output of its window
+            unproven_until = max(unproven_until, self._deletions.lost_until(OUTPUTS))
         return bool(output["count"]) and ms_of(output["start"]) > unproven_until
