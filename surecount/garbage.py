@@ -30,6 +30,11 @@ def rare_garbage_collection(objects: int = 1_000_000) -> Iterator[None]:
             gc.set_threshold(*_before.pop())
 
 
+def spare_modules() -> None:
+    """Leave all present objects out of later searches, which a service makes often. Call it before it has a client."""
+    gc.freeze()
+
+
 def give_back_memory() -> None:
     """Collect garbage, and return free memory to the system.
 

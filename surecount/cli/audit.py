@@ -34,6 +34,7 @@ from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
+from surecount.garbage import spare_modules
 from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
@@ -93,6 +94,7 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
+        spare_modules()
         for present in each_generation(loaded, directory, flink):
             store = Store(own_folder(state or directory / "audit", present), present.name, share)
             with suppress(_SwitchedError), keeping():
@@ -159,7 +161,7 @@ def _follow(
     elif pipeline.is_inline and share.sample < 1:
         err.print(f"note: a sample believes {pipeline.dropped_topic}; `surecount audit` proves it", style="yellow")
 
-    with err.status("looking for a checkpoint") as line:
+    with err.status("looking for a checkpoint", refresh_per_second=1) as line:
         show = _print_line if as_json else _printer(line.update)
         follower = Follower(
             pipeline,

@@ -15,6 +15,7 @@ from surecount.config.field_conflicts import check_format, check_names, check_ne
 from surecount.config.generations import default_topic, in_generation
 from surecount.config.job import Job
 from surecount.config.names import PipelineName, TopicName
+from surecount.config.once import once
 from surecount.config.running import Checkpoint, Performance, State
 from surecount.config.sink import LARGEST_RECORD as LARGEST_RECORD  # a released name
 from surecount.config.sink import Sink
@@ -429,6 +430,7 @@ class Pipeline(Model):
             return [*self.ingested_topics, self.topics.replay]
         return [self.topics.clean] if self.has_ingest else self._main
 
+    @once
     def spec(self) -> specs.Spec:
         """The spec for workers of the job that reads the raw topics."""
         time = self.source.event_time

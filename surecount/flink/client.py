@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from importlib import metadata
 from pathlib import Path
 from typing import Any
@@ -63,8 +64,7 @@ def read_settings(file: Path) -> dict[str, Any]:
     """Read a ``config.yaml`` of Flink, flat or nested. Values are texts or lists. Raises SurecountError."""
     hint = "fix the file, or name another folder in FLINK_CONF_DIR"
     try:
-        # This loader keeps each value as a text, and builds no objects.
-        content = yaml.load(file.read_bytes(), yaml.BaseLoader) or {}
+        content = _parsed(file.read_bytes())
     except OSError as error:
         raise SurecountError(f"{file}: {error.strerror}", hint) from error
     except yaml.YAMLError as error:
@@ -74,6 +74,12 @@ def read_settings(file: Path) -> dict[str, Any]:
     if not isinstance(content, dict):
         raise SurecountError(f"{file} has no lines of `key: value`", hint)
     return dict(_flat(content))
+
+
+@lru_cache(maxsize=4)
+def _parsed(text: bytes) -> Any:
+    # This loader keeps each value as a text, and builds no objects.
+    return yaml.load(text, yaml.BaseLoader) or {}
 
 
 def _flat(content: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

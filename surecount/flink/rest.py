@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from math import isnan
 from typing import Any, NamedTuple
@@ -125,6 +126,22 @@ class Flink:
         self._urls = list(self._logins)
         self.url = self._urls[0]
         self._tls = RestTls.from_environment()
+        self._lasting: dict[str, Any] | None = None
+
+    @contextmanager
+    def one_look(self) -> Iterator[None]:
+        """Within a short block, ask only once for the settings, and for the names of metrics."""
+        self._lasting = {}
+        try:
+            yield
+        finally:
+            self._lasting = None
+
+    def _get_lasting(self, path: str) -> Any:
+        known = {} if self._lasting is None else self._lasting
+        if path not in known:
+            known[path] = self.get(path)
+        return known[path]
 
     @property
     def authorization(self) -> str | None:
@@ -227,7 +244,7 @@ class Flink:
 
     def settings(self) -> dict[str, str]:
         """The JobManager's configuration."""
-        return {row["key"]: row["value"] for row in self.get("/jobmanager/config")}
+        return {row["key"]: row["value"] for row in self._get_lasting("/jobmanager/config")}
 
     def free_slots(self) -> int:
         """Number of free slots on all TaskManagers."""
@@ -306,7 +323,7 @@ class Flink:
 
     def metric_names(self, job_id: str, vertex_id: str) -> list[str]:
         """The names of a vertex's metrics."""
-        return [str(row["id"]) for row in self.get(_metrics(job_id, vertex_id))]
+        return [str(row["id"]) for row in self._get_lasting(_metrics(job_id, vertex_id))]
 
     def job_metric(self, job_id: str, name: str) -> float | None:
         """A job-level metric; None if it does not exist."""

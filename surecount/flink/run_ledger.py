@@ -28,6 +28,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, fields
+from functools import lru_cache
 from typing import Any
 from uuid import uuid4
 
@@ -148,7 +149,17 @@ class Run:
 
         Raises SurecountError if this version does not support the run's settings.
         """
-        return pipeline_of(self.config, self.zones, present, f"the ledger's run {self.number}")
+        what = f"the ledger's run {self.number}"
+        if present is None:
+            return _parsed(json.dumps([self.config, self.zones]), what)
+        return pipeline_of(self.config, self.zones, present, what)
+
+
+@lru_cache(maxsize=256)
+def _parsed(stored: str, what: str) -> Pipeline:
+    """Services read the same runs again and again."""
+    config, zones = json.loads(stored)
+    return pipeline_of(config, zones, None, what)
 
 
 class Ledger:

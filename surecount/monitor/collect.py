@@ -12,8 +12,9 @@ The pipeline file bounds all labels:
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from surecount.audit.follow.state import Status
 from surecount.config import Job
@@ -60,6 +61,14 @@ class Collected:
     backup_ms: int | None = None
     audit: Status | None = None
     seconds: float = 0
+
+    @cached_property
+    def rows(self) -> list[Row]:
+        """The checks for which there are facts."""
+        rows = examine((check for check in CHECKS if not check.costly), self.facts)
+        if self.costly is not None:
+            rows += examine((check for check in CHECKS if check.costly), self.costly)
+        return rows
 
 
 def collect(found: Collected) -> Samples:
@@ -123,10 +132,7 @@ def _journal(found: Collected) -> _Found:
 
 
 def _checks(found: Collected) -> _Found:
-    rows = examine((check for check in CHECKS if not check.costly), found.facts)
-    if found.costly is not None:
-        rows += examine((check for check in CHECKS if check.costly), found.costly)
-    by_id = {row.check.id: row for row in rows}
+    by_id = {row.check.id: row for row in found.rows}
     for check in CHECKS:
         row = by_id.get(check.id)
         yield catalog.CHECK_STATE, (check.id,), STATES[_state(row)]
@@ -140,9 +146,8 @@ def _state(row: Row | None) -> State:
     return "warn" if row.state == "broken" and any(one.state == "warn" for one in row.findings) else row.state
 
 
-def broken(facts: Facts) -> dict[str, str]:
+def broken(rows: Iterable[Row]) -> dict[str, str]:
     """The checks that an error keeps from looking, each with the reason."""
-    rows = examine(CHECKS, facts)
     return {row.check.id: one.seen for row in rows for one in row.findings if one.state == "broken"}
 
 

@@ -22,8 +22,9 @@ from prometheus_client.core import GaugeMetricFamily
 
 from surecount import clock, config
 from surecount.audit.follow.state import Status, status_of
-from surecount.doctor import gather
+from surecount.doctor import CHECKS, gather
 from surecount.doctor.facts import Facts, JournalFacts
+from surecount.doctor.findings import examine
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.storage import Folder
@@ -87,7 +88,8 @@ class Watch:
         problems = self._read_file()
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
         try:
-            facts = gather(self.pipeline, self._flink, self._environment, costly=costly)
+            with self._flink.one_look():
+                facts = gather(self.pipeline, self._flink, self._environment, costly=costly)
             facts = self._follow_switch(facts, costly=costly)
             if costly:
                 problems |= self._look_for_backups()
@@ -102,7 +104,7 @@ class Watch:
         now = clock.monotonic()
         found = Collected(facts, self._costly, kept_for, self._snapshots, self._backup_ms, audit, now - began)
         self._last = (now, collect(found))
-        blind = (broken(self._costly) if self._costly else {}) | broken(facts)
+        blind = broken(found.rows)
         self._tell(problems | away(facts) | {name: f"cannot check {name}: {why}" for name, why in blind.items()})
 
     def keep_collecting(self, every_s: float, ended: threading.Event) -> None:
@@ -163,7 +165,7 @@ class Watch:
         """Keep costly facts until they are due again, or until a cluster goes or comes, or the pipeline changes."""
         if costly:
             # Look again soon at what has just broken: a hiccup must not last until the alert fires.
-            has_broken = broken(facts).keys() - (broken(self._costly) if self._costly else {}).keys()
+            has_broken = _blind(facts) - _blind(self._costly)
             self._costly, self._costly_in = facts, _AFTER_CHANGE if has_broken else COSTLY_EVERY
         elif self._costly is None or not _are_alike(facts, self._costly):
             self._costly, self._costly_in = None, min(self._costly_in, _AFTER_CHANGE)
@@ -175,6 +177,10 @@ class Watch:
         with suppress(OSError):  # nobody reads standard error any more
             for text in began:
                 self._on_problem(f"{self.pipeline.name}: {text}")
+
+
+def _blind(facts: Facts | None) -> set[str]:
+    return {*broken(examine(CHECKS, facts))} if facts else set()
 
 
 def _are_alike(facts: Facts, before: Facts) -> bool:
