@@ -20,7 +20,7 @@ GRACE_S = 25.0
 """The time between SIGTERM and SIGKILL. A view ends within 20 s, and Kubernetes waits 30 s."""
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 1.0, 60.0
 _STEADY_S = 120.0
-_POLL_S = 0.2
+_POLL_S = 1.0
 # The kernel sends SIGHUP to a group with a stopped process when its parent dies.
 _GUARD = ("/bin/sh", "-c", "trap '' HUP INT TERM; read _; kill -s KILL 0")
 

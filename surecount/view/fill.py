@@ -64,7 +64,7 @@ _KAFKA_RETRY_S = 1.0
 _LOGIN_RETRY_S = 5.0
 _TIDY_EVERY_S = 300.0
 # By default, the client finds new partitions after 5 minutes.
-_CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 100, "topic.metadata.refresh.interval.ms": 10_000}
+_CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 500, "topic.metadata.refresh.interval.ms": 10_000}
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
 
 
@@ -225,7 +225,8 @@ class Session:
         while self._assigned is None and len(found) < _BATCH_RECORDS and size < _BATCH_BYTES:
             if (left := until - clock.monotonic()) <= 0:
                 break
-            messages = self._consumer.consume(_AT_ONCE, min(left, 0.1))
+            is_silent = self._looks.is_silent and (self._running is None or self._running.is_silent)
+            messages = self._consumer.consume(_AT_ONCE, left if is_silent else min(left, 0.1))
             for message in messages:
                 if (error := message.error()) is None:
                     size += len(message.value() or b"")

@@ -20,10 +20,15 @@ class Looks:
         """Note that a record has come."""
         self._heard_s = clock.monotonic()
 
+    @property
+    def is_silent(self) -> bool:
+        """Whether no record has come for a while."""
+        return clock.monotonic() - self._heard_s > _SILENCE_AFTER_S
+
     def take_turn(self) -> bool:
         """Whether it is time to look. If so, the next turn is later."""
         now_s = clock.monotonic()
-        pause_s = _SILENT_S if now_s - self._heard_s > _SILENCE_AFTER_S else _BUSY_S
+        pause_s = _SILENT_S if self.is_silent else _BUSY_S
         if now_s - self._looked_s < pause_s:
             return False
         self._looked_s = now_s

@@ -22,7 +22,7 @@ from surecount.view.records import RunningTotal, UnreadableError, read_running
 from surecount.view.store import Store
 
 _BATCH_RECORDS = 20_000
-_CONSUMER = {"auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}
+_CONSUMER = {"auto.offset.reset": "earliest", "fetch.wait.max.ms": 500}
 _GONE = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION)
 
 
@@ -40,6 +40,11 @@ class RunningReader:
         self._looks = Looks()
         self.complete_ms = 0
         self._consumer = open_consumer(self._kafka, error_cb=lambda _: None, **{"group.id": group, **_CONSUMER})
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether no total has come for a while."""
+        return self._looks.is_silent
 
     def close(self) -> None:
         """Close the consumer."""

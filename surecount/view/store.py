@@ -15,6 +15,7 @@ from sqlalchemy import (
     ColumnClause,
     Executable,
     Table,
+    bindparam,
     delete,
     func,
     insert,
@@ -342,15 +343,21 @@ class Store:
 
     def _advance(self, was: Positions, now: Positions) -> None:
         table = self.tables.positions
+        add = self._insert(table).on_conflict_do_nothing()
+        move = update(table).where(
+            table.c.topic == bindparam("of_topic"),
+            table.c.partition == bindparam("of_partition"),
+            table.c.next_offset == bindparam("from_offset"),
+        )
         for topic_partition in sorted(now):
-            here = dict(zip(("topic", "partition"), topic_partition, strict=True))
-            values = vars(now[topic_partition])
-            if (before := was.get(topic_partition)) is None:
-                statement: Executable = self._insert(table).values(**here, **values).on_conflict_do_nothing()
-            else:
-                unmoved = table.c.next_offset == before.next_offset
-                statement = update(table).filter_by(**here).where(unmoved).values(values)
-            if self._connection.execute(statement, execution_options={"preserve_rowcount": True}).rowcount != 1:
+            topic, partition = topic_partition
+            statement: Executable = add
+            here = {"topic": topic, "partition": partition}
+            if (before := was.get(topic_partition)) is not None:
+                statement = move
+                here = {"of_topic": topic, "of_partition": partition, "from_offset": before.next_offset}
+            values = here | vars(now[topic_partition])
+            if self._connection.execute(statement, values, execution_options={"preserve_rowcount": True}).rowcount != 1:
                 raise FencedError(f"another view has written {named(topic_partition)} to {self._database}")
 
     def _check_id(self, *, is_alone: bool) -> str:

@@ -1,10 +1,12 @@
 """A live meter runs unattended while its secrets rotate, on a broker that forgets ids and offsets within a minute."""
 
 import json
+import time
 from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from benchmarks import sampling
 from benchmarks.live import reference
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
@@ -19,6 +21,9 @@ pytestmark = pytest.mark.soak
 
 TOKEN_S = 60
 SAMPLE_S = 20
+CLOSING_S = 180
+IDLE_S = 310
+"""That covers one of the monitor's costly collections."""
 BROKER = {
     "transactional.id.expiration.ms": "60000",
     "transaction.remove.expired.transaction.cleanup.interval.ms": "5000",
@@ -72,6 +77,14 @@ def check_books(meter):
     assert meter.get("metrics", "healthz").ok
 
 
+def idle_cores(meter):
+    """A figure for the docs, and no condition of the test."""
+    serve, began = meter.pids()["serve"], time.time() + CLOSING_S
+    with sampling.Usage(lambda: [serve]) as usage:
+        time.sleep(CLOSING_S + IDLE_S)
+    return usage.cpu_between(began, began + IDLE_S) / IDLE_S
+
+
 def restarts(meter):
     flink = meter.run.flink
     return [failure.cause for failure in flink.failures(flink.running(meter.run.job.name).id, 16)]
@@ -86,12 +99,13 @@ def test_nothing_restarts_when_secrets_rotate(tmp_path, request, login):
         assert "starts again" not in meter.logs()
 
 
-@pytest.mark.timeout(9_000)
+@pytest.mark.timeout(9_600)
 def test_nothing_grows_in_the_second_hour(tmp_path, request):
     with live_meter(tmp_path, request, "tokens") as (meter, tokens):
         usage = live(meter, tokens, rotations=12, samples_for_each=30)
         check_books(meter)
         print(f"{meter.events:,} events; {len(tokens.issued):,} tokens, {tokens.refused:,} refused; {restarts(meter)}")
+        print(f"idle serve: {idle_cores(meter):.3f} cores")
         assert usage.growing() == []
         assert restarts(meter) == []
         assert "starts again" not in meter.logs()

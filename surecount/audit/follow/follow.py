@@ -19,6 +19,7 @@ from surecount.audit.follow.ingest import IngestFollower
 from surecount.audit.follow.keeping import Keeping, pause_after
 from surecount.audit.follow.proven import ALIVE_MS, Proofs, Proven, check, digests_of
 from surecount.audit.follow.reading import Stored, read, read_given_up
+from surecount.audit.follow.resting import Resting
 from surecount.audit.follow.running_recount import Findings, RunningRecount
 from surecount.audit.follow.saving import Saving
 from surecount.audit.follow.share import ALL, Share
@@ -154,6 +155,7 @@ class Follower:
             self._proofs = Proofs(self._store.file(digest_files.SUFFIX))
         if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.deduplicates:
             self._ingest = IngestFollower(self._store.file(id_files.SUFFIX), self._ahead_ms, self._timeout_s)
+        resting = Resting()
         while True:
             on_turn()
             follow()
@@ -161,7 +163,8 @@ class Follower:
                 self._take_turn(on_problem)
                 self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
                 self._keep_proofs()
-            clock.sleep(max(self.pause_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
+            rest_s = resting.after(None if self._problem else self._cut)
+            clock.sleep(max(self.pause_s, rest_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
 
     def _attempt(self, work: Callable[[], None], on_problem: Callable[[str], None]) -> None:
         try:
