@@ -17,6 +17,7 @@ from surecount.kafka import clients, kept
 from surecount.kafka.admin import Admin
 from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import lacks_right, unauthorized
+from surecount.kafka.renewal import file_contents
 from surecount.kafka.rights import Right
 from surecount.waiting import wait_until
 
@@ -42,7 +43,7 @@ def _config(kafka: Kafka, group: str) -> dict[str, object]:
 def _borrowed(kafka: Kafka, group: str) -> Iterator[Consumer]:
     """Like :func:`consumer_of`. A service keeps the consumer while it meets no error, and the brokers are the same."""
     config, shelf = _config(kafka, group), kept.shelf
-    key = ("group", *config.items())
+    key = ("group", *config.items(), *file_contents(kafka))
     thing = shelf.take(key)
     if thing is not None and reported(thing.value) is not None:
         thing.close()

@@ -13,7 +13,7 @@ from typing import Any
 from surecount import clock
 
 LIFE_S = 3_600.0
-"""After so long, a client is replaced. So it has renewed certificates."""
+"""After so long, a client is replaced. So it knows the system's present authorities."""
 UNUSED_S = 120.0
 """A thing is closed if nobody takes it for so long. A client with a replaced secret would keep trying to log in."""
 

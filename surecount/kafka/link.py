@@ -13,6 +13,7 @@ from surecount.config import Kafka
 from surecount.kafka import clients, kept
 from surecount.kafka.membership import Witness
 from surecount.kafka.refusals import is_refused_login
+from surecount.kafka.renewal import file_contents
 
 
 class Link:
@@ -32,8 +33,8 @@ class Link:
 
     @classmethod
     def take(cls, kafka: Kafka) -> Link:
-        """A kept link with the same properties, unless it has met an error meanwhile; or else a new one."""
-        key = ("admin", *clients.properties(kafka).items())
+        """A kept link with the same properties and files, unless it has met an error; or else a new one."""
+        key = ("admin", *clients.properties(kafka).items(), *file_contents(kafka))
         if (thing := kept.shelf.take(key)) is not None:
             link: Link = thing.value
             link.client.poll(0)

@@ -56,6 +56,7 @@ from tests.support import oauth
 from tests.support.commands import run_for
 from tests.support.oauth import TokenServer
 from tests.support.pipelines import PIPELINE, Running, running_stack, send
+from tests.support.unattended import certificates
 
 LIFETIME_S = 20
 MARK = f"mark{secrets.token_hex(8)}"
@@ -300,16 +301,9 @@ def test_no_file_output_process_or_rest_answer_contains_the_password(
 
 def test_python_and_java_clients_log_in_with_a_certificate(stack: Stack) -> None:
     """They connect to the listener for brokers, which requires a certificate. A broker has all rights."""
-    layout = Layout(stack.directory)
-    settings = (layout.broker(1) / "server.properties").read_text()
-    address = re.search(r"BROKERS://([\d.]+:\d+)", settings)
-    assert address is not None
-    files = {"ca_file": "ca.pem", "cert_file": "kafka-1.pem", "key_file": "kafka-1.key"}
-    paths = {name: str(layout.secure / file) for name, file in files.items()}
-    with_certificate, without_certificate = (
-        Kafka(bootstrap_servers=address[1], security=Security(protocol="SSL", **given))
-        for given in (paths, {"ca_file": paths["ca_file"]})
-    )
+    with_certificate = certificates.client(stack, Layout(stack.directory).secure)
+    trusting = Security(protocol="SSL", ca_file=with_certificate.security.ca_file)
+    without_certificate = Kafka(bootstrap_servers=with_certificate.bootstrap_servers, security=trusting)
     assert len(Admin(with_certificate).metadata().brokers) == 1
     assert ask(with_certificate, stack.flink_env()).features
     with pytest.raises(SurecountError):

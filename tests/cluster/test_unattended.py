@@ -14,7 +14,7 @@ from tests.support import oauth
 from tests.support.commands import run_for
 from tests.support.pipelines import running_stack
 from tests.support.unattended.meter import Meter
-from tests.support.unattended.rotation import Rotation
+from tests.support.unattended.rotation import ClientRotation, Rotation
 from tests.support.unattended.usage import Usage
 
 pytestmark = pytest.mark.soak
@@ -45,15 +45,20 @@ def live_meter(folder, request, login):
             tokens = running.enter_context(oauth.token_server(folder, TOKEN_S))
             settings = running.enter_context(oauth.brokers(tokens, BROKER))
         running.enter_context(running_stack(stack, request, settings, slots=1, secure=True))
-        meter = Meter(stack, tokens.client(stack, oauth.USER) if tokens else stack.kafka, folder)
+        if login == "certificate":
+            rotation = ClientRotation(stack, folder)
+            meter = Meter(stack, rotation.kafka, folder)
+        else:
+            meter = Meter(stack, tokens.client(stack, oauth.USER) if tokens else stack.kafka, folder)
+            rotation = Rotation(stack, tokens, meter.page_token)
         running.enter_context(meter.running())
         running.callback(lambda: print(meter.logs()))
-        yield meter, tokens
+        yield meter, tokens, rotation
 
 
-def live(meter, tokens, rotations, samples_for_each):
+def live(meter, tokens, rotation, rotations, samples_for_each):
     """Old secrets are withdrawn halfway between two rotations."""
-    rotation, usage = Rotation(meter.run.stack, tokens, meter.page_token), Usage()
+    usage = Usage()
     for step in [rotation.add_new, rotation.withdraw_old] * rotations:
         step()
         for _ in range(samples_for_each // 2):
@@ -90,10 +95,10 @@ def restarts(meter):
     return [failure.cause for failure in flink.failures(flink.running(meter.run.job.name).id, 16)]
 
 
-@pytest.mark.parametrize("login", ["password", "tokens"])
+@pytest.mark.parametrize("login", ["password", "tokens", "certificate"])
 def test_nothing_restarts_when_secrets_rotate(tmp_path, request, login):
-    with live_meter(tmp_path, request, login) as (meter, tokens):
-        live(meter, tokens, rotations=2, samples_for_each=4)
+    with live_meter(tmp_path, request, login) as (meter, tokens, rotation):
+        live(meter, tokens, rotation, rotations=2, samples_for_each=4)
         check_books(meter)
         assert restarts(meter) == []
         assert "starts again" not in meter.logs()
@@ -101,8 +106,8 @@ def test_nothing_restarts_when_secrets_rotate(tmp_path, request, login):
 
 @pytest.mark.timeout(9_600)
 def test_nothing_grows_in_the_second_hour(tmp_path, request):
-    with live_meter(tmp_path, request, "tokens") as (meter, tokens):
-        usage = live(meter, tokens, rotations=12, samples_for_each=30)
+    with live_meter(tmp_path, request, "tokens") as (meter, tokens, rotation):
+        usage = live(meter, tokens, rotation, rotations=12, samples_for_each=30)
         check_books(meter)
         print(f"{meter.events:,} events; {len(tokens.issued):,} tokens, {tokens.refused:,} refused; {restarts(meter)}")
         print(f"idle serve: {idle_cores(meter):.3f} cores")

@@ -52,7 +52,8 @@ class Meter:
         run, at = self.run, {name: f"{ports.HOST}:{port}" for name, port in self._ports.items()}
         as_admin = run.pipeline.model_copy(update={"kafka": run.stack.kafka_as_admin})
         topics.ensure_source(as_admin, reference.PARTITIONS)
-        run_for(run, "acls", "--grant")
+        if run.pipeline.kafka.security.uses_sasl:  # a certificate has all rights
+            run_for(run, "acls", "--grant")
         run_for(run, "submit")
         with ExitStack() as services:
             services.enter_context(

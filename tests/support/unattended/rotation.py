@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping
 from pathlib import Path
 
 from confluent_kafka.admin import (
@@ -15,11 +16,15 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
+from surecount.errors import SurecountError
 from surecount.kafka import clients
+from surecount.kafka.admin import Admin
 from surecount.local import secure
 from surecount.local.layout import Layout
 from surecount.local.stack import Stack
+from surecount.waiting import wait_until
 from tests.support.oauth import TokenServer
+from tests.support.unattended import certificates
 
 
 def replace_file(file: Path, text: str) -> None:
@@ -70,13 +75,52 @@ class Rotation:
 
     def _change_certificate(self, admin: AdminClient) -> None:
         files = {"key": "kafka-1.key", "certificate.chain": "kafka-1.pem"}
-        entries = [
-            ConfigEntry(
-                f"listener.name.clients.ssl.keystore.{name}",
-                (self._authority / file).read_text(),
-                incremental_operation=AlterConfigOpType.SET,
-            )
-            for name, file in files.items()
-        ]
-        broker = ConfigResource("broker", "1", incremental_configs=entries)
-        admin.incremental_alter_configs([broker])[broker].result(60)
+        prefix = "listener.name.clients.ssl.keystore"
+        _set(admin, {f"{prefix}.{name}": (self._authority / file).read_text() for name, file in files.items()})
+
+
+class ClientRotation:
+    """Rotates the clients' authority, certificate and key. ``kafka`` names the files through a link to a folder."""
+
+    def __init__(self, stack: Stack, folder: Path) -> None:
+        self._stack = stack
+        self._link = folder / "client"
+        self._authorities: list[Path] = []
+        self.kafka = certificates.client(stack, self._link)
+        self.add_new()
+
+    def add_new(self) -> None:
+        authority = self._link.with_name(f"clients-{len(self._authorities)}")
+        authority.mkdir()
+        secure.make_authority(authority)
+        secure.issue(authority, certificates.NAME)
+        self._authorities.append(authority)
+        self._trust(self._authorities[-2:])
+        draft = self._link.with_suffix(".new")
+        draft.symlink_to(authority)
+        draft.replace(self._link)
+
+    def withdraw_old(self) -> None:
+        self._trust(self._authorities[-1:])
+        wait_until(lambda: not self._may_log_in(self._authorities[-2]), 60, "the old certificate to be refused")
+
+    def _trust(self, authorities: list[Path]) -> None:
+        folders = [Layout(self._stack.directory).secure, *authorities]
+        file = self._link.with_name(f"trusted-{secrets.token_hex(4)}.pem")
+        file.write_text("".join(secure.ca_file(one).read_text() for one in folders))
+        admin = AdminClient(clients.properties(self._stack.kafka_as_admin))
+        _set(admin, {f"{certificates.LISTENER}.ssl.truststore.location": str(file)})
+        wait_until(lambda: self._may_log_in(authorities[-1]), 60, "the new certificate to be accepted")
+
+    def _may_log_in(self, authority: Path) -> bool:
+        try:
+            return bool(Admin(certificates.client(self._stack, authority)).brokers())
+        except SurecountError:
+            return False
+
+
+def _set(admin: AdminClient, settings: Mapping[str, str]) -> None:
+    """Change settings of the running broker."""
+    entries = [ConfigEntry(*one, incremental_operation=AlterConfigOpType.SET) for one in settings.items()]
+    broker = ConfigResource("broker", "1", incremental_configs=entries)
+    admin.incremental_alter_configs([broker])[broker].result(60)

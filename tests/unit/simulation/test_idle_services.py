@@ -1,10 +1,13 @@
 """A service in silence makes no new client, since each takes a login and a token. Nor does it list all topics."""
 
+import shutil
 from collections import Counter
 
 import pytest
 
 from surecount import clock
+from surecount.audit.follow.follow import Follower
+from surecount.config import Security
 from surecount.kafka import clients, kept
 from surecount.kafka.admin import Admin
 from tests.simulation.meter import Meter
@@ -62,3 +65,35 @@ def test_a_kept_client_is_not_shared_and_is_replaced_when_it_is_old_or_its_prope
         del both
         meter.run.world.advance(round(kept.LIFE_S * 1000) + 1_000)
         assert client() not in old
+
+
+def test_a_kept_client_is_replaced_with_its_certificate(meter, pem, tmp_path):
+    def install(name):
+        for suffix in ("pem", "key"):
+            shutil.copy(pem / f"{name}.{suffix}", tmp_path / f"client.{suffix}")
+
+    files = {"cert_file": str(tmp_path / "client.pem"), "key_file": str(tmp_path / "client.key")}
+    kafka = meter.kafka.model_copy(update={"security": Security(protocol="SSL", **files)})
+    install("one")
+    with kept.keeping():
+        first = Admin(kafka)._client
+        assert Admin(kafka)._client is first
+        install("two")
+        assert Admin(kafka)._client is not first
+
+
+def test_an_audit_rests_in_silence_and_still_follows_the_job(meter, monkeypatch):
+    steps, step, began = [], Follower.step, clock.monotonic()
+
+    def noted(follower, cut):
+        steps.append((clock.monotonic() - began, sum(end for _, end in cut.sources.values())))
+        if steps[-1][0] > 400 and steps[-1][1] == steps[0][1]:
+            meter.run.produce(meter.run.job.inputs[0], "not JSON")
+        step(follower, cut)
+
+    monkeypatch.setattr(Follower, "step", noted)
+    done = meter.run.attempt("audit", "--follow", "--json", "--state", "follow", kill_after_ms=600_000)
+    assert done.killed, done.err
+    assert 4 <= sum(250 < at_s <= 400 for at_s, _ in steps) <= 5, steps
+    woken = [at_s for at_s, read in steps if read > steps[0][1]]
+    assert woken[3] - woken[0] < 45, steps

@@ -60,6 +60,25 @@ def test_a_password_file_that_goes_away_is_an_outage(postgres: Postgres, tmp_pat
 
 
 @needs_postgres
+def test_a_new_connection_has_the_present_password(postgres: Postgres, tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.write_text("first")
+    with postgres.connect() as owner:
+        owner.execute("CREATE ROLE rotating LOGIN SUPERUSER PASSWORD 'first'")
+    store = config.Store(store=postgres.url.replace("//ada@", "//rotating@"), password_file=str(file))
+    database = Database("shop", store)
+    database.connect().close()
+    with postgres.connect() as owner:
+        owner.execute("ALTER ROLE rotating PASSWORD 'second'")
+    database.close()
+    with pytest.raises(UnavailableError, match="password"):
+        database.connect()
+    file.write_text("second")
+    database.connect().close()
+    database.close()
+
+
+@needs_postgres
 def test_a_password_file_may_have_a_byte_order_mark(postgres: Postgres, tmp_path: Path) -> None:
     file = tmp_path / "password"
     file.write_text(PASSWORD, encoding="utf-8-sig")
