@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from surecount import clock
 from surecount.audit.adjustments.log import Log
-from surecount.audit.books.differences import Difference, Differences
+from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
 from surecount.audit.follow import digest_files, id_files
+from surecount.audit.follow.deleted import Deleted
 from surecount.audit.follow.entries import Entries
 from surecount.audit.follow.ingest import IngestFollower
 from surecount.audit.follow.keeping import Keeping, pause_after
@@ -25,8 +26,6 @@ from surecount.audit.follow.saving import Saving
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store, Watch
 from surecount.audit.inline.listed import Listed
-from surecount.audit.offsets.deleted_records import judge_unread
-from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals import claims
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.times import united
@@ -41,7 +40,6 @@ from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.journal.entries import Close, offsets, positions
 from surecount.kafka.admin import NoBrokerError
-from surecount.kafka.partition import named
 from surecount.kafka.reader import DeletedError, NoAnswerError, Ranges
 from surecount.kafka.refusals import LoginError
 from surecount.kafka.topics import ids_of
@@ -328,7 +326,11 @@ class Follower:
         if (topics, pattern) != ({*job.inputs}, job.pattern):
             return  # an upgrade has added a topic, and the next cut will have it
         self._is_judged = False
-        self._pass_deleted(cut, past)
+        deleted = Deleted(self._recount, cut, partial(self._latest_ms, cut), self._note)
+        deleted.report_unread(past, self._pipeline.written)
+        if deleted.gaps:
+            self._keeping.detach()
+            deleted.skip_gaps()
         if self._share.sample >= 1 and self._share.shard == 1:
             self._keeping.attach(self._recount, past, cut)
         reached = self._recount.positions
@@ -339,7 +341,7 @@ class Follower:
         stored = self._shared_store(sources, past)
         with self._listed.opened(past.versions) if self._listed else nullcontext():
             read(self._recount, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times, stored)
-            self._take_given_up(cut)
+            read_given_up(deleted.kept_given_up(), self._open_reader, self._recount)
         # After a restore from an older snapshot, the job first has to come back to where it was.
         if all(begin <= end for begin, end in sources.values()):
             read_through = {one: end for one, (_, end) in sources.items()}
@@ -357,36 +359,6 @@ class Follower:
         store = self._keeping.store_for(self._recount, past)
         return None if store is None else Stored(store, (), self._timeout_s, self._claims)
 
-    def _pass_deleted(self, cut: Cut, past: Past) -> None:
-        """Go on after the records that Kafka has deleted before the audit read them."""
-        recount = self._recount
-        before = {one: recount.positions.get(one, 0) for one in (*cut.sources, *cut.outputs)}
-        unread = {one: gone for one, gone in cut.unread.items() if gone.end > before[one]}
-        differences, notes = judge_unread(unread, cut.sources, {}, self._pipeline.written)
-        for lost in past.unread:
-            at = f"{lost.topic}-{lost.partition}@{lost.begin}"
-            if lost.end > before.get((lost.topic, lost.partition), lost.end):
-                if lost.accepted:
-                    notes.append(f"{at}: {lost} (accepted)")
-                else:
-                    differences.append(Difference("deleted_unread", str(lost), at))
-        for difference in differences:
-            recount.report(difference)
-        gaps = {one: begin for one, (begin, _) in (*cut.sources.items(), *cut.outputs.items()) if before[one] < begin}
-        if gaps:
-            self._keeping.detach()
-            latest_ms = self._latest_ms(cut)
-            until = format_rfc3339(latest_ms)
-            notes += [
-                f"{named(one)}: offsets {before[one]} to {begin - 1} were deleted before the audit read them; windows "
-                f"until {until} are compared on one side"
-                for one, begin in gaps.items()
-            ]
-            read_through = {one: end for one, (_, end) in cut.sources.items()}
-            for one, begin in gaps.items():
-                recount.skip_deleted(one, begin, latest_ms, read_through)
-        self._notes += notes
-
     def _latest_ms(self, cut: Cut) -> int:
         """The latest event time that a record before the cut can have."""
         return cut.at_ms + MAX_CLOCK_SKEW_MS + self._ahead_ms()
@@ -395,20 +367,8 @@ class Follower:
         ahead_ms = max_ahead_of_append_ms(self._pipeline, self._recount.versions)
         return _ASSUMED_AHEAD_MS if ahead_ms is None else ahead_ms
 
-    def _take_given_up(self, cut: Cut) -> None:
-        """Accept the rejects of records that the job has failed on."""
-        recount = self._recount
-        given_up = {record: one for record, one in recount.rejects.given_up().items() if record[:2] in cut.sources}
-        if deleted := [record for record in given_up if record[2] < cut.sources[record[:2]][0]]:
-            for record in deleted:
-                recount.rejects.accept(record)
-                del given_up[record]
-            recount.allow_for(outputs_ms=(latest_ms := self._latest_ms(cut)))
-            self._notes.append(
-                f"{len(deleted):,} records that the job has failed on are deleted; windows until "
-                f"{format_rfc3339(latest_ms)} are compared on one side"
-            )
-        read_given_up(given_up, self._open_reader, recount)
+    def _note(self, text: str) -> None:
+        self._notes.append(text)
 
     def _save_at_times(self, done: int, total: int) -> None:
         if clock.monotonic() - self._saved_at > _SAVE_EVERY_S:

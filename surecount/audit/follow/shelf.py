@@ -116,5 +116,8 @@ class Shelf:
         except PermissionError as error:
             raise unusable(self._folder / name, error) from error
         except DAMAGE as error:
-            hint = f"restore it; or delete {self._folder}, and the audit reads again what Kafka still has"
+            hint = (
+                f"restore it; or delete {self._folder}: the audit then reads again what Kafka still has, and can no "
+                "longer prove what Kafka has deleted"
+            )
             raise SurecountError(f"{self._folder / name} is missing or damaged: {error}", hint) from error
