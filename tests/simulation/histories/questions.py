@@ -262,7 +262,8 @@ class Questions:
     def _repeat_an_output(self, random: Random) -> None:
         pipeline = config.load(self._desk.write_file(self._model.rules))
         outputs = read_committed(pipeline, random.choice([pipeline.topics.results, pipeline.topics.corrections]))
-        outputs = [message for message in outputs if self._is_compared(json.loads(message.value()))]
+        kept = {_cell(json.loads(message.value())) for message in read_committed(pipeline, pipeline.topics.results)}
+        outputs = [message for message in outputs if self._is_compared(json.loads(message.value()), kept)]
         if outputs:
             message = random.choice(outputs)
             producer = clients.producer(clients.properties(pipeline.kafka))
@@ -271,11 +272,16 @@ class Questions:
             if self._desk.ask("audit", codes=(0, 1))["balanced"]:
                 raise Fault("the audit passes an output that was written twice", message.value())
 
-    def _is_compared(self, output: Row) -> bool:
+    def _is_compared(self, output: Row, kept_results: set[str]) -> bool:
         """Whether the audit has to notice a copy. Where input is deleted, outputs may have more than it."""
         unproven_until = self._desk.read_by(self._deletions.doubted_until(INPUT))
         if self._deletions.has_lost(INPUT):  # a deleted output cannot prove when the job had read that input
             unproven_until = max(unproven_until, self._deletions.doubted_until(OUTPUTS))
-        if "late_by_ms" in output:  # a second correction can stand for a deleted output of its window
-            unproven_until = max(unproven_until, self._deletions.lost_until(OUTPUTS))
+        if "late_by_ms" in output:  # a second correction can stand for a deleted output of its key and window
+            may_be_lost = CORRECTIONS if _cell(output) in kept_results else OUTPUTS
+            unproven_until = max(unproven_until, self._deletions.lost_until(may_be_lost))
         return bool(output["count"]) and ms_of(output["start"]) > unproven_until
+
+
+def _cell(output: Row) -> str:
+    return json.dumps([output["aggregate"], output["start"], output["key"]])
