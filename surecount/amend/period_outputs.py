@@ -61,7 +61,7 @@ def read_rows(
         yield batch
 
     with Sorted[OutputRow]() as to_merge:
-        outputs = Outputs(period, to_merge.extend)
+        outputs = PeriodOutputs(period, to_merge.extend)
         for messages in batches(corrections, 0):
             outputs.add_corrections(messages)
         for messages in batches(results, _size(corrections)):
@@ -69,7 +69,7 @@ def read_rows(
         yield from merged_rows(grouped(pipeline, to_merge))
 
 
-class Outputs:
+class PeriodOutputs:
     """Takes all corrections of a period, and then its results. ``to_merge`` gets those that make no plain row."""
 
     def __init__(self, period: Period, to_merge: Callable[[Iterable[OutputRow]], object]) -> None:

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Message
 
-from surecount.amend.period_outputs import Outputs, merged_rows
+from surecount.amend.period_outputs import PeriodOutputs, merged_rows
 from surecount.amend.totals import grouped, output_rows
 from surecount.errors import SurecountError
 from surecount.outputs.parsing import UNREADABLE
@@ -67,7 +67,7 @@ def messages(values):
 
 def quickly(results, corrections=()):
     to_merge = []
-    outputs = Outputs(PERIOD, to_merge.extend)
+    outputs = PeriodOutputs(PERIOD, to_merge.extend)
     outputs.add_corrections(messages(corrections))
     yield from outputs.plain_blocks(messages(results))
     yield from merged_rows(grouped(PIPELINE, sorted(to_merge)))
