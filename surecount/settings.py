@@ -244,7 +244,8 @@ class Performance(TypedDict, total=False):
     """Maximum number of records in a batch for Python. Fewer need less memory."""
     batch_time: str
     """Time to gather a batch that somebody waits for; four times that from Kafka. Other batches from Kafka wait up to a
-    third of `source.idle_after`. A checkpoint ends each. Shorter: more work. (10 ms to 10 s)"""
+    third of `source.idle_after`, or for a checkpoint that is near. A checkpoint ends each. Shorter: more work. (10 ms
+    to 10 s)"""
     worker_memory: str | None
     """Memory that a Python worker may use; there is one for each slot. Without it there is no limit. A job whose worker
     needs more restarts, and `surecount status` names the limit."""

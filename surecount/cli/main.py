@@ -31,7 +31,7 @@ COMMANDS = {
     "generate": ("generate.generate", "Send generated events, and print their expected results."),
     "test": ("test.test", "Run test cases without Flink and Kafka; exit 1 on a difference."),
     "send": ("send.send", "Send the records of a file or of standard input, each exactly once."),
-    "spool": ("spool.app", "Accept events over HTTP, and send each once, also if Kafka is away."),
+    "spool": ("spool.app", "Accept events over HTTP, and send each once, also if Kafka is down."),
     "stop": ("life.stop", "Stop a pipeline's jobs, each with a savepoint."),
     "start": ("life.start", "Start stopped jobs, each from its newest savepoint or checkpoint."),
     "savepoint": ("life.savepoint", "Take a savepoint of each running job; the jobs keep running."),

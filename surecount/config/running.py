@@ -41,7 +41,7 @@ class Performance(Model):
     """Maximum number of records in a batch for Python. Fewer need less memory."""
     batch_time: duration("10 ms", "10 s") = 100  # type: ignore[valid-type]
     """Time to gather a batch that somebody waits for; four times that from Kafka. Other batches from Kafka wait up to a
-    third of `source.idle_after`. A checkpoint ends each. Shorter: more work."""
+    third of `source.idle_after`, or for a checkpoint that is near. A checkpoint ends each. Shorter: more work."""
     worker_memory: size_between("512 MiB", "1024 GiB") | None = None  # type: ignore[valid-type]
     """Memory that a Python worker may use; there is one for each slot. Without it there is no limit. A job whose worker
     needs more restarts, and `surecount status` names the limit."""
