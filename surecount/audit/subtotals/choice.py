@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable
+from itertools import pairwise, starmap
 from typing import NamedTuple, Protocol, TypeVar
 
 from surecount.audit.subtotals.file_format import File
@@ -78,6 +79,11 @@ def _pairs(files: Iterable[R], ranges: Ranges, open_ended: Collection[TopicParti
 
 def in_a_row(files: Iterable[R]) -> list[R]:
     """Choose files that follow each other in all partitions. Where writers overlap, the longest chain wins."""
+    ordered = sorted(files, key=lambda file: _total(file, _BEGIN))
+    return ordered if all(starmap(_precedes, pairwise(ordered))) else _longest_chain(ordered)
+
+
+def _longest_chain(files: Iterable[R]) -> list[R]:
     chains: dict[_Place, int] = {}
     ranked = []
     for file in sorted(files, key=lambda file: (-_total(file, _BEGIN), file.name)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import IO, Any
 
 import numpy as np
@@ -63,7 +63,7 @@ class File:
 
     def to_json(self) -> dict[str, Any]:
         """The JSON object."""
-        return asdict(self) | {"ranges": [[*at, *ends] for at, ends in self.ranges.items()]}
+        return vars(self) | {"ranges": [[*at, *ends] for at, ends in self.ranges.items()]}
 
     @classmethod
     def of_json(cls, content: Mapping[str, Any]) -> File:

@@ -6,6 +6,7 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
+from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.times import meets, times_of, united
@@ -69,6 +70,15 @@ def test_a_whole_chain_wins_over_larger_files_of_other_writers(seed):
     beyond = {at: offset + 1 for at, offset in places[6].items()}
     files = [*chain("follower", places), *chain("close", [places[2], beyond])]
     assert all(piece.file for piece in pieces(files, {at: (0, end) for at, end in places[-1].items()}))
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_the_short_way_to_a_row_chooses_as_the_long_one(seed):
+    chance = random.Random(seed)
+    files = [file for name in "ab"[: 1 + seed % 2] for file in chain(name, cuts(chance, 8)) if chance.random() < 0.6]
+    files = [file for file in files if choice.size(file.ranges)]
+    chance.shuffle(files)
+    assert choice.in_a_row(files) == choice._longest_chain(files)
 
 
 @pytest.mark.parametrize("seed", range(20))
