@@ -22,6 +22,9 @@ _FIRST_SHARD_S = 5e-6
 """What the first shard takes for each record besides: all subtotals, outputs and ids."""
 _USABLE_CORES = 0.8
 _LEAST_SPARE_CORES = 0.1
+_FILE_RECORDS = 1_000_000
+MOST_FILES = 50_000
+"""Each check of ids and each command goes through the list of all files of subtotals."""
 
 
 class AuditSizes(NamedTuple):
@@ -48,6 +51,11 @@ def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, distinct
         memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * distinct_values),
         temporary=round(rate * _MONTH_S * spill),
     )
+
+
+def files(rate: float, kept_s: float) -> int:
+    """The least number of files of subtotals."""
+    return math.ceil(rate * kept_s / _FILE_RECORDS)
 
 
 def shards(rate: float) -> tuple[int, bool]:

@@ -406,7 +406,9 @@ def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
         windows = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
         values += windows * len(aggregate.with_sets) * min(records, load.values or records)
     sizes = audit_sizes.of(pipeline, load.rate, kept_s, _most_counting(pipeline.spec().aggregates), values)
-    yield Need("audit", "subtotals", sizes.subtotals, "B", f"rate × {time}")
+    files = audit_sizes.files(load.rate, kept_s)
+    too_many = f"{files:,} files: too many, see docs/limits.md" if files > audit_sizes.MOST_FILES else ""
+    yield Need("audit", "subtotals", sizes.subtotals, "B", too_many or f"rate × {time}")
     if sizes.ids:
         yield Need("audit", "ids of ingest", sizes.ids, "B", "in the folder of --state")
     yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging")
