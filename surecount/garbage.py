@@ -30,9 +30,14 @@ def rare_garbage_collection(objects: int = 1_000_000) -> Iterator[None]:
             gc.set_threshold(*_before.pop())
 
 
-def spare_modules() -> None:
-    """Leave all present objects out of later searches, which a service makes often. Call it before it has a client."""
+@contextmanager
+def sparing_modules() -> Iterator[None]:
+    """Leave all present objects out of the searches in a block. Begin it before a service has a client of Kafka."""
     gc.freeze()
+    try:
+        yield
+    finally:
+        gc.unfreeze()
 
 
 def give_back_memory() -> None:

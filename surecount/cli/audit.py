@@ -34,7 +34,7 @@ from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
-from surecount.garbage import spare_modules
+from surecount.garbage import sparing_modules
 from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
@@ -94,11 +94,12 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
-        spare_modules()
-        for present in each_generation(loaded, directory, flink):
-            store = Store(own_folder(state or directory / "audit", present), present.name, share)
-            with suppress(_SwitchedError), keeping():
-                _follow(present, store, share, partial(_past, present, directory, flink), timeout_s, as_json=as_json)
+        with sparing_modules():
+            for present in each_generation(loaded, directory, flink):
+                store = Store(own_folder(state or directory / "audit", present), present.name, share)
+                past_of = partial(_past, present, directory, flink)
+                with suppress(_SwitchedError), keeping():
+                    _follow(present, store, share, past_of, timeout_s, as_json=as_json)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
             raise SurecountError(f"{option} needs --follow", f"leave out {option}, or add --follow")

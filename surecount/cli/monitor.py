@@ -16,7 +16,7 @@ from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, err, listen_address, out, parsed_option
 from surecount.config import parse_duration
 from surecount.errors import SurecountError
-from surecount.garbage import spare_modules
+from surecount.garbage import sparing_modules
 from surecount.kafka.kept import keeping
 from surecount.local.processes import owner_of_port
 from surecount.local.stack import DEFAULT_DIRECTORY
@@ -85,8 +85,7 @@ def monitor(
         holder = owner_of_port(address[1])
         by = f", by {holder}" if holder else ""
         raise SurecountError(f"--listen {listen}: {error.strerror}{by}", "choose another address") from error
-    spare_modules()
-    with keeping(), server, exporter:
+    with sparing_modules(), keeping(), server, exporter:
         host, port = server.server_address[:2]
         shown = f"[{host!s}]" if ":" in str(host) else str(host)
         out.print(f"metrics of {', '.join(names)} at http://{shown}:{port}/metrics", soft_wrap=True)
