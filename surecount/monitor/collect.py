@@ -146,8 +146,13 @@ def _state(row: Row | None) -> State:
     return "warn" if row.state == "broken" and any(one.state == "warn" for one in row.findings) else row.state
 
 
-def broken(rows: Iterable[Row]) -> dict[str, str]:
+def broken(facts: Facts) -> dict[str, str]:
     """The checks that an error keeps from looking, each with the reason."""
+    return broken_among(examine(CHECKS, facts))
+
+
+def broken_among(rows: Iterable[Row]) -> dict[str, str]:
+    """The same, of checks that have run."""
     return {row.check.id: one.seen for row in rows for one in row.findings if one.state == "broken"}
 
 

@@ -22,9 +22,8 @@ from prometheus_client.core import GaugeMetricFamily
 
 from surecount import clock, config
 from surecount.audit.follow.state import Status, status_of
-from surecount.doctor import CHECKS, gather
+from surecount.doctor import gather
 from surecount.doctor.facts import Facts, JournalFacts
-from surecount.doctor.findings import examine
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.storage import Folder
@@ -32,7 +31,7 @@ from surecount.history.generations import current, own_folder
 from surecount.hosts import is_this_machine
 from surecount.monitor.backups import newest_ms
 from surecount.monitor.catalog import COLLECTED, METRICS
-from surecount.monitor.collect import Collected, Samples, away, broken, collect, newest_snapshots
+from surecount.monitor.collect import Collected, Samples, away, broken, broken_among, collect, newest_snapshots
 from surecount.monitor.retention import headrooms
 
 COSTLY_EVERY = 20
@@ -104,7 +103,7 @@ class Watch:
         now = clock.monotonic()
         found = Collected(facts, self._costly, kept_for, self._snapshots, self._backup_ms, audit, now - began)
         self._last = (now, collect(found))
-        blind = broken(found.rows)
+        blind = broken_among(found.rows)
         self._tell(problems | away(facts) | {name: f"cannot check {name}: {why}" for name, why in blind.items()})
 
     def keep_collecting(self, every_s: float, ended: threading.Event) -> None:
@@ -165,7 +164,7 @@ class Watch:
         """Keep costly facts until they are due again, or until a cluster goes or comes, or the pipeline changes."""
         if costly:
             # Look again soon at what has just broken: a hiccup must not last until the alert fires.
-            has_broken = _blind(facts) - _blind(self._costly)
+            has_broken = broken(facts).keys() - (broken(self._costly) if self._costly else {}).keys()
             self._costly, self._costly_in = facts, _AFTER_CHANGE if has_broken else COSTLY_EVERY
         elif self._costly is None or not _are_alike(facts, self._costly):
             self._costly, self._costly_in = None, min(self._costly_in, _AFTER_CHANGE)
@@ -177,10 +176,6 @@ class Watch:
         with suppress(OSError):  # nobody reads standard error any more
             for text in began:
                 self._on_problem(f"{self.pipeline.name}: {text}")
-
-
-def _blind(facts: Facts | None) -> set[str]:
-    return {*broken(examine(CHECKS, facts))} if facts else set()
 
 
 def _are_alike(facts: Facts, before: Facts) -> bool:

@@ -187,7 +187,7 @@ def test_open_answers_grow_old_behind_a_hanging_transaction(simulate, monkeypatc
 
         assert age_s() > 10
         hanging.abort_transaction(30)
-        assert age_s() < 3
+        assert age_s() < 7  # in silence, a view looks every 5 s
 
 
 @pytest.fixture
