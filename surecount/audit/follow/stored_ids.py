@@ -63,6 +63,8 @@ class StoredIds(IdFiles[File]):
         pieces = store.pieces(self._ranges)
         for number, (ranges, file) in enumerate(pieces):
             lacking = {} if file else _without(ranges, store.manifest.expired, elsewhere)
+            if size(lacking):  # a file that overlaps with the pieces is searched, too
+                lacking = _without(lacking, {}, _offsets_of(store.files()))
             if size(lacking) and store.problem:  # the files may still be there
                 raise NoAnswerError(store.problem)
             in_kafka = {at: (min(max(begin, begins.get(at, end)), end), end) for at, (begin, end) in lacking.items()}
@@ -92,6 +94,10 @@ class StoredIds(IdFiles[File]):
         events = as_events(events_of(earlier, self._numbers, self._replays.among(earlier), kept_ms))
         events["is_earlier"] = True
         return events[np.isin(events["found"], (CLEAN, MARKED))]
+
+
+def _offsets_of(files: Sequence[File]) -> Elsewhere:
+    return [[*place] for place in sorted((*at, *ends) for file in files for at, ends in file.ranges.items())]
 
 
 def _without(ranges: Ranges, expired: Offsets, elsewhere: Elsewhere) -> Ranges:

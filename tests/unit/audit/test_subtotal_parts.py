@@ -1,11 +1,15 @@
 """The parts of the store that need no Kafka: intervals of times, the choice among files, and claims."""
 
 import random
+from functools import partial
 from itertools import pairwise
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 
+from surecount.audit.follow.stored_ids import StoredIds
+from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
@@ -90,6 +94,21 @@ def test_divided_ranges_follow_each_other_and_are_of_one_size(seed):
         own = [range(*part[at]) for part in parts]
         assert [offset for offsets in own for offset in offsets] == [*range(begin, end)]
         assert max(map(len, own)) - min(map(len, own)) <= 1
+
+
+@pytest.mark.parametrize("is_there", [True, False])
+def test_ids_are_not_lost_because_the_file_of_an_audit_overlaps_with_theirs(is_there):
+    """Kafka has deleted the first records of the follower's file. An audit has counted the rest, and all replays."""
+    raw, _, replay = PARTITIONS
+    expired, begins, end = ({**dict.fromkeys(PARTITIONS, 0), raw: a, replay: b} for a, b in [(24, 6), (27, 0), (40, 9)])
+    files = [*chain("audit", [begins, end]), *chain("follower", [expired, end])[:is_there]]
+    manifest = SimpleNamespace(expired=expired, expired_ms=NEVER)
+    store = SimpleNamespace(files=lambda: files, pieces=partial(pieces, files), manifest=manifest, problem="")
+    assert [piece.file.name for piece in store.pieces({at: (0, end[at]) for at in end}) if piece.file] == ["audit0"]
+
+    read_by, _ = StoredIds(store, end, None, None).complete([], begins, None, None, 1_000)
+
+    assert (read_by == NEVER) == is_there
 
 
 def test_shards_divide_a_range_by_their_claims_and_leave_none(tmp_path):
