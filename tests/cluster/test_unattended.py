@@ -111,7 +111,6 @@ def test_nothing_grows_in_the_second_hour(tmp_path, request):
         check_books(meter)
         print(f"{meter.events:,} events; {len(tokens.issued):,} tokens, {tokens.refused:,} refused; {restarts(meter)}")
         print(f"idle serve: {idle_cores(meter):.3f} cores")
-        # The broker's JVM enlarges its heap at any time, up to a limit, whatever is in use.
-        assert {*usage.growing()} <= {("kafka-1", "MiB")}
+        assert usage.growing() == []
         assert restarts(meter) == []
         assert "starts again" not in meter.logs()

@@ -49,7 +49,7 @@ class Deleted:
             self._on_note(note)
 
     def skip_gaps(self) -> None:
-        """Let the recount go on after the records that it has not read."""
+        """Let the recount continue after the records that it has not read."""
         latest_ms = self._latest_ms()
         read_through = {at: end for at, (_, end) in self._cut.sources.items()}
         for at, begin in self.gaps.items():

@@ -170,6 +170,7 @@ def test_a_view_reads_on_when_the_topic_is_missing_or_new_or_has_foreign_records
 
 
 def test_open_answers_grow_old_behind_a_hanging_transaction(simulate, monkeypatch):
+    monkeypatch.setattr("surecount.view.looking._SILENT_S", 1.0)  # so that silence adds no age
     run = simulate(PIPELINE.replace("SOURCE", ""))
     monkeypatch.chdir(run.file.parent)
     hanging = clients.producer({**clients.properties(run.pipeline.kafka), "transactional.id": "hanging"})
@@ -187,7 +188,7 @@ def test_open_answers_grow_old_behind_a_hanging_transaction(simulate, monkeypatc
 
         assert age_s() > 10
         hanging.abort_transaction(30)
-        assert age_s() < 7  # in silence, a view looks every 5 s
+        assert age_s() < 3
 
 
 @pytest.fixture
