@@ -13,6 +13,7 @@ from surecount.waiting import wait_until
 from tests.support import oauth
 from tests.support.commands import run_for
 from tests.support.pipelines import running_stack
+from tests.support.unattended import heap
 from tests.support.unattended.meter import Meter
 from tests.support.unattended.rotation import ClientRotation, Rotation
 from tests.support.unattended.usage import Usage
@@ -41,6 +42,7 @@ BROKER = {
 def live_meter(folder, request, login):
     stack, tokens, settings = Stack(folder / "stack", is_owned=True), None, BROKER
     with ExitStack() as running:
+        running.enter_context(heap.fixed())
         if login == "tokens":
             tokens = running.enter_context(oauth.token_server(folder, TOKEN_S))
             settings = running.enter_context(oauth.brokers(tokens, BROKER))
@@ -67,6 +69,7 @@ def live(meter, tokens, rotation, rotations, samples_for_each):
             usage.sample(meter.pids())
             if tokens:
                 usage.add("all", "tokens", (len(tokens.issued) - issued) * 60 / SAMPLE_S)
+        usage.add("kafka-1", "heap MiB", heap.live_mib(meter.pids()["kafka-1"]))
         meter.run.file.with_name("usage.txt").write_text(str(usage))
     print(usage)
     return usage

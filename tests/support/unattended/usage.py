@@ -9,7 +9,7 @@ from statistics import median
 
 import psutil
 
-SLACK = {"MiB": 32, "files": 8, "connections": 4, "threads": 8, "tokens": 4}
+SLACK = {"MiB": 32, "heap MiB": 16, "files": 8, "connections": 4, "threads": 8, "tokens": 4}
 """So much may a flat figure grow, besides a tenth of itself."""
 
 
