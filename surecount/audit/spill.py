@@ -44,9 +44,14 @@ def rows_of(kind: np.dtype[np.void], size: int, **columns: Any) -> Rows:
     return rows
 
 
+def hashed(keys: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
+    """The hashes by which a spill divides keys. No two keys have the same."""
+    return keys * _FACTOR
+
+
 def leading_bits(keys: npt.NDArray[np.uint64], bits: int) -> npt.NDArray[np.int64]:
     """Number keys by the first bits of the hash by which a spill divides them. Its parts have few numbers each."""
-    return ((keys * _FACTOR >> np.uint64(1)) >> np.uint64(63 - bits)).astype(np.int64)
+    return ((hashed(keys) >> np.uint64(1)) >> np.uint64(63 - bits)).astype(np.int64)
 
 
 class Spill:
@@ -114,7 +119,7 @@ class Spill:
                 kind = some[0].dtype
                 # As plain bytes, rows are copied many times faster.
                 rows = np.concatenate([one.view(f"V{kind.itemsize}") for one in some])
-                hashes = rows.view(kind)[self._key] * _FACTOR << np.uint64(_BITS * self._level)
+                hashes = hashed(rows.view(kind)[self._key]) << np.uint64(_BITS * self._level)
                 parts = (hashes >> np.uint64(64 - _BITS)).astype(np.uint8)
                 bounds = np.concatenate([[0], np.cumsum(np.bincount(parts, minlength=_PARTS))])
                 self._chunks.append((table, kind, file.tell(), bounds))

@@ -18,9 +18,9 @@ from surecount.audit.adjustments.tally import Tally
 from surecount.audit.adjustments.window_count import by_window
 from surecount.audit.markers import digests_of
 from surecount.audit.measures.base import mask
-from surecount.audit.offsets.matching import U64
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.subtotal import Rows
 from surecount.errors import SurecountError
 from surecount.history.dropped import KEPT
@@ -50,7 +50,7 @@ class StoredVoids:
         for _, topic, partition, offset in origins:
             begin, end = file.ranges.get((topic, partition), (0, 0))
             found += [(topic, partition, offset)] if begin <= offset < end else []
-        if not len(self._ids):
+        if not self._ids:
             return found
         try:
             _, rows = context.subtotals.with_ids(file, self._ids)
@@ -84,9 +84,9 @@ class StoredVoids:
         return True
 
     @cached_property
-    def _ids(self) -> U64:
+    def _ids(self) -> IdSet:
         id_fields = {version.pipeline.source.id_fields for version in self._context.versions_of("aggregate")}
-        return digests_of(self._context.journal.void_ids, id_fields)
+        return IdSet(digests_of(self._context.journal.void_ids, id_fields))
 
     def _is_before(self, ranges: Ranges, entry: Entry) -> bool | None:
         """Whether all records counted at the cut of an entry, or none. None if the cut divides them."""

@@ -16,7 +16,8 @@ from surecount.audit.offsets.matching import U64
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows
-from surecount.audit.subtotals.archive import id_members, in_parts
+from surecount.audit.subtotals.archive import id_members
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.times import Times, times_of
 
 
@@ -52,15 +53,13 @@ class IdFiles(ABC, Generic[F]):
 
     def near(self, sought: Sequence[Sought], recent_ms: int, of_recent: U64) -> list[Rows]:
         """The records of the ``sought`` ids. Files with an event after ``recent_ms`` are asked for ``of_recent``."""
-        of_recent = in_parts(of_recent)
+        recent = IdSet(of_recent)
         found = []
         for file in self._files():
             if file.times[-1][1] > recent_ms:
-                ids = of_recent
-            else:
-                ids = np.concatenate([of_recent[:0], *(one.near(file.times) for one in sought)])
-            if len(ids):
-                found.append(self._with_ids(file, ids))
+                found += [self._with_ids(file, recent)] if recent else []
+            elif len(ids := np.concatenate([of_recent[:0], *(one.near(file.times) for one in sought)])):
+                found.append(self._with_ids(file, IdSet(ids)))
         return found
 
     @abstractmethod
@@ -68,7 +67,7 @@ class IdFiles(ABC, Generic[F]):
         """Those that have times."""
 
     @abstractmethod
-    def _with_ids(self, file: F, ids: U64) -> Rows:
+    def _with_ids(self, file: F, ids: IdSet) -> Rows:
         """The records of one file."""
 
 
@@ -136,6 +135,6 @@ class OwnIds(IdFiles[Shelved]):
     def _files(self) -> Sequence[Shelved]:
         return self._searched
 
-    def _with_ids(self, file: Shelved, ids: U64) -> Rows:
+    def _with_ids(self, file: Shelved, ids: IdSet) -> Rows:
         with self._shelf.opened(file) as archive:
             return archive.with_ids(ids, EVENTS, file.rows)

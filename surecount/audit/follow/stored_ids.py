@@ -12,13 +12,13 @@ from surecount.audit.follow.id_files import IdFiles
 from surecount.audit.follow.reading import OpenReader, subtotals_of
 from surecount.audit.inline.kept_events import as_events, events_of
 from surecount.audit.inline.replays import OwnReplays
-from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
@@ -83,7 +83,7 @@ class StoredIds(IdFiles[File]):
     def _has_earlier(self, file: File) -> bool:
         return any(begin < min(end, self._ranges.get(at, (0, 0))[1]) for at, (begin, end) in file.ranges.items())
 
-    def _with_ids(self, file: File, ids: U64) -> Rows:
+    def _with_ids(self, file: File, ids: IdSet) -> Rows:
         with _as_passing():
             version, found = self._store.with_ids(file, ids)
         if not len(found.rows):

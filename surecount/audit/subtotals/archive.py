@@ -15,9 +15,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from surecount.audit.offsets.matching import U64, among
-from surecount.audit.records.wide_ints import Mask
+from surecount.audit.offsets.matching import U64
 from surecount.audit.spill import Rows, leading_bits
+from surecount.audit.subtotals.id_set import IdSet
 
 DAMAGE = (zipfile.BadZipFile, pa.ArrowException, ValueError, KeyError, TypeError, EOFError, RuntimeError, OSError)
 """What reading a damaged file may raise."""
@@ -26,12 +26,9 @@ Members = Mapping[str, bytes]
 
 _PART_ROWS = 20_000
 """A part has about so many rows at most."""
-_MOST_BITS = 16
 _IDS = ".u64"
 _RISING = ("position", "origin", "time", "watermark", "content", "value")
 """Differences need fewer bits than these columns have."""
-_SPARE_BITS = 5
-"""A look-up first tests ids against a table with about 2^5 places for each sought one."""
 
 
 def packed(members: Members) -> bytes:
@@ -66,14 +63,6 @@ def id_members(rows: Rows, order: str) -> dict[str, bytes]:
     return members
 
 
-def in_parts(ids: U64) -> U64:
-    """Sort ids by their parts. A look-up in many files is faster if this is done once."""
-    numbers = leading_bits(ids, _MOST_BITS).astype(np.uint16)
-    if (numbers[:-1] <= numbers[1:]).all():
-        return ids
-    return ids[np.argsort(numbers, kind="stable")]
-
-
 class Archive:
     """Reads a file. It raises one of :data:`DAMAGE` if what it reads is not what was written."""
 
@@ -94,15 +83,12 @@ class Archive:
         joined: Rows = np.concatenate([rows.view(f"V{kind.itemsize}") for rows in found]).view(kind)
         return joined
 
-    def with_ids(self, ids: U64, kind: np.dtype[np.void], size: int) -> Rows:
+    def with_ids(self, ids: IdSet, kind: np.dtype[np.void], size: int) -> Rows:
         """Those of the ``size`` rows that have some ids."""
-        ids = in_parts(ids)
-        bits = _bits(size)
-        bounds = leading_bits(ids, bits).searchsorted(np.arange((1 << bits) + 1))
         found = [np.zeros(0, kind)]
-        for number in np.flatnonzero(np.diff(bounds)).tolist():
+        for number in ids.parts(_bits(size)):
             own = self._ids(number)
-            is_sought = _are_among(own, ids[bounds[number] : bounds[number + 1]])
+            is_sought = ids.has(own)
             if is_sought.any():
                 found.append(self._rows(number, own, kind)[is_sought])
         return np.concatenate(found)
@@ -130,13 +116,3 @@ def _other_columns(rows: Rows) -> bytes:
     codes = [name for name in names if rows.dtype[name] == np.uint8]
     encodings = {name: "DELTA_BINARY_PACKED" for name in names if name in _RISING}
     return parquet(table, use_dictionary=codes, column_encoding=encodings)
-
-
-def _are_among(ids: U64, sought: U64) -> Mask:
-    """A table of the last bits rules most ids out, ten times as fast as a binary search."""
-    places = 1 << (len(sought).bit_length() + _SPARE_BITS)
-    is_taken = np.zeros(places, bool)
-    is_taken[sought.view(np.int64) & (places - 1)] = True
-    found: Mask = is_taken.take(ids.view(np.int64) & (places - 1))
-    found[found] = among(ids[found], np.sort(sought))
-    return found

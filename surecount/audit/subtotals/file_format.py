@@ -11,12 +11,12 @@ from typing import IO, Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.audit.offsets.matching import U64
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.archive import Archive, id_members, packed, parquet
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal, rows_in, table_of
 from surecount.audit.subtotals.times import Times, as_times
@@ -132,7 +132,7 @@ class Opened:
         numbers = np.split(self._archive.table(_SPOOLED)["number"].to_numpy(), ends[:-1])
         return {(spool, (topic, number)): its for (spool, topic, number, _), its in zip(parts, numbers, strict=True)}
 
-    def with_ids(self, ids: U64) -> IdRows:
+    def with_ids(self, ids: IdSet) -> IdRows:
         """The rows with some ids."""
         if "ids" not in self._head:
             return IdRows(np.zeros(0, ID_ROW), ())

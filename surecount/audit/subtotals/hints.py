@@ -9,6 +9,7 @@ from typing import NamedTuple
 from surecount.audit.markers import digests_of
 from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.errors import SurecountError
 from surecount.history.dropped import KEPT
@@ -37,7 +38,7 @@ def hints(
     newest = store.rules.versions[-1].pipeline
     if not (newest.is_inline and newest.source.id_fields):
         return Hints({}, {}, len(ids))
-    digests = digests_of(ids, {version.pipeline.source.id_fields for version in store.rules.versions})
+    digests = IdSet(digests_of(ids, {version.pipeline.source.id_fields for version in store.rules.versions}))
     covered: dict[TopicPartition, list[tuple[int, int]]] = {at: [] for at in ranges if at[0] != newest.topics.replay}
     places: dict[TopicPartition, list[tuple[int, int]]] = {at: [] for at in covered}
     found = set[int]()

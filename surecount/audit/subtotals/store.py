@@ -9,12 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from surecount import clock
-from surecount.audit.offsets.matching import U64
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.entries import ProvenEntries
 from surecount.audit.subtotals.file_format import File, Opened, encode
 from surecount.audit.subtotals.id_rows import ACCEPTED, IdRows
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
@@ -97,7 +97,7 @@ class Subtotals:
         self._note_use(file)
         return content
 
-    def with_ids(self, file: File, ids: U64) -> tuple[int, IdRows]:
+    def with_ids(self, file: File, ids: IdSet) -> tuple[int, IdRows]:
         """The version of a file, and its rows with some ids. Raises SurecountError, such as LostFileError."""
         version = self._version_of(file)
         with self.manifest.opened(file.name) as opened:

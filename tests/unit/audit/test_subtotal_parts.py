@@ -10,9 +10,11 @@ import pytest
 
 from surecount.audit.follow.stored_ids import StoredIds
 from surecount.audit.records.times import NEVER
+from surecount.audit.spill import leading_bits
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
+from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.times import meets, times_of, united
 from surecount.flink.storage import Folder
 from tests.support import racing_shards
@@ -32,6 +34,18 @@ def test_few_intervals_have_all_times(seed):
 
 def test_a_late_event_does_not_fill_the_months_after_it():
     assert not meets(times_of(np.array([0, 10**10, 10**10 + 1])), 10**6, 10**9)
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_a_set_of_ids_has_its_own_and_knows_their_parts(seed):
+    chance = np.random.default_rng(seed)
+    every = chance.integers(1 << int(chance.choice([9, 64])), size=5_000, dtype=np.uint64)
+    narrow = every[leading_bits(every, bits := int(chance.integers(6))) == chance.integers(1 << bits)]
+    ids = narrow[: chance.choice([0, 1, 2, 50, 2_000])]
+
+    assert IdSet(ids).has(every).tolist() == np.isin(every, ids).tolist()
+    for bits in (0, 1, 6):
+        assert IdSet(ids).parts(bits) == sorted({*leading_bits(ids, bits).tolist()})
 
 
 def cuts(chance, count):
