@@ -27,7 +27,7 @@ from surecount.config import LARGEST_RECORD, Pipeline
 from surecount.engine import placement
 from surecount.engine.clean_rows import sources
 from surecount.engine.recount.candidates import CLEAN, RAW, WITNESS
-from surecount.engine.recount.task import VARIABLE, Range, Task
+from surecount.engine.recount.task import VARIABLE, Range, Task, layers
 from surecount.engine.spec import SourceTopic
 from surecount.jobs.connectors import batcher, record_batch_properties, split_blocks
 from surecount.jobs.keyed import Shuffle
@@ -74,9 +74,10 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     if pipeline.deduplicates:
         id_buckets = spec.buckets if arguments.parallelism > 1 else 1
     clean = (SourceTopic("", topics.clean),)
+    raw = {f"raw_{number}" if number else "raw": ranges for number, ranges in enumerate(layers(task.raw))}
     streams = []
     for name, ranges, role, read, judged_by in (
-        ("raw", task.raw, RAW, pipeline.source_topics, of_raw),
+        *((name, ranges, RAW, pipeline.source_topics, of_raw) for name, ranges in raw.items()),
         ("clean", task.clean, CLEAN, clean, spec),
         ("witnesses", task.witnesses, WITNESS, clean, spec),
         ("replays", task.replays, RAW, (SourceTopic("", topics.replay),), spec),

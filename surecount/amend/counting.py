@@ -23,6 +23,7 @@ from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
 from surecount.history.log import KafkaLog
+from surecount.history.partitions import apart_from
 from surecount.history.scope import since
 from surecount.journal import topics as journal_topics
 from surecount.journal.entries import Cut, EventId, Origin, Positions, Span, offsets
@@ -48,6 +49,8 @@ class Request:
     """Clean records with an earlier Kafka timestamp are no copies of its events."""
     uncounted: Callable[[], Iterable[tuple[TopicPartition, Int64s]]] = tuple
     """With inline deduplication: finds the records that the job has not counted. It is called only if copies differ."""
+    needless: Sequence[Ranges] = ()
+    """Stretches of the raw topics without which the result is the same."""
 
 
 @dataclass(frozen=True)
@@ -166,7 +169,7 @@ def task_of(pipeline: Pipeline, request: Request) -> Task:
         mark="",
         scratch=pipeline.journal_topics.recounts,
         spans=request.spans,
-        raw=_ranges(raw_topics, offsets(request.begins), offsets(ends)),
+        raw=_apart_from(_ranges(raw_topics, offsets(request.begins), offsets(ends)), request.needless),
         clean=_ranges(clean, offsets(cut.clean), offsets(cut.inputs)),
         void_ids=tuple(request.void_ids),
         void_origins=plain(request.void_origins),
@@ -225,6 +228,11 @@ def _ranges(
 ) -> tuple[Range, ...]:
     ranges = ((*partition, begins.get(partition, 0), end) for partition, end in sorted(ends.items()))
     return tuple(one for one in ranges if one[0] in read and one[2] < one[3])
+
+
+def _apart_from(ranges: Sequence[Range], needless: Sequence[Ranges]) -> tuple[Range, ...]:
+    whole = {(topic, partition): (begin, end) for topic, partition, begin, end in ranges}
+    return tuple((*at, *ends) for stretch in apart_from(whole, needless) for at, ends in stretch.items())
 
 
 def _check_ids(pipeline: Pipeline, cut: Cut, ranges: Sequence[Range]) -> None:

@@ -13,7 +13,7 @@ from surecount import clock
 from surecount.amend import counting, recount_copies, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
 from surecount.amend.recount_differences import Comparison, Row, compare
-from surecount.amend.recount_input import Input
+from surecount.amend.recount_input import Input, without_needless
 from surecount.amend.recount_plan import Plan
 from surecount.amend.recount_range import ranges
 from surecount.amend.replays import check_no_replay
@@ -28,7 +28,6 @@ from surecount.explain.taken_in import taken_in
 from surecount.flink.rest import Flink
 from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
-from surecount.history.deletions.inputs import raw_ends
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.other_rules import other_rules
@@ -36,6 +35,7 @@ from surecount.history.partitions import between
 from surecount.history.retired import with_retired
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
+from surecount.history.versions import NO_PAST
 from surecount.history.zones import rules_in
 from surecount.journal.entries import Cut, Origin, Recount, encode, positions
 from surecount.journal.log import Journal, without
@@ -197,6 +197,9 @@ class _Attempt:
         )  # fmt: skip
         self._to.step("looking for the input")
         plan = recount_plan.plan(pipeline, asked, cut, self._runs, self._journal, self._history)
+        if plan.input is not None:
+            past = self._history.get("aggregate", NO_PAST)
+            plan = replace(plan, input=without_needless(plan.input, pipeline, plan.spans, past))
         self._to.planned(plan)
         if plan.input is None:
             self._note("no window of the range is closed, so nothing was recounted")
@@ -204,7 +207,7 @@ class _Attempt:
         if (found := self._finish(plan, plan.input)) is not None:
             return found
         self._note("counting again from the first offsets: Kafka's time index lacks records with invalid timestamps")
-        whole = replace(plan.input, begins=plan.input.lows)
+        whole = replace(plan.input, begins=plan.input.lows, needless=())
         found = self._finish(replace(plan, input=whole), whole)
         assert found is not None
         return found
@@ -221,7 +224,7 @@ class _Attempt:
         )
         self._to.step("looking for replayed rejects")
         replayed = recount_rejects.replayed_originals(pipeline, read, self._to.progress, scope)
-        counted = self._count(plan, raw.begins, replayed, scope)
+        counted = self._count(plan, raw, replayed, scope)
         with Adjustments(pipeline, f"recount-{head['number']}", options.reason, plan.cut) as adjustments:
             comparison = self._compare(plan, counted, adjustments)
             if comparison.lowered and raw.may_skip_records:
@@ -257,19 +260,17 @@ class _Attempt:
             self._wait_for_markers()
         return replace(found, id=entry.id, notes=tuple(self._notes))
 
-    def _count(
-        self, plan: Plan, begins: Offsets, replayed: tuple[Origin, ...], scope: Scope | None
-    ) -> counting.Counted:
+    def _count(self, plan: Plan, raw: Input, replayed: tuple[Origin, ...], scope: Scope | None) -> counting.Counted:
         self._to.step("counting")
         uncounted = partial(
             recount_copies.uncounted, self._pipeline, self._history,
-            between(begins, raw_ends(self._pipeline, plan.cut)), scope.outputs_ms if scope else 0, self._to.progress,
-            self._note,
+            between(raw.begins, raw.ends), scope.outputs_ms if scope else 0, self._to.progress,
+            self._note, raw.needless,
         )  # fmt: skip
         request = counting.Request(
-            spans=plan.spans, begins=positions(begins.items()), cut=plan.cut, zones=self._zones,
+            spans=plan.spans, begins=positions(raw.begins.items()), cut=plan.cut, zones=self._zones,
             void_ids=self._journal.void_ids.keys(), void_origins=self._journal.void_origins.keys(), replayed=replayed,
-            since_ms=scope.records_ms if scope else 0, uncounted=uncounted,
+            since_ms=scope.records_ms if scope else 0, uncounted=uncounted, needless=raw.needless,
         )  # fmt: skip
         return counting.count(
             self._pipeline, self._file, self._flink, self._environment, request,

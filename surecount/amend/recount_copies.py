@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 
 import numpy as np
@@ -13,6 +13,7 @@ from surecount.explain.taken_in import refused_earlier
 from surecount.history.dropped import KEPT, UNKNOWN, Int64s
 from surecount.history.kept import CommittedFates, without_markers
 from surecount.history.log import KafkaLog, OnProgress
+from surecount.history.partitions import apart_from
 from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.kafka.partition import TopicPartition
@@ -27,11 +28,13 @@ def uncounted(
     rejects_ms: int,
     on_progress: OnProgress,
     on_note: Callable[[str], object],
+    needless: Sequence[Ranges] = (),
 ) -> Iterator[tuple[TopicPartition, Int64s]]:
     """Yield the offsets that were dropped, rejected from ``rejects_ms`` on, or filtered by earlier rules."""
+    stretches = apart_from(ranges, needless)
     with closing(KafkaLog(pipeline.kafka)) as log:
         fates, is_lost = CommittedFates(log, pipeline, {at: end for at, (_, end) in ranges.items()}), False
-        for at, (begin, end) in ranges.items():
+        for at, (begin, end) in (pair for stretch in stretches for pair in stretch.items()):
             for first in range(begin, end, BLOCK_OFFSETS):
                 codes = fates.of(at, offsets := np.arange(first, min(end, first + BLOCK_OFFSETS)))
                 yield at, offsets[codes != KEPT]
@@ -45,7 +48,8 @@ def uncounted(
     for reject in read(pipeline.kafka, rejects, on_progress):
         if (position := reject.read_at) and position[2] in range(*ranges.get(position[:2], (0, 0))):
             yield position[:2], np.array(position[2:])
-    yield from refused_earlier(pipeline, history, ranges, on_progress)
+    for stretch in stretches:
+        yield from refused_earlier(pipeline, history, stretch, on_progress)
 
 
 def _has_record(pipeline: Pipeline, log: KafkaLog, at: TopicPartition, offsets: Int64s) -> bool:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from surecount import _released
+from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.hints import are_all_timed
+from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.config import Pipeline
 from surecount.engine.spec import MIN_KAFKA_MS
 from surecount.history.deletions.inputs import deleted_input, raw_ends
 from surecount.history.log import KafkaLog, Offsets
-from surecount.history.partitions import between
+from surecount.history.partitions import apart_from, between
 from surecount.history.runs import Gap, Runs
 from surecount.history.versions import NO_PAST, Past
 from surecount.journal.entries import Cut, Span
@@ -21,6 +23,9 @@ from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
 
+_MOST_NEEDLESS = 2
+"""The job has a source of its own for what comes after each."""
+
 
 @dataclass(frozen=True)
 class Input:
@@ -28,6 +33,7 @@ class Input:
 
     ``indexed`` are the first that can matter by Kafka's time index, which lacks records with invalid timestamps.
     If subtotals know that there are no such records before them, the index ``is_whole``.
+    The ``needless`` stretches between ``begins`` and ``ends`` are not read.
     ``gaps`` has the likely limits of deleted event times, ``doubts`` the certain ones.
     """
 
@@ -38,6 +44,12 @@ class Input:
     gaps: tuple[Gap, ...]
     doubts: tuple[Gap, ...]
     is_whole: bool = False
+    needless: Sequence[Ranges] = ()
+
+    @property
+    def stretches(self) -> list[Ranges]:
+        """What is read."""
+        return apart_from(between(self.begins, self.ends), self.needless)
 
     @property
     def may_skip_records(self) -> bool:
@@ -74,6 +86,16 @@ def find_input(
         if not runs.had_other_rules(pipeline, spans):
             begins = {at: first if at in found else lows[at] for at, first in indexed.items()}
     return Input(lows, begins, indexed, ends, gaps, doubts)
+
+
+def without_needless(raw: Input, pipeline: Pipeline, spans: Sequence[Span], past: Past) -> Input:
+    """Leave out the longest stretches that cannot matter, as far as subtotals tell. Raises SurecountError."""
+    if pipeline.has_ingest or (store := Subtotals.of(pipeline, past)) is None:
+        return raw
+    times = min(span.begin for span in spans), max(span.end for span in spans)
+    found = Needless(store, pipeline, times, KafkaLog(pipeline.kafka).scan).within(between(raw.begins, raw.ends))
+    longest = sorted(found, key=size)[-_MOST_NEEDLESS:]
+    return replace(raw, needless=[stretch for stretch in found if stretch in longest])
 
 
 def _is_index_whole(pipeline: Pipeline, past: Past, skipped: Ranges) -> bool:

@@ -41,9 +41,12 @@ class Plan:
 
     def offsets(self) -> dict[str, int]:
         """How many offsets it reads of each raw topic."""
-        found: dict[str, int] = {}
-        for at, end in sorted(self.input.ends.items()) if self.input else ():
-            found[at[0]] = found.get(at[0], 0) + end - self.input.begins[at]  # type: ignore[union-attr]
+        if self.input is None:
+            return {}
+        found = {topic: 0 for topic, _ in sorted(self.input.ends)}
+        for stretch in self.input.stretches:
+            for (topic, _), (begin, end) in stretch.items():
+                found[topic] += end - begin
         return found
 
     def to_dict(self) -> dict[str, Any]:

@@ -93,3 +93,13 @@ def open_transactions(stable: Offsets, end: Offsets) -> list[str]:
 def between(begins: Offsets, ends: Offsets) -> Ranges:
     """The ranges from some offsets to others."""
     return {one: (min(begins.get(one, 0), end), end) for one, end in ends.items()}
+
+
+def apart_from(ranges: Ranges, left_out: Iterable[Ranges]) -> list[Ranges]:
+    """What comes before, between and after some stretches, which follow each other. Empty ranges are left out."""
+    rest, found = {**ranges}, []
+    for stretch in left_out:
+        found.append({at: (begin, min(stretch[at][0], end)) for at, (begin, end) in rest.items() if at in stretch})
+        rest = {at: (max(begin, stretch.get(at, (0, 0))[1]), end) for at, (begin, end) in rest.items()}
+    parts = ({at: (begin, end) for at, (begin, end) in part.items() if begin < end} for part in (*found, rest))
+    return [*filter(None, parts)]

@@ -105,6 +105,20 @@ def test_two_jobs_at_once_keep_their_totals_apart(make: Callable[..., Running]) 
         counted(run, Request(spans, {}, Cut({raw: [9]}, {}, 0)))
 
 
+def test_needless_stretches_are_not_read_and_copies_around_them_count_once(make):
+    run = make(PIPELINE.replace("[source]", '[source]\nevent_id = "id"\ndeduplicate = "inline"'))
+    raw = f"{run.pipeline.name}.in"
+    send(run, "in", 0, [("a", 1), ("x", 7), ("b", 20), ("y", 7), ("a", 1)])
+    send(run, "in", 1, [("z", 7), ("b", 20), ("c", 300)])
+    needless = [{(raw, 0): (1, 2), (raw, 1): (0, 1)}, {(raw, 0): (3, 4)}]
+    request = Request((Span("a", T0, T0 + 1),), {}, Cut({raw: [6, 4]}, {}, 0), needless=needless)
+
+    found = counted(run, request, parallelism=2)
+
+    assert totals(found) == [(3, 321)]
+    assert found.tally == Tally(records=5, duplicates=2, counted=3)
+
+
 def test_a_job_without_slots_is_cancelled(make: Callable[..., Running], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bounded_job, "_SLOT_S", 0)
     run = make(PIPELINE)

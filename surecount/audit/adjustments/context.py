@@ -25,11 +25,12 @@ from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.rejects import is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
+from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.reasons import GIVEN_UP
-from surecount.audit.records.times import FOREVER
 from surecount.audit.records.truth import Truth
-from surecount.audit.subtotals.choice import Piece, size
+from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import meets
 from surecount.audit.windows import windows_of
@@ -248,13 +249,21 @@ class Context:
             return [Piece(ranges)]
         until = end + max(windows_of(plan).longest_ms for plan in self._judges[1].all)
         found = []
-        # A file may reach beyond the ranges at both ends.
-        for own, file in self.subtotals.pieces({at: (first, FOREVER) for at, (first, _) in ranges.items()}, ranges):
+        for own, file in self.subtotals.around(ranges):
             usable = None if file is None or file.has_forgotten else file
-            inside = {at: (min(first, ranges[at][1]), min(after, ranges[at][1])) for at, (first, after) in own.items()}
-            if size(inside) and (usable is None or meets(usable.times, begin, until)):
-                found.append(Piece(inside, usable))
+            if usable is None or meets(usable.times, begin, until):
+                found.append(Piece(own, usable))
         return found
+
+    def needless(self, entry: Recount, plans: Sequence[AggregatePlan], ranges: Ranges) -> list[Ranges]:
+        """The stretches of a recount's input that have nothing to do with its windows, which have these ``plans``."""
+        # The copy of a replayed record may be anywhere.
+        if self.subtotals is None or entry.replayed or not (spans := self.spans[entry.id]):
+            return []
+        windows = [(plan.name, windows_of(plan)) for plan in (*plans, *self._judges[1].all)]
+        ends = (one.end_of(one.start_of(end - 1)) for name, _, end in spans for its, one in windows if its == name)
+        times = min(span.begin for span in spans), max(ends)
+        return Needless(self.subtotals, self.configs[entry.id], times, self.log.read, self.log.on_batch).within(ranges)
 
     def has_failed_in(self, ranges: Ranges) -> bool:
         """Whether the job has failed on a record in some ranges."""

@@ -32,6 +32,7 @@ from surecount.audit.outputs.contents import PREFIX, digest, headers_of
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.subtotals.count import messages_of
+from surecount.history.partitions import apart_from
 from surecount.history.scope import moved
 from surecount.history.versions import ConfigVersions
 from surecount.journal.entries import EventId, Positions, Recount, offsets
@@ -61,6 +62,7 @@ class Recounting:
         self._void_origins = self._sorted([*map(self._numbers.of, earlier.void_origins)])
         self._taken = self._sorted([self._numbers.of(one.origin) for void in earlier.voids for one in void.taken])
         self._counts = [WindowCount(plan, self._add_tally) for plan in self._truth.plans]
+        self._needless: Sequence[Ranges] = ()
         self._of_job: defaultdict[str, list[Side]] = defaultdict(list)
         self._of_recount: defaultdict[str, list[Side]] = defaultdict(list)
 
@@ -85,6 +87,7 @@ class Recounting:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
         ranges = between(kept, entry.begins, ends)
+        self._needless = context.needless(entry, self._truth.plans, ranges)
         if self._pipeline.deduplicates:
             tail = between(context.inputs, entry.cut.clean, entry.cut.inputs) if self._clean else {}
             with closing(JudgedFile(self._truth.plans)) as judged:
@@ -126,7 +129,8 @@ class Recounting:
         divided = {at: (begin, shared[at][0] if at in shared else begin, end) for at, (begin, end) in of_job.items()}
         earlier = {at: (begin, middle) for at, (begin, middle, _) in divided.items()}
         pieces = self._context.pieces(earlier, min(one.begin for one in spans), max(one.end for one in spans))
-        return [*(piece.ranges for piece in pieces), {at: (middle, end) for at, (_, middle, end) in divided.items()}]
+        later = {at: (middle, end) for at, (_, middle, end) in divided.items()}
+        return [*(piece.ranges for piece in pieces), *apart_from(later, self._needless)]
 
     def _keep(self, batch: Batch, copies: Copies, judged: JudgedFile, filtered: Origins) -> None:
         ids, accepted = ids_of(self._truth, batch), batch.are_accepted
@@ -233,9 +237,10 @@ class Recounting:
                 self._counts_twice(position)
 
     def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, list[EventId | None]]]:
-        for runs in self._context.log.read(ranges):
-            if (batch := self._judged_records(runs)) is not None:
-                yield batch, ids_of(self._truth, batch)
+        for part in apart_from(ranges, self._needless):
+            for runs in self._context.log.read(part):
+                if (batch := self._judged_records(runs)) is not None:
+                    yield batch, ids_of(self._truth, batch)
 
     def _judged_records(self, runs: Sequence[Run]) -> Batch | None:
         """Judge what is no marker."""

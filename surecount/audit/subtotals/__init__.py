@@ -4,6 +4,7 @@
 - :mod:`.collector` adds subtotals up to files, in the :mod:`.file_format`. The :mod:`.manifest` lists them.
 - :mod:`.store` divides ranges of offsets into such files and what is left to count, by :mod:`.choice`.
 - :mod:`.helpers` divides what is left among processes, and :mod:`.claims` among the shards of a continuous audit.
+- :mod:`.hints` and :mod:`.needless` tell other commands what to read.
 - :mod:`.upkeep` merges small files, and removes old ones. :mod:`.entries` remembers proofs of the journal.
 
 A file is a function of offsets and rules. So any process may write one, and any may be lost.

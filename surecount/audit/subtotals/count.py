@@ -78,7 +78,8 @@ class Inputs:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
             latest_stamp = max(timestamps)
-            newest_ms = max(latest_stamp, int(judged.times[judged.wanted.any(axis=0)].max(initial=NEVER)))
+            accepted = judged.times[judged.wanted.any(axis=0)]
+            newest_ms = max(latest_stamp, int(accepted.max(initial=NEVER)))
             has_untimed = not (is_kafka_time(min(timestamps)) and is_kafka_time(latest_stamp))
             ids = None
             if self._listed is not None:
@@ -98,6 +99,7 @@ class Inputs:
             ]
             subtotal = self.subtotal(version, several, judged)
             subtotal = replace(subtotal, rejects=rejects, newest_ms=newest_ms, has_untimed=has_untimed, ids=ids)
+            subtotal = replace(subtotal, accepted=times_of(accepted), uncounted=len(messages) - len(accepted))
             if detail == Detail.DIGESTS and self._reads_raw_topics:
                 subtotal = replace(subtotal, spooled=spool_numbers.of_runs(several))
             yield CountedBatch(several, timestamps, judged, subtotal)
@@ -125,6 +127,8 @@ class Inputs:
             more_events=judged.more_events,
             rejects=(),
             times=times_of(np.concatenate([events.times[events.wanted.any(axis=0)], judged.times[forgotten]])),
+            accepted=(),
+            uncounted=0,
             newest_ms=NEVER,
             has_untimed=False,
             spooled={},

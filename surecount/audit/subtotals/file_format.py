@@ -13,6 +13,7 @@ import pyarrow as pa
 
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.archive import Archive, id_members, packed, parquet
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
@@ -44,6 +45,7 @@ class File:
     - ``ranges``, ``topic_ids``: the offsets of all the job's partitions, and the ids of the topics that they rest on
     - ``records``: their number; ``uncounted`` of them count nowhere, and are no copies
     - ``times``: those of the events that count; ``newest_ms`` also knows the other records
+    - ``accepted``: the times of all but the uncounted records
     - ``level``: how often it was merged; ``at_ms``: when it was counted
     - ``has_untimed``: whether a record may have an invalid Kafka timestamp
     """
@@ -60,6 +62,7 @@ class File:
     level: int
     at_ms: int
     has_untimed: bool = True
+    accepted: Times = ((NEVER, FOREVER),)
 
     def to_json(self) -> dict[str, Any]:
         """The JSON object."""
@@ -69,7 +72,8 @@ class File:
     def of_json(cls, content: Mapping[str, Any]) -> File:
         """Read that object."""
         ranges = {(topic, partition): (begin, end) for topic, partition, begin, end in content["ranges"]}
-        return cls(**{**content, "ranges": ranges, "times": as_times(content["times"])})
+        times = {name: as_times(content[name]) for name in ("times", "accepted") if name in content}
+        return cls(**{**content, "ranges": ranges, **times})
 
 
 def encode(file: File, subtotal: Subtotal) -> bytes:
@@ -118,6 +122,8 @@ class Opened:
             windows=[rows_in(self._archive.table(f"windows-{plan.number}.parquet"), plan) for plan in plans],
             rejects=rejects,
             times=self.file.times,
+            accepted=self.file.accepted,
+            uncounted=self.file.uncounted,
             has_untimed=self.file.has_untimed,
             spooled=self.spooled(),
             ids=ids,

@@ -7,7 +7,6 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from surecount.audit.markers import digests_of
-from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
@@ -58,9 +57,4 @@ def hints(
 
 def are_all_timed(store: Subtotals, ranges: Ranges) -> bool:
     """Whether files have all records of some ranges, and each has a valid Kafka timestamp."""
-    whole = {at: (begin, FOREVER) for at, (begin, _) in ranges.items()}
-    for own, file in store.pieces(whole, open_ended=ranges):
-        is_inside = any(begin < min(end, ranges[at][1]) for at, (begin, end) in own.items())
-        if is_inside and (file is None or file.has_untimed):
-            return False
-    return True
+    return all(file is not None and not file.has_untimed for _, file in store.around(ranges))

@@ -9,11 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from surecount import clock
+from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.entries import ProvenEntries
 from surecount.audit.subtotals.file_format import File, Opened, encode
-from surecount.audit.subtotals.id_rows import ACCEPTED, IdRows
+from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
@@ -76,9 +77,24 @@ class Subtotals:
         """Divide ranges as :func:`~.choice.pieces` does."""
         return choice.pieces(self.files(), ranges, open_ended)
 
+    def around(self, ranges: Ranges) -> list[Piece]:
+        """Like :meth:`pieces`, but a file may reach beyond the ranges at both ends."""
+        found = []
+        for own, file in self.pieces({at: (begin, FOREVER) for at, (begin, _) in ranges.items()}, ranges):
+            inside = {at: (min(begin, ranges[at][1]), min(end, ranges[at][1])) for at, (begin, end) in own.items()}
+            if choice.size(inside):
+                found.append(Piece(inside, file))
+        return found
+
+    def version_of(self, file: File) -> int:
+        """The number of the configuration by which a file that holds was counted."""
+        version = self.rules.version_of(file.rules, file.ranges)
+        assert version is not None
+        return version
+
     def read(self, file: File, *, with_ids: bool) -> Subtotal | None:
         """The content of a file, or None if it is lost."""
-        version = self._version_of(file)
+        version = self.version_of(file)
         return self._read(file, lambda opened: opened.subtotal(version, self.rules.plans(version), with_ids=with_ids))
 
     def spooled(self, file: File) -> SpoolNumbers | None:
@@ -99,7 +115,7 @@ class Subtotals:
 
     def with_ids(self, file: File, ids: IdSet) -> tuple[int, IdRows]:
         """The version of a file, and its rows with some ids. Raises SurecountError, such as LostFileError."""
-        version = self._version_of(file)
+        version = self.version_of(file)
         with self.manifest.opened(file.name) as opened:
             rows = opened.with_ids(ids)
         self._note_use(file)
@@ -120,13 +136,14 @@ class Subtotals:
                 ranges=dict(sorted(ranges.items())),
                 topic_ids=topic_ids,
                 records=subtotal.records.total(),
-                uncounted=0 if subtotal.ids is None else int((subtotal.ids.rows["verdict"] != ACCEPTED).sum()),
+                uncounted=subtotal.uncounted,
                 has_forgotten=subtotal.forgotten > 0,
                 times=subtotal.times,
                 newest_ms=subtotal.newest_ms,
                 level=level,
                 at_ms=clock.now_ms() if at_ms is None else at_ms,
                 has_untimed=subtotal.has_untimed,
+                accepted=subtotal.accepted,
             )
             self.manifest.add(file, encode(file, subtotal))
         except SurecountError as error:
@@ -170,8 +187,3 @@ class Subtotals:
         if gone.intersection(self._lists) or choice.size(ranges) < choice.size(file.ranges):
             return None
         return None if self.rules.version_of(file.rules, ranges) is None else replace(file, ranges=ranges)
-
-    def _version_of(self, file: File) -> int:
-        version = self.rules.version_of(file.rules, file.ranges)
-        assert version is not None
-        return version

@@ -55,6 +55,7 @@ class Subtotal:
     - ``more_events``: the events that a transform has made beyond the first of each record
     - ``rejects``: what the rejects topic must have, each with the Kafka timestamp of its record
     - ``times``: those of the events that count, or may have
+    - ``uncounted``: the number of filtered and invalid records. ``accepted``: the times of all others, also of copies
     - ``newest_ms``: the latest event time or Kafka timestamp
     - ``has_untimed``: whether a record has an invalid Kafka timestamp, so that Kafka's time index lacks it
     - ``spooled``: the numbers of the records that spools have sent, unless an ingest job has copied them
@@ -73,6 +74,8 @@ class Subtotal:
     more_events: int
     rejects: Sequence[tuple[Reject, int]]
     times: Times
+    accepted: Times
+    uncounted: int
     newest_ms: int
     has_untimed: bool
     spooled: SpoolNumbers
@@ -93,6 +96,8 @@ def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subt
         more_events=sum(one.more_events for one in subtotals),
         rejects=[reject for one in subtotals for reject in one.rejects],
         times=united(interval for one in subtotals for interval in one.times),
+        accepted=united(interval for one in subtotals for interval in one.accepted),
+        uncounted=sum(one.uncounted for one in subtotals),
         newest_ms=max(one.newest_ms for one in subtotals),
         has_untimed=any(one.has_untimed for one in subtotals),
         spooled=spool_numbers.joined(one.spooled for one in subtotals),

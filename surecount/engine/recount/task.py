@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from typing import Any
 
@@ -30,7 +31,8 @@ class Task:
 
     - ``mark``: ends the key of each record that this run writes to the topic ``scratch``.
     - ``spans``: aggregate, begin and end. The windows that start within one are counted.
-    - ``raw``, ``clean``: the records to count, in the raw topics and in the clean topic.
+    - ``raw``, ``clean``: the records to count, in the raw topics and in the clean topic. A raw partition may have
+      several ranges.
     - ``witnesses``: earlier clean records. They only tell which copy of an event has counted.
     - ``ranks_copies``: whether to choose among the copies of an event by rule. Otherwise any of them counts.
     - ``void_ids``, ``void_origins``, ``replayed``: records to leave out.
@@ -61,6 +63,16 @@ class Task:
         content: dict[str, Any] = orjson.loads(data)
         lists: dict[str, Any] = {name: tuple(map(tuple, rows)) for name, rows in content.items() if type(rows) is list}
         return cls(**content | lists)
+
+
+def layers(ranges: Iterable[Range]) -> list[list[Range]]:
+    """Divide ranges so that each list has one of a partition at most. A source of Flink reads no more."""
+    found: defaultdict[int, list[Range]] = defaultdict(list)
+    seen: Counter[tuple[str, int]] = Counter()
+    for one in ranges:
+        found[seen[one[:2]]].append(one)
+        seen[one[:2]] += 1
+    return [*found.values()]
 
 
 def tally_bucket(spec: Spec) -> int:

@@ -1,0 +1,126 @@
+"""A recount leaves out what subtotals know to be needless, and has the result that it would have with all input."""
+
+import random
+import shutil
+
+import pytest
+
+from surecount.history.partitions import apart_from
+from surecount.history.stores import SUBTOTALS
+from tests.simulation.meter import JANUARY
+from tests.support.examples import full_suite_only
+from tests.unit.simulation.test_subtotals import INLINE, REASON, files, follow_until, make, raw_reads
+
+pytestmark = full_suite_only
+
+FORGETFUL = '[source]\ndeduplicate = "inline"'
+LATER = ("2025-03-01", "2025-04-01", "2025-05-01", "2025-06-01")
+
+
+def january(simulate, source=FORGETFUL):
+    if source is None:
+        meter = make(lambda toml: simulate(toml.replace('event_id = "id"', "")), source="[source]")
+    else:
+        meter = make(simulate, source=source)
+    meter.send(5)
+    follow_until(meter, "2025-02-01")
+    return meter
+
+
+def planned(meter):
+    """What a recount of January would read and change. The latter is compared with one that has no subtotals."""
+    found = meter.ask("recount", *JANUARY, *REASON, "--dry-run")
+    store = meter.run.stack.savepoints_dir / SUBTOTALS
+    away = shutil.move(store, store.with_name("away"))
+    whole = meter.ask("recount", *JANUARY, *REASON, "--dry-run")
+    shutil.move(away, store)
+    assert (found["differences"], found["aggregates"]) == (whole["differences"], whole["aggregates"])
+    assert found["offsets"]["shop.in"] == found["records"]["records"]
+    return found["records"]["records"], whole["records"]["records"], found["adjustments"]
+
+
+@pytest.mark.parametrize("source", [FORGETFUL, INLINE, None], ids=["forgetful", "remembering", "without ids"])
+def test_a_recount_reads_as_much_after_half_a_year_as_after_a_month(simulate, source):
+    meter = january(simulate, source)
+    early, _, _ = planned(meter)
+    follow_until(meter, *LATER)
+    late, whole, _ = planned(meter)
+    assert late == early < whole / 3
+
+
+def test_backfills_are_read_and_proven_without_the_months_between_them(simulate, monkeypatch):
+    meter = january(simulate)
+    for date in LATER[1::2]:
+        follow_until(meter, date)
+        meter.send(7, at="2025-01-10")
+        assert meter.follow() == []
+
+    read, whole, adjustments = planned(meter)
+    meter.command("recount", *JANUARY, *REASON)
+    with raw_reads(monkeypatch) as proof:
+        assert meter.follow() == []
+
+    assert (read < whole / 2, adjustments) == (True, 2)
+    assert (proof["2025-03"], proof["2025-05"]) == (0, 0)
+    books = meter.ask("audit")["books"]
+    assert books == meter.ask("audit", "--fresh")["books"]
+    assert books[1]["adjusted"] == 2
+
+
+@pytest.mark.parametrize("is_followed", [True, False])
+def test_an_event_that_has_counted_with_a_later_time_does_not_count_again(simulate, is_followed):
+    meter = january(simulate)
+    follow_until(meter, LATER[0])
+    meter.send(7, id="moved")
+    follow_until(meter, *LATER[1:])
+    meter.send(7, id="moved", at="2025-01-10")
+    if is_followed:
+        assert meter.follow() == []
+
+    read, whole, adjustments = planned(meter)
+
+    assert (read < whole, adjustments) == (True, 0)
+
+
+def test_after_an_upgrade_it_reads_the_files_that_have_filtered_a_record(simulate):
+    meter = january(simulate)
+    follow_until(meter, *LATER[:2])
+    meter.send(7, at="2025-01-10", env="test")
+    follow_until(meter, "2025-04-02", *LATER[2:])
+    meter.upgrade('["live"]', '["live", "test"]')
+
+    read, whole, adjustments = planned(meter)
+
+    assert (read < whole / 2, adjustments) == (True, 2)
+
+
+def test_files_that_have_another_event_time_tell_nothing(simulate):
+    meter = january(simulate)
+    meter.send(7, billed=1_736_500_000_000)
+    follow_until(meter, *LATER[:2])
+    meter.run.file.write_text(meter.run.file.read_text().replace('field = "ts"', 'field = "billed"'))
+    read, whole, _ = planned(meter)
+    assert read == whole
+
+
+def test_a_damaged_file_is_read_from_kafka(simulate):
+    meter = january(simulate)
+    first = {*files(meter)}
+    follow_until(meter, *LATER)
+    for file in {*files(meter)} - first:
+        file.write_bytes(file.read_bytes()[:-30])
+    read, whole, _ = planned(meter)
+    assert read == whole
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_each_offset_is_left_out_or_in_one_stretch(seed):
+    chance = random.Random(seed)
+    ranges = {("in", number): (chance.randrange(9), chance.randrange(9, 30)) for number in range(3)}
+    bounds = {at: sorted(chance.choices(range(33), k=6)) for at in ranges}
+    left_out = [{at: bounds[at][first : first + 2] for at in ranges if chance.random() < 0.8} for first in (0, 2, 4)]
+
+    def offsets(*several):
+        return sorted((at, offset) for one in several for at, ends in one.items() for offset in range(*ends))
+
+    assert offsets(*apart_from(ranges, left_out)) == sorted({*offsets(ranges)} - {*offsets(*left_out)})
