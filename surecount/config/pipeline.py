@@ -253,6 +253,7 @@ class Pipeline(Model):
         return self.ingest_job if self.has_ingest else self.aggregate_job
 
     @property
+    @once
     def pathways(self) -> tuple[Pathway, ...]:
         """The pathways. ``source.topics`` and the topics of :meth:`with_found` form a single one, named main."""
         # Not validated: with a pattern, the list may be empty.
@@ -322,6 +323,7 @@ class Pipeline(Model):
         }
 
     @property
+    @once
     def jobs(self) -> tuple[Job, ...]:
         """The pipeline's jobs, upstream first: relays, ingest, aggregate."""
         relays = (self.relay_job(pathway) for pathway in self.pathways if self.is_relayed(pathway))

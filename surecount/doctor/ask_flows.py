@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 from surecount.doctor.facts import Flow, Split
@@ -59,6 +60,7 @@ def flow_of(vertices: Sequence[Mapping[str, Spread]], topics: Collection[str]) -
     )
 
 
+@lru_cache(maxsize=16_384)
 def _is_needed(name: str) -> bool:
     return name.endswith((_PENDING, _READ_RATE)) or any(of.search(name) for of in _NEEDED)
 

@@ -6,6 +6,7 @@ import re
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from copy import copy
 from dataclasses import dataclass
 from math import isnan
 from typing import Any, NamedTuple
@@ -69,10 +70,18 @@ class Spread(NamedTuple):
 
 
 def _request(
-    method: str, url: str, path: str, tls: RestTls, body: dict[str, Any] | None = None, **options: Any
+    method: str,
+    url: str,
+    path: str,
+    tls: RestTls,
+    body: dict[str, Any] | None = None,
+    *,
+    session: requests.Session | None = None,
+    **options: Any,
 ) -> requests.Response | requests.RequestException:
+    send = requests.request if session is None else session.request
     try:
-        return requests.request(method, url + path, json=body, timeout=_TIMEOUT_S, **options, **tls.of_requests())
+        return send(method, url + path, json=body, timeout=_TIMEOUT_S, **options, **tls.of_requests())
     except requests.RequestException as error:
         return error
 
@@ -127,15 +136,16 @@ class Flink:
         self.url = self._urls[0]
         self._tls = RestTls.from_environment()
         self._lasting: dict[str, Any] | None = None
+        self._session: requests.Session | None = None
 
     @contextmanager
-    def one_look(self) -> Iterator[None]:
-        """Within a short block, ask only once for the settings, and for the names of metrics."""
-        self._lasting = {}
-        try:
-            yield
-        finally:
-            self._lasting = None
+    def one_look(self) -> Iterator[Flink]:
+        """A client for a short block in one thread. It keeps its connection, the settings, and the names of metrics."""
+        look = copy(self)
+        look._lasting = {}
+        with requests.Session() as look._session:
+            yield look
+        self.url = look.url
 
     def _get_lasting(self, path: str) -> Any:
         known = {} if self._lasting is None else self._lasting
@@ -167,7 +177,7 @@ class Flink:
         self, method: str, url: str, path: str, body: dict[str, Any] | None = None, *, stream: bool = False
     ) -> requests.Response | requests.RequestException:
         login = {"auth": self._logins[url]} if self._logins.get(url) else {}
-        return _request(method, url, path, self._tls, body, stream=stream, **login)
+        return _request(method, url, path, self._tls, body, session=self._session, stream=stream, **login)
 
     def _request(
         self, method: str, path: str, body: dict[str, Any] | None = None, *, stream: bool = False

@@ -87,8 +87,8 @@ class Watch:
         problems = self._read_file()
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
         try:
-            with self._flink.one_look():
-                facts = gather(self.pipeline, self._flink, self._environment, costly=costly)
+            with self._flink.one_look() as flink:
+                facts = gather(self.pipeline, flink, self._environment, costly=costly)
             facts = self._follow_switch(facts, costly=costly)
             if costly:
                 problems |= self._look_for_backups()

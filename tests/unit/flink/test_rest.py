@@ -225,3 +225,14 @@ def test_a_proxy_gets_its_password_and_no_error_shows_it(written: str) -> None:
     finally:
         proxy.kill()
     assert "no Flink answers" in error()
+
+
+def test_one_look_fails_over_and_leaves_its_client_as_it_was(pair):
+    first, second = pair
+    first.body = second.body = b"[]"
+    flink = Flink(f"{first.url},{second.url}")
+    with flink.one_look() as look:
+        assert look.settings() == look.settings() == flink.settings() == {}
+        first.kill()
+        assert look.get("/overview") == []
+    assert (len(first.requests), flink.url) == (2, second.url)
