@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,7 +13,7 @@ from typing import Annotated, NoReturn
 import typer
 
 from surecount import audit as auditing
-from surecount import config
+from surecount import clock, config
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.follow.share import Share
 from surecount.audit.follow.state import Store
@@ -43,6 +44,9 @@ from surecount.kafka.reader import NoAnswerError
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import cluster_and_history
 from surecount.periods import bounds
+
+_METRICS_S = 10.0
+"""Flink fetches its metrics at most this often. So a continuous audit looks no more often for failed commits."""
 
 
 def audit(
@@ -97,7 +101,7 @@ def audit(
         with sparing_modules():
             for present in each_generation(loaded, directory, flink):
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)
-                past_of = partial(_past, present, directory, flink)
+                past_of = _Pasts(present, directory, flink)
                 with suppress(_SwitchedError), keeping():
                     _follow(present, store, share, past_of, timeout_s, as_json=as_json)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
@@ -138,12 +142,24 @@ def _share(sample: float | None, shard: str | None) -> Share:
     return Share(1.0 if sample is None else sample, int(number), int(parts))
 
 
-def _past(pipeline: Pipeline, directory: Path, flink: str | None, job: str = "aggregate") -> Past:
-    """Read what the run ledger knows of a job. Without it, an upgrade would look like wrong results."""
-    try:
-        return history(pipeline, Flink(flink_url(directory, flink))).get(job, NO_PAST)
-    except SurecountError as error:
-        raise NoAnswerError(f"the run ledger cannot be read: {error.message}") from error
+class _Pasts:
+    """Reads what the run ledger knows of a job. Without it, an upgrade would look like wrong results."""
+
+    def __init__(self, pipeline: Pipeline, directory: Path, flink: str | None) -> None:
+        self._pipeline = pipeline
+        self._directory = directory
+        self._flink = flink
+        self._noted_s = -math.inf
+
+    def __call__(self, job: str = "aggregate") -> Past:
+        notes_commits = clock.monotonic() - self._noted_s >= _METRICS_S
+        if notes_commits:
+            self._noted_s = clock.monotonic()
+        try:
+            with Flink(flink_url(self._directory, self._flink)).one_look() as flink:
+                return history(self._pipeline, flink, notes_commits=notes_commits).get(job, NO_PAST)
+        except SurecountError as error:
+            raise NoAnswerError(f"the run ledger cannot be read: {error.message}") from error
 
 
 class _SwitchedError(Exception):

@@ -22,15 +22,16 @@ from surecount.kafka.markers import may_be_markers
 from surecount.kafka.record_limits import limits_of
 
 
-def history(pipeline: Pipeline, flink: Flink) -> History:
+def history(pipeline: Pipeline, flink: Flink, *, notes_commits: bool = True) -> History:
     """Read the past of each job that has runs.
 
-    Failed commits of running jobs are added to the ledger first. Raises SurecountError if the ledger cannot be read.
+    With ``notes_commits``, failed commits of running jobs are added to the ledger first. Raises SurecountError if the
+    ledger cannot be read.
     """
     folders = Folders.of(flink)
     ledgers = {job: Ledger(folders.savepoints, job.name) for job in pipeline.jobs}
     for job, ledger in ledgers.items():
-        if running := flink.running(job.name):
+        if notes_commits and (running := flink.running(job.name)):
             note_failed_commits(flink, ledger, running.id)
     lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
     found = {job.short_name: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
