@@ -415,7 +415,7 @@ def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
     if not pipeline.has_ingest:
         shards, keeps_up = audit_sizes.shards(load.rate)
-        how = "a core each" if keeps_up else "but the first falls behind at this rate"
+        how = "a core each" if keeps_up and not too_many else "but the first falls behind at this rate"
         yield Need("audit", "shards of audit --follow", shards, "", how)
     if sizes.temporary:
         yield Need("audit", "temporary file of close", sizes.temporary, "B", "for a month's ids")

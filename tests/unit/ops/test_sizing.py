@@ -291,3 +291,4 @@ def test_a_hashed_pipeline_needs_more_memory_for_ids_and_falls_behind_sooner() -
 def test_it_says_if_the_audit_would_have_too_many_files(rate, has_too_many):
     needs = estimate(pipeline(), replace(LOAD, rate=rate, retention_ms=400 * 86_400_000)).needs
     assert any("files: too many" in str(need) for need in needs) == has_too_many
+    assert any("the first falls behind" in str(need) for need in needs) == has_too_many
