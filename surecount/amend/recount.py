@@ -237,6 +237,7 @@ class _Attempt:
                 self._to.progress,
                 is_lowered=bool(comparison.lowered),
                 scope=scope,
+                needless=raw.needless,
             ):
                 self._note(note)
             found = Recounted(plan, comparison, counted.tally, tuple(self._notes), options.dry_run)

@@ -16,15 +16,16 @@ from surecount.history.deletions.inputs import deleted_input, raw_ends
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import apart_from, between
 from surecount.history.runs import Gap, Runs
-from surecount.history.versions import NO_PAST, Past
+from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
+from surecount.kafka.record_limits import limits_of
 
-_MOST_NEEDLESS = 2
-"""The job has a source of its own for what comes after each."""
+_MOST_STRETCHES = 3
+"""The job has a source for each stretch that it reads."""
 
 
 @dataclass(frozen=True)
@@ -93,9 +94,21 @@ def without_needless(raw: Input, pipeline: Pipeline, spans: Sequence[Span], past
     if pipeline.has_ingest or (store := Subtotals.of(pipeline, past)) is None:
         return raw
     times = min(span.begin for span in spans), max(span.end for span in spans)
-    found = Needless(store, pipeline, times, KafkaLog(pipeline.kafka).scan).within(between(raw.begins, raw.ends))
-    longest = sorted(found, key=size)[-_MOST_NEEDLESS:]
-    return replace(raw, needless=[stretch for stretch in found if stretch in longest])
+    present = ConfigVersion(pipeline, limits=limits_of(pipeline))
+    limit = present.limit_of(pipeline.topics.results, pipeline.topics.corrections)
+    whole = between(raw.begins, raw.ends)
+    found = Needless(store, pipeline, limit, times, KafkaLog(pipeline.kafka).scan).within(whole)
+    return replace(raw, needless=longest(found, whole))
+
+
+def longest(needless: Sequence[Ranges], whole: Ranges) -> list[Ranges]:
+    """As many of the longest stretches as leave few others, in their order."""
+    chosen: list[int] = []
+    for number in sorted(range(len(needless)), key=lambda number: -size(needless[number])):
+        more = sorted([*chosen, number])
+        if len(apart_from(whole, [needless[one] for one in more])) <= _MOST_STRETCHES:
+            chosen = more
+    return [needless[one] for one in chosen]
 
 
 def _is_index_whole(pipeline: Pipeline, past: Past, skipped: Ranges) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 
 from confluent_kafka import Message
@@ -40,10 +40,12 @@ def check_failures(
     *,
     is_lowered: bool,
     scope: Scope | None = None,
+    needless: Sequence[Ranges] = (),
 ) -> str | None:
     """Return a note if the recount has ``rejected`` records for ``PASSING`` reasons.
 
-    Raises SurecountError if the jobs have rejected fewer of them, and the recount would lower a number.
+    Raises SurecountError if the jobs have rejected fewer of them, and the recount would lower a number. Their
+    rejects in the ``needless`` stretches do not count, since it has not read these.
     """
     if not (failed := {reason: rejected[reason] for reason in PASSING if rejected.get(reason)}):
         return None
@@ -52,6 +54,7 @@ def check_failures(
         reject.read_at or reject.origin  # a replay may be rejected again; inline, the recount has read both
         for reject in read(pipeline.kafka, _within(pipeline, committed_ranges(pipeline), scope), on_progress)
         if reject.reason in PASSING and (reject.header("pathway") in relayed or _position(reject, raw))
+        if not any(_was_read_in(reject, stretch) for stretch in needless)
     }
     listed = ", ".join(f"{number:,} {reason}" for reason, number in failed.items())
     message = f"records could not be decoded, and do not count: {listed}; the rejects topic has {len(known):,} of these"
@@ -155,6 +158,12 @@ def _position(reject: Reject, raw: Ranges) -> tuple[str, int, int] | None:
     if partition is None or offset is None or offset not in range(*raw.get((topic, partition), (0, 0))):
         return None
     return topic, partition, offset
+
+
+def _was_read_in(reject: Reject, ranges: Ranges) -> bool:
+    if (position := reject.read_at) is None:
+        return _position(reject, ranges) is not None
+    return position[2] in range(*ranges.get(position[:2], (0, 0)))
 
 
 def _is_deleted(position: bytes, lows: Mapping[int, int]) -> bool:

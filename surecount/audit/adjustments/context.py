@@ -25,7 +25,6 @@ from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.rejects import is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
-from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.choice import Piece
@@ -255,15 +254,16 @@ class Context:
                 found.append(Piece(own, usable))
         return found
 
-    def needless(self, entry: Recount, plans: Sequence[AggregatePlan], ranges: Ranges) -> list[Ranges]:
-        """The stretches of a recount's input that have nothing to do with its windows, which have these ``plans``."""
+    def needless(self, entry: Recount, truth: Truth, ranges: Ranges) -> list[Ranges]:
+        """The stretches of a recount's input that have nothing to do with its windows. ``truth`` has its rules."""
         # The copy of a replayed record may be anywhere.
         if self.subtotals is None or entry.replayed or not (spans := self.spans[entry.id]):
             return []
-        windows = [(plan.name, windows_of(plan)) for plan in (*plans, *self._judges[1].all)]
+        windows = [(plan.name, windows_of(plan)) for plan in (*truth.plans, *self._judges[1].all)]
         ends = (one.end_of(one.start_of(end - 1)) for name, _, end in spans for its, one in windows if its == name)
         times = min(span.begin for span in spans), max(ends)
-        return Needless(self.subtotals, self.configs[entry.id], times, self.log.read, self.log.on_batch).within(ranges)
+        pipeline, limit = self.configs[entry.id], truth.spec.max_result_bytes
+        return Needless(self.subtotals, pipeline, limit, times, self.log.read, self.log.on_batch).within(ranges)
 
     def has_failed_in(self, ranges: Ranges) -> bool:
         """Whether the job has failed on a record in some ranges."""

@@ -87,7 +87,7 @@ class Recounting:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
         ranges = between(kept, entry.begins, ends)
-        self._needless = context.needless(entry, self._truth.plans, ranges)
+        self._needless = context.needless(entry, self._truth, ranges)
         if self._pipeline.deduplicates:
             tail = between(context.inputs, entry.cut.clean, entry.cut.inputs) if self._clean else {}
             with closing(JudgedFile(self._truth.plans)) as judged:

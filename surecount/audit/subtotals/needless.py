@@ -46,19 +46,22 @@ _WORTH = 2
 class Needless:
     """For a recount of the event times from ``begin`` to before ``end``, by the rules of ``pipeline``.
 
-    ``on_step`` is called after each file. Its methods raise SurecountError if Kafka does not answer.
+    ``limit`` is the size of results by which it rejects records. ``on_step`` is called after each file. Its methods
+    raise SurecountError if Kafka does not answer.
     """
 
     def __init__(
         self,
         store: Subtotals,
         pipeline: Pipeline,
+        limit: int | None,
         times: tuple[int, int],
         read: Read,
         on_step: Callable[[], object] = lambda: None,
     ) -> None:
         self._store = store
         self._pipeline = pipeline
+        self._limit = limit
         self._begin, self._end = times
         self._read = read
         self._on_step = on_step
@@ -81,11 +84,10 @@ class Needless:
 
     def _tells(self, file: File) -> bool:
         """Whether a file has the time and the id of each record that the recount accepts."""
-        version, *later = self._store.rules.versions[self._store.version_of(file) :]
+        version = self._store.rules.versions[self._store.version_of(file)]
         own, spec = version.pipeline.spec(), self._pipeline.spec()
-        topics = self._pipeline.topics.results, self._pipeline.topics.corrections
-        has_same_limit = all(one.limit_of(*topics) == version.limit_of(*topics) for one in later)
-        if own == spec and has_same_limit and not spec.may_wait:
+        limit = version.limit_of(self._pipeline.topics.results, self._pipeline.topics.corrections)
+        if (own, limit) == (spec, self._limit) and not spec.may_wait:
             return True
         # Other rules may accept what was filtered or rejected, and a registry may have learned a schema.
         choices = {name: getattr(spec, name) for name in ("aggregates", "checks", "where", "horizon_ms")}

@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from surecount.amend.recount_input import longest
 from surecount.history.partitions import apart_from
 from surecount.history.stores import SUBTOTALS
 from tests.simulation.meter import JANUARY
@@ -101,6 +102,30 @@ def test_files_that_have_another_event_time_tell_nothing(simulate):
     meter.run.file.write_text(meter.run.file.read_text().replace('field = "ts"', 'field = "billed"'))
     read, whole, _ = planned(meter)
     assert read == whole
+
+
+def test_a_record_that_was_too_large_is_read_once_the_limit_is_raised(simulate):
+    def limit(run, size):
+        for name in ("results", "corrections"):
+            run.world.kafka.topics[f"shop.{name}"].own["max.message.bytes"] = str(size)
+
+    meter = make(simulate, source=FORGETFUL)
+    limit(meter.run, 1_048_588)
+    meter.command("stop")
+    meter.command("start")
+    follow_until(meter, "2025-02-01", LATER[0])
+    meter.send(7, at="2025-01-10", customer="x" * 700_000)
+    follow_until(meter, *LATER[1:3])
+    assert planned(meter)[2] == 0
+
+    limit(meter.run, 8_000_000)
+
+    assert planned(meter)[2] == 2
+
+
+def test_stretches_at_the_ends_take_no_place_of_those_between():
+    stretches = [{("in", 0): ends} for ends in ((0, 50), (51, 60), (61, 62), (63, 70), (71, 200))]
+    assert longest(stretches, {("in", 0): (0, 200)}) == [*stretches[:2], *stretches[3:]]
 
 
 def test_a_damaged_file_is_read_from_kafka(simulate):
