@@ -123,6 +123,30 @@ def test_a_record_that_was_too_large_is_read_once_the_limit_is_raised(simulate):
     assert planned(meter)[2] == 2
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_late_events_copies_and_voids_have_the_same_result_with_and_without_subtotals(simulate, seed):
+    chance, sent = random.Random(seed), []
+    meter = make(simulate, source=chance.choice([FORGETFUL, INLINE]))
+    for date in ("2025-01-15", "2025-02-01", "2025-02-15", *LATER):
+        meter.live_until(date)
+        for _ in range(chance.choice([0, 1, 3])):
+            again = {"id": chance.choice(sent)} if sent and chance.random() < 0.5 else {}
+            at, env = chance.choice(["", "", "2025-01-10", "2025-01-31"]), chance.choice(["live"] * 4 + ["test"])
+            sent.append(meter.send(chance.randrange(1, 100), at=at, env=env, **again))
+        if sent and chance.random() < 0.15:
+            meter.run.attempt("void", "--id", chance.choice(sent), *REASON)
+        if chance.random() < 0.9:
+            assert meter.follow() == []
+    if chance.random() < 0.4:
+        meter.upgrade('["live"]', '["live", "test"]')
+
+    planned(meter)
+    meter.command("recount", *JANUARY, *REASON)
+
+    stored, fresh = meter.ask("audit"), meter.ask("audit", "--fresh")
+    assert (stored["books"], stored["notes"]) == (fresh["books"], fresh["notes"])
+
+
 def test_stretches_at_the_ends_take_no_place_of_those_between():
     stretches = [{("in", 0): ends} for ends in ((0, 50), (51, 60), (61, 62), (63, 70), (71, 200))]
     assert longest(stretches, {("in", 0): (0, 200)}) == [*stretches[:2], *stretches[3:]]
