@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -54,6 +54,8 @@ class BoundedJob:
     zones: KeptRules
     parallelism: int
     on_note: Callable[[str], object]
+    limits: Mapping[str, int] | None = None
+    """The size limits of records, if not those that the topics have now."""
 
     def run(self, task: Task, on_read: Callable[[int], object]) -> float:
         """Run a job whose id is the task's mark, and return the seconds that Flink took.
@@ -75,7 +77,8 @@ class BoundedJob:
         run = Run(
             number=1, job_id=task.mark, started_ms=now_ms(), snapshot=None, parallelism=self.parallelism, bounded=True,
             config={}, config_hash="", code_hash="", versions={}, transactional_id_prefix="",
-            limits=limits_of(pipeline), zones=self.zones, placement=pipeline.state.placement or EVEN,
+            limits=limits_of(pipeline) if self.limits is None else {**self.limits}, zones=self.zones,
+            placement=pipeline.state.placement or EVEN,
         )  # fmt: skip
         environment = job_jars.choose(flink, self.environment).environment
         settings = job_settings.to_add(flink.settings(), self.environment)

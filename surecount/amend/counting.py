@@ -51,6 +51,7 @@ class Request:
     """With inline deduplication: finds the records that the job has not counted. It is called only if copies differ."""
     needless: Sequence[Ranges] = ()
     """Stretches of the raw topics without which the result is the same."""
+    limits: Mapping[str, int] | None = None
 
 
 @dataclass(frozen=True)
@@ -130,7 +131,9 @@ def count(
     if not (task.spans and (task.raw or task.clean or task.replays)):
         return Counted()
     journal_topics.ensure(pipeline, [task.scratch])
-    job = BoundedJob(pipeline, pipeline_file, flink, environment, dict(request.zones), parallelism, on_note)
+    job = BoundedJob(
+        pipeline, pipeline_file, flink, environment, dict(request.zones), parallelism, on_note, request.limits
+    )
 
     def attempt(task: Task) -> Counted:
         task, ranges = replace(task, mark=uuid4().hex), (*task.raw, *task.clean, *task.witnesses, *task.replays)

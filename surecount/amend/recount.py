@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount import clock
-from surecount.amend import counting, recount_copies, recount_plan, recount_rejects
+from surecount.amend import counting, recount_copies, recount_limits, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
 from surecount.amend.recount_differences import Comparison, Row, compare
 from surecount.amend.recount_input import Input, without_needless
@@ -182,6 +182,7 @@ class _Attempt:
         self._as_written = pipeline = with_retired(pipeline, flink, self._note)
         self._pipeline = resolved(following(pipeline, self._zones))
         self._history = history(pipeline, flink)
+        self._limits = recount_limits.limits(self._pipeline, self._runs.aggregate[-1].limits, self._note)
 
     def _note(self, text: str) -> None:
         self._notes.append(text)
@@ -199,7 +200,7 @@ class _Attempt:
         plan = recount_plan.plan(pipeline, asked, cut, self._runs, self._journal, self._history)
         if plan.input is not None:
             past = self._history.get("aggregate", NO_PAST)
-            plan = replace(plan, input=without_needless(plan.input, pipeline, plan.spans, past))
+            plan = replace(plan, input=without_needless(plan.input, pipeline, self._limits, plan.spans, past))
         self._to.planned(plan)
         if plan.input is None:
             self._note("no window of the range is closed, so nothing was recounted")
@@ -272,6 +273,7 @@ class _Attempt:
             spans=plan.spans, begins=positions(raw.begins.items()), cut=plan.cut, zones=self._zones,
             void_ids=self._journal.void_ids.keys(), void_origins=self._journal.void_origins.keys(), replayed=replayed,
             since_ms=scope.records_ms if scope else 0, uncounted=uncounted, needless=raw.needless,
+            limits=self._limits,
         )  # fmt: skip
         return counting.count(
             self._pipeline, self._file, self._flink, self._environment, request,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from surecount import _released
@@ -22,7 +22,6 @@ from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
-from surecount.kafka.record_limits import limits_of
 
 _MOST_STRETCHES = 3
 """The job has a source for each stretch that it reads."""
@@ -89,12 +88,14 @@ def find_input(
     return Input(lows, begins, indexed, ends, gaps, doubts)
 
 
-def without_needless(raw: Input, pipeline: Pipeline, spans: Sequence[Span], past: Past) -> Input:
+def without_needless(
+    raw: Input, pipeline: Pipeline, limits: Mapping[str, int], spans: Sequence[Span], past: Past
+) -> Input:
     """Leave out the longest stretches that cannot matter, as far as subtotals tell. Raises SurecountError."""
     if pipeline.has_ingest or (store := Subtotals.of(pipeline, past)) is None:
         return raw
     times = min(span.begin for span in spans), max(span.end for span in spans)
-    present = ConfigVersion(pipeline, limits=limits_of(pipeline))
+    present = ConfigVersion(pipeline, limits=limits)
     limit = present.limit_of(pipeline.topics.results, pipeline.topics.corrections)
     whole = between(raw.begins, raw.ends)
     found = Needless(store, pipeline, limit, times, KafkaLog(pipeline.kafka).scan).within(whole)

@@ -104,7 +104,7 @@ def test_files_that_have_another_event_time_tell_nothing(simulate):
     assert read == whole
 
 
-def test_a_record_that_was_too_large_is_read_once_the_limit_is_raised(simulate):
+def test_a_record_that_was_too_large_counts_once_the_job_has_a_higher_limit(simulate):
     def limit(run, size):
         for name in ("results", "corrections"):
             run.world.kafka.topics[f"shop.{name}"].own["max.message.bytes"] = str(size)
@@ -116,11 +116,17 @@ def test_a_record_that_was_too_large_is_read_once_the_limit_is_raised(simulate):
     follow_until(meter, "2025-02-01", LATER[0])
     meter.send(7, at="2025-01-10", customer="x" * 700_000)
     follow_until(meter, *LATER[1:3])
-    assert planned(meter)[2] == 0
-
     limit(meter.run, 8_000_000)
 
+    early = meter.ask("recount", *JANUARY, *REASON)
+    assert (early["adjustments"], "stay rejected" in early["notes"][0]) == (0, True)
+    assert meter.ask("audit", "--fresh")["balanced"]
+
+    meter.command("stop")
+    meter.command("start")
     assert planned(meter)[2] == 2
+    assert meter.ask("recount", *JANUARY, *REASON)["adjustments"] == 2
+    assert meter.ask("audit", "--fresh")["balanced"]
 
 
 @pytest.mark.parametrize("seed", range(3))
