@@ -106,16 +106,22 @@ def test_a_second_replay_takes_over_from_the_first(make: Callable[..., Running])
     assert Counter(message.value() for message in run.read(raw)) == dict.fromkeys(values, 1)
 
 
+def wait_for_more(run: Running, topic: str, before: int, number: int) -> None:
+    """Wait in steps, so that a replay that stands still fails, and one on a slow machine does not."""
+    for end in range(before + 500, before + number + 1, 500):
+        wait_until(lambda end=end: written(run, topic) > end, 60, "some replayed records", poll_s=0.01)
+
+
 def test_a_killed_replay_can_be_repeated(make: Callable[..., Running]) -> None:
     run = make(f'[source]\npathway = [{{ name = "web", topics = ["NAME.in"] }}]\n{AGGREGATE}')
     topic = run.pipeline.topics.replay
     values = fill(run, 20_000, "ingest")
     slow = slowed(run)
     for _ in range(2):
-        enough = written(run, topic) + 3_000
+        before = written(run, topic)
         with subprocess.Popen([*COMMAND, str(slow)]) as process:
             try:
-                wait_until(lambda: written(run, topic) > enough, 60, "some replayed records", poll_s=0.01)  # noqa: B023
+                wait_for_more(run, topic, before, 3_000)
             finally:
                 process.kill()
     replayed = len(run.read(topic))
