@@ -6,8 +6,10 @@ import shutil
 import pytest
 
 from surecount.amend.recount_input import longest
+from surecount.engine import id_pieces, ids
 from surecount.history.partitions import apart_from
 from surecount.history.stores import SUBTOTALS
+from surecount.journal.reading import read_journal
 from tests.simulation.meter import JANUARY
 from tests.support.examples import full_suite_only
 from tests.unit.simulation.test_subtotals import INLINE, REASON, files, follow_until, make, raw_reads
@@ -93,6 +95,30 @@ def test_after_an_upgrade_it_reads_the_files_that_have_filtered_a_record(simulat
     read, whole, adjustments = planned(meter)
 
     assert (read < whole / 2, adjustments) == (True, 2)
+
+
+def test_a_failure_of_the_job_in_a_needless_file_does_not_excuse_one_of_the_recount(simulate, monkeypatch):
+    meter = make(simulate, source=FORGETFUL)
+    meter.send(7, id="fragile")
+    follow_until(meter, "2025-02-01", *LATER[:2])
+    with monkeypatch.context() as patch:
+        patch.setattr(id_pieces, "of_fields", lambda _: 1 / 0)
+        meter.send(9)
+    follow_until(meter, *LATER[2:])
+    assert len(meter.run.read("shop.rejects")) == 1
+    of_fields = ids.of_fields
+
+    def fail_on_one(columns):
+        if "fragile" in str(columns[0].to_pylist()):
+            raise MemoryError
+        return of_fields(columns)
+
+    monkeypatch.setattr(ids, "of_fields", fail_on_one)
+
+    refusal = meter.refusal("recount", *JANUARY, *REASON)
+
+    assert "1 out_of_memory; the rejects topic has 0 of these" in refusal
+    assert read_journal(meter.run.pipeline).entries == ()
 
 
 def test_files_that_have_another_event_time_tell_nothing(simulate):
