@@ -14,7 +14,7 @@ from surecount.engine.decode import Columns
 from surecount.engine.event_times import RecordBatchTimes
 from surecount.engine.patience import WaitedTooLongError, patiently
 from surecount.engine.record_batches import Batch, SourceRecords
-from surecount.engine.recount import origins
+from surecount.engine.recount import failures, origins
 from surecount.engine.recount.candidates import RAW, WITNESS
 from surecount.engine.recount.selection import Selection
 from surecount.engine.recount.task import FILTERED, RECORDS, REJECTED, Task, encode_tally, tally_bucket
@@ -33,7 +33,7 @@ _PATIENCE_S = 120.0
 
 
 class DecodeAndSelect(Decode):
-    """Decodes batches like the other jobs, and passes on what the recount counts. Rejects are only tallied.
+    """Decodes batches like the other jobs, and passes on what the recount counts. It writes no rejects.
 
     With ``id_buckets``, it sends records to :class:`KeepOneCopy`. Otherwise it combines them into partials.
     """
@@ -67,7 +67,8 @@ class DecodeAndSelect(Decode):
         if self._role != WITNESS:
             tally = {REJECTED + reason: number for reason, number in decoded.reasons.items()}
             tally |= {RECORDS: decoded.records, FILTERED: decoded.filtered}
-            pieces[tally_bucket(self._spec)] = pieces.get(tally_bucket(self._spec), b"") + encode_tally(tally)
+            reported = encode_tally(tally) + failures.encode(decoded.rejected)
+            pieces[tally_bucket(self._spec)] = pieces.get(tally_bucket(self._spec), b"") + reported
         yield from (Row(bucket, piece) for bucket, piece in pieces.items())
         yield Row(END, decoded.times.encode(batch))
 

@@ -17,6 +17,7 @@ from surecount.config import Pipeline
 from surecount.engine.clean_rows import Int64s
 from surecount.engine.recount import offset_sets
 from surecount.engine.recount import task as names
+from surecount.engine.recount.failures import PASSING, Failure
 from surecount.engine.recount.task import Range, Receipt, Task, tally_bucket
 from surecount.engine.spec import MAIN_PATHWAY
 from surecount.errors import SurecountError
@@ -81,6 +82,11 @@ class Tally:
         return cls(**others, rejected=sum(reasons.values()), reasons=reasons)
 
     @property
+    def failures(self) -> dict[str, int]:
+        """The numbers of the rejects whose records a job may have counted, by reason."""
+        return {reason: self.reasons[reason] for reason in PASSING if self.reasons.get(reason)}
+
+    @property
     def adds_up(self) -> bool:
         """Whether each record is in one account."""
         return (
@@ -108,6 +114,12 @@ class Counted:
             raise SurecountError(
                 f"{rows:,} of the recount's {self.rows:,} results are still in Kafka", "run it again", exit_code=1
             )
+
+    def failures(self) -> Iterator[Failure]:
+        """Read the records that the tally has as ``failures``."""
+        for key, value in self._written():
+            if not key:
+                yield from map(Failure._make, Receipt(**orjson.loads(value)).failures)
 
 
 def count(
@@ -186,12 +198,14 @@ def proven(pipeline: Pipeline, written: Callable[[], Iterator[tuple[bytes, bytes
 
     A JobManager that takes a job over runs it again from the start, and some records may then be there twice.
     """
-    rows, receipts = 0, list[Receipt]()
+    rows, failures, receipts = 0, 0, list[Receipt]()
     for key, value in written():
         if key:
             rows += 1
+        elif (receipt := Receipt(**orjson.loads(value))).failures:
+            failures += len(receipt.failures)
         else:
-            receipts.append(Receipt(**orjson.loads(value)))
+            receipts.append(receipt)
     buckets = sorted(bucket for receipt in receipts for bucket in receipt.buckets)
     if buckets != [*range(tally_bucket(pipeline.spec()) + 1)]:
         raise JobFailedError("it has not written one receipt for each bucket")
@@ -200,6 +214,8 @@ def proven(pipeline: Pipeline, written: Callable[[], Iterator[tuple[bytes, bytes
     tally = Tally.of(sum((Counter(receipt.tally) for receipt in receipts), Counter()))
     if not tally.adds_up:
         raise JobFailedError(f"its numbers do not add up: {tally}")
+    if failures != (stated := sum(tally.failures.values())):
+        raise JobFailedError(f"it could not decode {stated:,} records, but has named {failures:,}")
     return Counted(tally, rows, _written=written)
 
 

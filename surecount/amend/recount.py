@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount import clock
-from surecount.amend import counting, recount_copies, recount_limits, recount_plan, recount_rejects
+from surecount.amend import counting, recount_copies, recount_failures, recount_limits, recount_plan, recount_rejects
 from surecount.amend.adjustments import Adjustments
 from surecount.amend.recount_differences import Comparison, Row, compare
 from surecount.amend.recount_input import Input, without_needless
@@ -231,15 +231,8 @@ class _Attempt:
             if comparison.lowered and raw.may_skip_records:
                 return None
             self._check_doubts(raw, comparison)
-            if note := recount_rejects.check_failures(
-                pipeline,
-                read,
-                counted.tally.reasons,
-                self._to.progress,
-                is_lowered=bool(comparison.lowered),
-                scope=scope,
-                needless=raw.needless,
-            ):
+            rejects = recount_rejects.rejects_in(pipeline, scope, self._to.progress)
+            if note := recount_failures.check(counted, rejects, self._history, is_lowered=bool(comparison.lowered)):
                 self._note(note)
             found = Recounted(plan, comparison, counted.tally, tuple(self._notes), options.dry_run)
             self._to.counted(found)

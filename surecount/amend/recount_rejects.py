@@ -1,14 +1,15 @@
-"""What the rejects topic tells a recount: which records were sent again, and how many could not be decoded."""
+"""What the rejects topic tells a recount: which records the jobs have rejected, and which were sent again."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from hashlib import blake2b
 
 from confluent_kafka import Message
 
+from surecount import _released
 from surecount.config import Pipeline
-from surecount.engine import reasons, times
+from surecount.engine import times
 from surecount.engine.headers import REPLAYED_HEADER
 from surecount.engine.spec import MAIN_PATHWAY
 from surecount.errors import SurecountError
@@ -22,49 +23,15 @@ from surecount.kafka.reader import Ranges, offset_of, partition_of
 from surecount.rejects.reading import OnProgress, Reject, committed_ranges, read, read_messages
 from surecount.rejects.replay_evidence import Evidence
 
-PASSING = (
-    *(reasons.DECODE_FAILED, reasons.TRANSFORM_FAILED, reasons.OUT_OF_MEMORY),
-    *(reasons.INTERNAL_ERROR, reasons.UNKNOWN_SCHEMA),
-)
-"""The reasons for which one job may reject a record that another one has accepted."""
+__getattr__ = _released.names(recount_rejects="PASSING check_failures")
 
 _Copy = tuple[int, int]
 """The offset and the Kafka timestamp of a record that was sent again."""
 
 
-def check_failures(
-    pipeline: Pipeline,
-    raw: Ranges,
-    rejected: Mapping[str, int],
-    on_progress: OnProgress,
-    *,
-    is_lowered: bool,
-    scope: Scope | None = None,
-    needless: Sequence[Ranges] = (),
-) -> str | None:
-    """Return a note if the recount has ``rejected`` records for ``PASSING`` reasons.
-
-    Raises SurecountError if the jobs have rejected fewer of them, and the recount would lower a number. Their
-    rejects in the ``needless`` stretches do not count, since it has not read these.
-    """
-    if not (failed := {reason: rejected[reason] for reason in PASSING if rejected.get(reason)}):
-        return None
-    relayed = {pathway.name for pathway in pipeline.pathways if pipeline.is_relayed(pathway)}
-    known = {
-        reject.read_at or reject.origin  # a replay may be rejected again; inline, the recount has read both
-        for reject in read(pipeline.kafka, _within(pipeline, committed_ranges(pipeline), scope), on_progress)
-        if reject.reason in PASSING and (reject.header("pathway") in relayed or _position(reject, raw))
-        if not any(_was_read_in(reject, stretch) for stretch in needless)
-    }
-    listed = ", ".join(f"{number:,} {reason}" for reason, number in failed.items())
-    message = f"records could not be decoded, and do not count: {listed}; the rejects topic has {len(known):,} of these"
-    if is_lowered and sum(failed.values()) > len(known):
-        raise SurecountError(
-            f"{message}, and the recount would take the others out of the numbers",
-            "remove the cause, and run the command again; to take records out, filter or void them",
-            exit_code=1,
-        )
-    return message
+def rejects_in(pipeline: Pipeline, scope: Scope | None, on_progress: OnProgress) -> Iterator[Reject]:
+    """The rejects that can be of the records in ``scope``. Nothing is read before the first is asked for."""
+    yield from read(pipeline.kafka, _within(pipeline, committed_ranges(pipeline), scope), on_progress)
 
 
 def replayed_originals(
@@ -158,12 +125,6 @@ def _position(reject: Reject, raw: Ranges) -> tuple[str, int, int] | None:
     if partition is None or offset is None or offset not in range(*raw.get((topic, partition), (0, 0))):
         return None
     return topic, partition, offset
-
-
-def _was_read_in(reject: Reject, ranges: Ranges) -> bool:
-    if (position := reject.read_at) is None:
-        return _position(reject, ranges) is not None
-    return position[2] in range(*ranges.get(position[:2], (0, 0)))
 
 
 def _is_deleted(position: bytes, lows: Mapping[int, int]) -> bool:

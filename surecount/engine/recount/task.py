@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 import orjson
@@ -55,7 +55,7 @@ class Task:
 
     def encode(self) -> bytes:
         """Encode it as JSON."""
-        return orjson.dumps({field.name: getattr(self, field.name) for field in fields(self)}, default=tuple)
+        return orjson.dumps({one.name: getattr(self, one.name) for one in fields(self)}, default=tuple)
 
     @classmethod
     def decode(cls, data: bytes) -> Task:
@@ -87,13 +87,17 @@ def encode_tally(numbers: dict[str, int]) -> bytes:
 
 def decode_tallies(pieces: bytes) -> Counter[str]:
     """Add up the numbers of pieces."""
-    return sum((Counter(orjson.loads(line)) for line in pieces.splitlines()), Counter())
+    return sum((Counter(orjson.loads(line)) for line in pieces.splitlines() if line.startswith(b"{")), Counter())
 
 
 @dataclass(frozen=True)
 class Receipt:
-    """The last record of a subtask: its buckets, the number of its results, and its part of the tally."""
+    """The last record of a subtask: its buckets, the number of its results, and its part of the tally.
+
+    Earlier receipts have only ``failures`` (:mod:`~surecount.engine.recount.failures`).
+    """
 
     buckets: list[int]
     results: int
     tally: dict[str, int]
+    failures: list[list[str]] = field(default_factory=list)

@@ -33,8 +33,8 @@ from surecount.engine.recount.task import COUNTED, DIFFERING, DUPLICATES, Task, 
 from surecount.engine.spec import Spec
 
 _PARTS = 256
-_EVENTS = _PARTS
-"""The number of the spilled list of events."""
+_EVENTS, _TALLIES = _PARTS, _PARTS + 1
+"""The numbers of the spilled lists of events and of tallies."""
 _NUMBER = -1
 """The column that is added to each row: the number of the record, by arrival."""
 
@@ -51,12 +51,11 @@ class Unique:
         self._records = self._spilled = self._width = 0
         self._first_numbers: list[int] = []
         self._topics: dict[tuple[str, str], int] = {}
-        self._tallies: list[bytes] = []
 
     def add(self, bucket: int, pieces: bytes) -> None:
         """Take pieces of :meth:`~surecount.engine.recount.selection.Selection.candidates`."""
         if bucket == tally_bucket(self._spec):
-            self._tallies.append(pieces)
+            self._spill.append(_TALLIES, pieces)
             return
         for found in Candidates.decode(pieces):
             rows = np.column_stack([found.rows, self._records + np.arange(len(found.rows))])
@@ -80,7 +79,8 @@ class Unique:
                 numbers = self._duplicates(np.frombuffer(data, np.int64).reshape(-1, self._width), tally)
                 np.bitwise_or.at(lost, numbers >> 3, (1 << (numbers & 7)).astype(np.uint8))
         yield from ((bucket, b"") for bucket in range(self._spec.buckets))
-        yield tally_bucket(self._spec), b"".join([*self._tallies, encode_tally(tally)])
+        yield tally_bucket(self._spec), encode_tally(tally)
+        yield from ((tally_bucket(self._spec), pieces) for pieces in self._spill.read(_TALLIES))
         batch, size = list[Columns](), 0
         for first, data in zip(self._first_numbers, self._spill.read(_EVENTS), strict=True):
             events = candidates.decode_events(data)

@@ -71,8 +71,6 @@ def test_what_the_rejects_tell(simulate):
     assert check_failures(pipeline, raw, {"not_json": 9}, no_progress, is_lowered=True) is None
     with pytest.raises(SurecountError, match="would take the others out"):
         check_failures(pipeline, raw, {"decode_failed": 2}, no_progress, is_lowered=True)
-    with pytest.raises(SurecountError, match="the rejects topic has 0 of these"):
-        check_failures(pipeline, raw, {"decode_failed": 1}, no_progress, is_lowered=True, needless=[raw])
 
     run.delete_before(pipeline.topics.rejects, 3)
     assert [origin.offset for origin in replayed_originals(pipeline, raw, no_progress)] == [0, 1]

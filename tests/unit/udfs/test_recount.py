@@ -19,6 +19,7 @@ from surecount.amend.bounded_job import JobFailedError
 from surecount.amend.counting import Counted, Request, Tally, proven, task_of
 from surecount.config import Pipeline
 from surecount.engine import result_blocks
+from surecount.engine.recount import failures
 from surecount.engine.recount.candidates import CLEAN, RAW, WITNESS
 from surecount.engine.recount.task import Task, decode_tallies, tally_bucket
 from surecount.engine.spec import SourceTopic
@@ -244,6 +245,29 @@ def test_missing_and_repeated_outputs_are_noticed() -> None:
     for wrong in (outputs[1:], outputs[:-1], [outputs[0], *outputs], outputs * 2, other_tally, []):
         with pytest.raises(JobFailedError):
             proven(pipeline, lambda wrong=wrong: iter(wrong))
+
+
+def failing_on_p(value: bytes) -> Any:
+    content = json.loads(value)
+    assert content["customer"] != "p"
+    return content
+
+
+@pytest.mark.parametrize("kind", SOURCES)
+def test_the_job_names_each_record_on_which_it_fails(kind, monkeypatch):
+    monkeypatch.setattr(failures, "_IN_A_LINE", 3)
+    pipeline = pipeline_of(f'decode = "{__name__}:failing_on_p"\n{SOURCES[kind]}')
+    records = some_records(pipeline, random.Random(kind))
+    failed = [one for one in records if one.content["customer"] == "p" and one.role != WITNESS]
+    outputs = written(pipeline, Task(MARK, "", SPANS), records, 2)
+
+    found = proven(pipeline, lambda: iter(outputs))
+
+    assert sorted(found.failures()) == sorted((*map(str, one.origin[1:]), str(one.kafka_ms)) for one in failed)
+    assert found.tally.failures == {"decode_failed": len(failed)}
+    outputs.remove(next(output for output in outputs if b'"failures":[[' in output[1]))
+    with pytest.raises(JobFailedError, match="but has named"):
+        proven(pipeline, lambda: iter(outputs))
 
 
 def test_the_task_has_the_raw_ranges_and_the_end_of_the_clean_topic() -> None:
