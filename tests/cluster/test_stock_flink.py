@@ -270,6 +270,22 @@ def test_restarts_leak_no_class_loader(make: Callable[..., Running], cluster: St
     assert_balanced(run, rest, at_ms, 30)
 
 
+def test_a_job_that_fails_before_its_sinks_start_is_unloaded(make, cluster, tmp_path):
+    # Only the first jobs of a TaskManager start the threads of its file cache.
+    remove_socket(cluster.pid(TASKMANAGER))
+    cluster.kill_taskmanager()
+    cluster.start_taskmanager()
+    run = make(OPEN_WINDOWS, partitions=1)
+    # Each writer starts after its committer.
+    broken = version_with(tmp_path / "lib", lambda name, content: None if "RecoveringCommitter" in name else content)
+
+    with pytest.raises(SurecountError, match="RecoveringCommitter"):
+        control(run, cluster, broken).submit([run.job])
+    cancel_all(Flink(cluster.url))
+
+    assert_nothing_is_kept(cluster)
+
+
 def with_decode(run: Running, module: str, source: str) -> Running:
     run.file.with_name(f"{module}.py").write_text(source)
     return changed(run, run.file.read_text().replace("[source]", f'[source]\ndecode = "{module}:decode"'))

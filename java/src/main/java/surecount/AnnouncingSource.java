@@ -81,6 +81,7 @@ public final class AnnouncingSource<T>
 
     @Override
     public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context) throws Exception {
+        JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader());
         Internals.requireForKafka("source", properties);
         // Each slot of a job has a reader.
         EnvironmentLog.silence();

@@ -19,10 +19,14 @@ final class JobClassLoader {
 
     private JobClassLoader() {}
 
-    /** Before Flink closes the class loader, waits for Kafka's threads, and takes it away from all others. */
+    /**
+     * Before Flink closes the class loader, waits for Kafka's threads, and takes it away from all others.
+     *
+     * <p>Each task calls this before its operators are opened, since a job may fail or be cancelled by then.
+     */
     static void releaseAtEnd(UserCodeClassLoader loader) {
-        ClassLoader ofJob = loader.asClassLoader();
         if (JobClassLoader.class.getClassLoader() != ClassLoader.getSystemClassLoader()) {
+            ClassLoader ofJob = loader.asClassLoader();
             loader.registerReleaseHookIfAbsent(JobClassLoader.class.getName(), () -> release(ofJob));
         }
     }

@@ -7,11 +7,14 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import org.apache.flink.runtime.state.StateInitializationContext;
+import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
 import org.apache.flink.streaming.api.operators.BoundedOneInput;
 import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
+import org.apache.flink.streaming.api.operators.Output;
 import org.apache.flink.streaming.api.watermark.Watermark;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
+import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.types.Row;
 
@@ -92,6 +95,12 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     public PieceGatherer closingAt(long closingMs) {
         this.closingMs = closingMs;
         return this;
+    }
+
+    @Override
+    public void setup(StreamTask<?, ?> task, StreamConfig config, Output<StreamRecord<Row>> output) {
+        JobClassLoader.releaseAtEnd(task.getEnvironment().getUserCodeClassLoader());
+        super.setup(task, config, output);
     }
 
     @Override

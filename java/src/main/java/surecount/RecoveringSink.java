@@ -52,7 +52,7 @@ final class RecoveringSink
     public StatefulSinkWriter<byte[][], KafkaWriterState> restoreWriter(
             WriterInitContext context, Collection<KafkaWriterState> state) throws IOException {
         Internals.requireForKafka("sink", properties);
-        JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader()); // every job has a sink
+        JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader()); // a user's job may have no other part of ours
         try (SharedAdmin admin = new SharedAdmin(context.getJobInfo().getJobId(), properties)) {
             var writer = KafkaWriters.restore(sink, context, state, admin.get());
             return new GuardedWriter(writer, Uncommitted.of(properties));
