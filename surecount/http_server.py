@@ -8,6 +8,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -119,6 +120,22 @@ def _given(context: ssl.SSLContext, *_: object) -> ssl.SSLContext:
     return context
 
 
+class _RestingServer(uvicorn.Server):
+    """Sleeps until :meth:`stop`. uvicorn wakes ten times a second to look for that, and to renew the header Date."""
+
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self._stopped = Future[None]()
+
+    async def main_loop(self) -> None:
+        await asyncio.wrap_future(self._stopped)
+
+    def stop(self) -> None:
+        """Begin the shutdown, from any thread."""
+        if not self._stopped.done():
+            self._stopped.set_result(None)
+
+
 class Server:
     """Serves an application in a thread, as a context manager."""
 
@@ -126,7 +143,7 @@ class Server:
         protocol = type("Protocol", (_Protocol,), {"most": max_connections})
         self._listeners = listeners
         self._servers = [
-            uvicorn.Server(
+            _RestingServer(
                 uvicorn.Config(
                     app, http=protocol, ws="none", lifespan="off", interface="asgi3", loop="asyncio",
                     log_config=None, log_level="error", access_log=False, server_header=False, date_header=False,
@@ -150,7 +167,7 @@ class Server:
     def __exit__(self, *_: object) -> None:
         """Answer the requests that are begun, then close all connections."""
         for server in self._servers:
-            server.should_exit = True
+            server.stop()
         self._thread.join()
         for one in self._listeners:
             one.socket.close()
