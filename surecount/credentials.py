@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import ssl
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
 from surecount.errors import SurecountError
@@ -49,15 +50,21 @@ def _from_variable(name: str, table: str, kind: str) -> str:
 def checked_ca_file(name: str, setting: str) -> Path:
     """Return the path of a file of certificates; raises SurecountError if it holds none."""
     path = path_of(name, setting)
-    read(name, setting)
+    content = read(name, setting)
     try:
-        ssl.create_default_context(cafile=path)
+        _load_authorities(path, content)
     except ssl.SSLError as error:
         raise SurecountError(
             f"{setting} {name} holds no certificates in PEM: {error.reason or error}",
             "openssl x509 -inform der -in FILE -out NEW_FILE converts a certificate",
         ) from error
     return path
+
+
+@lru_cache(maxsize=8)
+def _load_authorities(path: Path, _content: bytes) -> None:
+    """Once for each content: a service checks the file for each question to Kafka, and a large one takes 40 ms."""
+    ssl.create_default_context(cafile=path)
 
 
 def read(name: str, setting: str) -> bytes:

@@ -93,7 +93,7 @@ def _workers(names: Iterable[str]) -> set[tuple[str, str]]:
     """Packages and versions in metric names such as ``windows.surecount_worker.python.3_11_9.bundles``."""
     found = set()
     for name in names:
-        if match := re.search(rf"\.{WORKER_METRIC}\.(.+)\.\w+$", name):
+        if WORKER_METRIC in name and (match := re.search(rf"\.{WORKER_METRIC}\.(.+)\.\w+$", name)):
             parts = match[1].split(".")
             found |= set(zip(parts[::2], parts[1::2], strict=True))
     return found

@@ -17,6 +17,7 @@ import requests
 from surecount import clock
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink.lost_channels import plain_cause
+from surecount.flink.rest_session import LookSession
 from surecount.flink.rest_tls import RestTls
 from surecount.flink.storage import uri_of
 from surecount.waiting import wait_until
@@ -140,10 +141,13 @@ class Flink:
 
     @contextmanager
     def one_look(self) -> Iterator[Flink]:
-        """A client for a short block in one thread. It keeps its connection, the settings, and the names of metrics."""
+        """A client for a short block in one thread. It keeps its connection.
+
+        It asks once for the settings, the jobs, the free slots and the names of metrics.
+        """
         look = copy(self)
         look._lasting = {}
-        with requests.Session() as look._session:
+        with LookSession() as look._session:
             yield look
         self.url = look.url
 
@@ -232,7 +236,7 @@ class Flink:
 
     def jobs(self) -> list[FlinkJob]:
         """All jobs that the cluster lists, ended ones included, the newest first."""
-        rows = self.get("/jobs/overview")["jobs"]
+        rows = self._get_lasting("/jobs/overview")["jobs"]
         jobs = [FlinkJob(row["jid"], row["name"], row["state"], row["start-time"]) for row in rows]
         return sorted(jobs, key=lambda job: -job.started_ms)
 
@@ -258,7 +262,7 @@ class Flink:
 
     def free_slots(self) -> int:
         """Number of free slots on all TaskManagers."""
-        return int(self.get("/overview")["slots-available"])
+        return int(self._get_lasting("/overview")["slots-available"])
 
     def savepoint(self, job_id: str, timeout_s: float, *, stop: bool) -> str:
         """Take a savepoint, without draining, and return its path. If ``stop``, the job stops with it."""

@@ -69,6 +69,7 @@ class Watch:
         self._snapshots: dict[str, int] = {}
         self._backup_ms: int | None = None
         self._problems: Collection[str] = ()
+        self._valid_content: bytes | None = None
         # One attribute, so that readers in other threads see samples and their time together.
         self._last: tuple[float, Samples] = (clock.monotonic(), {COLLECTED: {(self.pipeline.name,): 0.0}})
 
@@ -120,7 +121,14 @@ class Watch:
             clock.wait(ended, every_s)
 
     def _read_file(self) -> dict[str, str]:
-        """Read the pipeline file again. Returns a problem if it is not usable, and keeps the last version."""
+        """Read the pipeline file again. Returns a problem if it is not usable, and keeps the last version.
+
+        An unchanged file is validated again only with the costly facts, for the files that it names or imports.
+        """
+        content = _content_of(self._file)
+        if content is not None and content == self._valid_content and self._costly_in > 0:
+            return {}
+        self._valid_content = None
         try:
             loaded = config.load(self._file)
         except SurecountError as error:
@@ -129,6 +137,7 @@ class Watch:
             return {"file": f"{self._file} now describes {loaded.name}; restart the monitor to follow it"}
         if loaded != self._written:
             self.pipeline = self._written = loaded
+        self._valid_content = content
         return {}
 
     def _follow_switch(self, facts: Facts, *, costly: bool) -> Facts:
@@ -176,6 +185,13 @@ class Watch:
         with suppress(OSError):  # nobody reads standard error any more
             for text in began:
                 self._on_problem(f"{self.pipeline.name}: {text}")
+
+
+def _content_of(file: Path) -> bytes | None:
+    try:
+        return file.read_bytes()
+    except OSError:
+        return None
 
 
 def _are_alike(facts: Facts, before: Facts) -> bool:

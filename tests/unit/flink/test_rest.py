@@ -236,3 +236,15 @@ def test_one_look_fails_over_and_leaves_its_client_as_it_was(pair):
         first.kill()
         assert look.get("/overview") == []
     assert (len(first.requests), flink.url) == (2, second.url)
+
+
+def test_one_look_takes_the_proxy_of_each_server_and_asks_for_the_jobs_once(pair, monkeypatch):
+    proxy, direct = pair
+    proxy.body = direct.body = b'{"jobs": []}'
+    monkeypatch.setenv("http_proxy", proxy.url)
+    monkeypatch.setenv("no_proxy", "localhost")
+    with Flink(f"http://{ports.HOST}:1,{direct.url.replace(ports.HOST, 'localhost')}").one_look() as look:
+        assert look.jobs() == look.jobs() == []
+        assert look.out_of_service() == {}
+    assert proxy.requests == [f"GET http://{ports.HOST}:1{path}" for path in ("/jobs/overview", "/overview")]
+    assert direct.requests == ["GET /overview"]

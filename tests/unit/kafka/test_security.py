@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from jobs import connectors
 from surecount.config import Kafka
+from surecount.credentials import checked_ca_file
 from surecount.errors import SurecountError
 from surecount.kafka import clients, reader
 from surecount.kafka import security as translation
@@ -199,3 +200,12 @@ def test_without_security_clients_have_only_the_properties() -> None:
     kafka = Kafka(bootstrap_servers="one:1", properties={"client.id": "me"})
     expected = {"bootstrap.servers": "one:1", "client.id": "me"}
     assert translation.for_java(kafka) == translation.for_librdkafka(kafka) == expected
+
+
+def test_a_file_of_authorities_is_checked_again_when_it_changes(pem, tmp_path):
+    file = tmp_path / "ca.pem"
+    file.write_bytes((pem / "one.pem").read_bytes())
+    assert checked_ca_file(str(file), "ca_file") == file
+    file.write_text("half a fi")
+    with pytest.raises(SurecountError, match="holds no certificates"):
+        checked_ca_file(str(file), "ca_file")

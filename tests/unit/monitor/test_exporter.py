@@ -138,6 +138,14 @@ def test_old_samples_disappear_except_for_their_time(watch: Watch, clusters: Clu
     assert watch.samples(-1) == {COLLECTED: {("shop",): NOW / 1000}}
 
 
+def test_an_unchanged_file_is_validated_only_with_the_costly_facts(watch, monkeypatch):
+    loaded, load = [], exporter.config.load
+    monkeypatch.setattr(exporter.config, "load", lambda file: loaded.append(file) or load(file))
+    for _ in range(2 * COSTLY_EVERY):
+        watch.collect()
+    assert len(loaded) == 2
+
+
 def test_the_pipeline_file_is_read_again(watch: Watch, problems: list[str], tmp_path: Path) -> None:
     watch.collect()
     file = tmp_path / "shop.toml"
