@@ -188,12 +188,14 @@ class Admin:
 
         Brokers before Kafka 2.8 have no topic ids; then the result is empty.
         """
-        found = {name: self._described(name, future) for name, future in self._describe(names).items()}
-        ids = {name: description.topic_id for name, description in found.items()}
-        # Brokers before 2.8 return 0.
-        return {
-            name: str(i) for name, i in ids.items() if i.get_most_significant_bits() or i.get_least_significant_bits()
-        }
+        return _ids({name: self._described(name, future) for name, future in self._describe(names).items()})
+
+    @_retried
+    def existing_ids(self, names: Collection[str]) -> dict[str, str]:
+        """Like :meth:`ids`, without the topics that do not exist."""
+        if names:
+            self._listed(next(iter(names)))  # leaves a broker that is cut off
+        return _ids(self._existing(names))
 
     @_retried
     def topic_operations(self, names: Iterable[str]) -> dict[str, frozenset[str] | None]:
@@ -213,9 +215,14 @@ class Admin:
 
     def _check_visible(self, missing: list[str]) -> None:
         """Raise SurecountError if one of these topics may exist but this user may not describe it."""
-        for name, future in self._describe(missing).items():
+        self._existing(missing)
+
+    def _existing(self, names: Iterable[str]) -> dict[str, Any]:
+        found = {}
+        for name, future in self._describe(names).items():
             with suppress(MissingError):
-                self._described(name, future)
+                found[name] = self._described(name, future)
+        return found
 
     def _describe(self, names: Iterable[str], **options: bool) -> dict[str, Future[Any]]:
         wanted = list(names)
@@ -450,6 +457,12 @@ def _failure(future: Future[Any]) -> KafkaError | None:
     """Wait for a request, and return its error."""
     error = future.exception(timeout=2 * _CONTROLLER_S)
     return None if error is None else error.args[0]
+
+
+def _ids(descriptions: Mapping[str, Any]) -> dict[str, str]:
+    ids = {name: description.topic_id for name, description in descriptions.items()}
+    # Brokers before 2.8 return 0.
+    return {name: str(i) for name, i in ids.items() if i.get_most_significant_bits() or i.get_least_significant_bits()}
 
 
 def _operations(described: Any) -> frozenset[str]:

@@ -167,5 +167,4 @@ def existing(kafka: Kafka, names: Collection[str]) -> list[str]:
 
 def ids_of(kafka: Kafka, names: Iterable[str]) -> dict[str, str]:
     """The topic ids of the existing topics among ``names``, by name."""
-    admin, names = Admin(kafka), list(names)
-    return admin.ids([*admin.topics(names)])
+    return Admin(kafka).existing_ids(list(dict.fromkeys(names)))

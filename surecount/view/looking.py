@@ -5,7 +5,8 @@ from __future__ import annotations
 from surecount import clock
 
 _BUSY_S = 1.0
-_SILENT_S = 5.0
+_SILENT_S = 10.0
+"""The longest pause. Until then, it pauses for a quarter of the time of the silence."""
 _SILENCE_AFTER_S = 20.0
 
 
@@ -28,7 +29,7 @@ class Looks:
     def take_turn(self) -> bool:
         """Whether it is time to look. If so, the next turn is later."""
         now_s = clock.monotonic()
-        pause_s = _SILENT_S if self.is_silent else _BUSY_S
+        pause_s = min((now_s - self._heard_s) / 4, _SILENT_S) if self.is_silent else _BUSY_S
         if now_s - self._looked_s < pause_s:
             return False
         self._looked_s = now_s

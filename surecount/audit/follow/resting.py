@@ -6,7 +6,8 @@ from surecount import clock
 from surecount.history.cuts.consistent_cut import Cut
 
 _SILENCE_AFTER_S = 60.0
-_REST_S = 30.0
+_REST_S = 60.0
+"""The longest rest. Until then, it rests for half the time of the silence."""
 
 
 class Resting:
@@ -21,4 +22,5 @@ class Resting:
         if cut is None or cut != self._cut:
             self._cut = cut
             self._changed_s = clock.monotonic()
-        return _REST_S if clock.monotonic() - self._changed_s >= _SILENCE_AFTER_S else 0.0
+        silent_s = clock.monotonic() - self._changed_s
+        return min(silent_s / 2, _REST_S) if silent_s >= _SILENCE_AFTER_S else 0.0

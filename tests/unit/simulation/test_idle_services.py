@@ -10,8 +10,9 @@ import pytest
 from surecount import clock
 from surecount.audit.follow.follow import Follower
 from surecount.config import Security
-from surecount.kafka import clients, kept
+from surecount.kafka import clients, kept, topics
 from surecount.kafka.admin import Admin
+from surecount.view.looking import Looks
 from tests.simulation.meter import Meter
 
 
@@ -96,7 +97,7 @@ def test_an_audit_rests_in_silence_and_still_follows_the_job(meter, monkeypatch)
     monkeypatch.setattr(Follower, "step", noted)
     done = meter.run.attempt("audit", "--follow", "--json", "--state", "follow", kill_after_ms=600_000)
     assert done.killed, done.err
-    assert 4 <= sum(250 < at_s <= 400 for at_s, _ in steps) <= 5, steps
+    assert 2 <= sum(250 < at_s <= 400 for at_s, _ in steps) <= 3, steps
     woken = [at_s for at_s, read in steps if read > steps[0][1]]
     assert woken[3] - woken[0] < 45, steps
 
@@ -107,3 +108,25 @@ def test_an_audit_asks_for_failed_commits_once_at_each_step(meter, monkeypatch):
     assert meter.follow() == []
     pauses = [later - earlier for earlier, later in pairwise(noted)]
     assert 10 <= min(pauses) <= median(pauses) < 20
+
+
+def test_the_ids_of_many_topics_take_one_listing(meter, monkeypatch):
+    names, asked, listed = meter.run.pipeline.topics.all, [], Admin._listed
+    monkeypatch.setattr(Admin, "_listed", lambda admin, topic: asked.append(topic) or listed(admin, topic))
+    found = topics.ids_of(meter.kafka, ["absent", *names, *names])
+    assert (found, len(asked)) == (Admin(meter.kafka).ids(names), 1)
+    assert found.keys() == {*names}
+
+
+def test_a_view_looks_less_often_the_longer_the_silence_lasts(meter):
+    looks, turns = Looks(), []
+    for second in range(100):
+        if second == 90:
+            looks.heard()
+        if looks.take_turn():
+            turns.append(second)
+        meter.run.world.advance(1_000)
+    pauses = [later - earlier for earlier, later in pairwise(turns)]
+    assert pauses[:20] == [1] * 20
+    assert (max(pauses), pauses.count(10) >= 4) == (10, True)
+    assert turns[-10:] == [*range(90, 100)]
