@@ -49,10 +49,18 @@ def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -
     return examine(CHECKS, replace(facts, remote=remote))
 
 
-def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, costly: bool = True) -> Facts:
+def gather(
+    pipeline: Pipeline,
+    flink: Flink,
+    environment: Mapping[str, str],
+    *,
+    costly: bool = True,
+    earlier: Facts | None = None,
+) -> Facts:
     """Gather the facts about a pipeline. Those of a cluster that does not answer are :class:`Away`.
 
     Without ``costly``, transactions, feature levels, versions and rights are left out: they take a JVM and seconds.
+    ``earlier`` costly facts spare the JVM while no record waits for a transaction.
     """
     # Without the topics of its pattern, a pipeline would look healthy whatever happens to them.
     unlisted = None
@@ -60,8 +68,11 @@ def gather(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], *, 
         pipeline = resolved(pipeline)
     except SurecountError as error:
         unlisted = Away(error.message)
+    known: dict[str | None, KafkaFacts | Unknown] = {}
+    if earlier is not None and earlier.pipeline == pipeline:
+        known.update([(None, earlier.kafka), *earlier.remote.items()])
     clusters = {
-        name: unlisted or _ask_cluster(pipeline, kafka, names, environment if costly else None)
+        name: unlisted or _ask_cluster(pipeline, kafka, names, environment if costly else None, known.get(name))
         for name, (kafka, names) in ask_kafka.clusters(pipeline).items()
     }
     own = clusters[None]
@@ -103,7 +114,11 @@ def _ledger(pipeline: Pipeline, flink: Flink, away: Away | None) -> LedgerFacts 
 
 
 def _ask_cluster(
-    pipeline: Pipeline, kafka: Kafka, names: list[str], environment: Mapping[str, str] | None
+    pipeline: Pipeline,
+    kafka: Kafka,
+    names: list[str],
+    environment: Mapping[str, str] | None,
+    earlier: KafkaFacts | Unknown | None,
 ) -> KafkaFacts | Unknown:
     """Gather the facts about a Kafka cluster; without an ``environment``, those that take no JVM."""
     if away := _away(lambda: Admin(kafka, trusts_one=True).brokers()):
@@ -115,7 +130,19 @@ def _ask_cluster(
     found = ask_kafka.with_offsets(kafka, found)
     if environment is None:
         return found
+    if isinstance(earlier, KafkaFacts) and _has_told_all(earlier) and _is_all_readable(found):
+        return replace(found, transactions=(), features=earlier.features)
     return ask_kafka.with_transactions(kafka, environment, found, transactional_ids(pipeline, kafka))
+
+
+def _has_told_all(kafka: KafkaFacts) -> bool:
+    """Whether the JVM has got all its answers."""
+    return not (isinstance(kafka.features, Unknown) or kafka.hidden_ids)
+
+
+def _is_all_readable(kafka: KafkaFacts) -> bool:
+    """Whether no open transaction has a record in the pipeline's topics."""
+    return not isinstance(kafka.offsets, Unknown) and all(one.stable == one.high for one in kafka.offsets.values())
 
 
 def _away(probe: Callable[[], object]) -> Away | None:

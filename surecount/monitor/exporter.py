@@ -36,6 +36,8 @@ from surecount.monitor.retention import headrooms
 
 COSTLY_EVERY = 20
 """Costly facts are gathered in every 20th collection."""
+_JVM_EVERY = 12
+"""In silence, only every 12th of these starts a JVM."""
 _AFTER_CHANGE = 2
 # The longest that a collection takes: several clusters that do not answer, or a slow JVM.
 _LONGEST_S = 120.0
@@ -65,7 +67,7 @@ class Watch:
         self._file, self._flink, self._environment = file, flink, environment
         self._backups, self._audits, self._on_problem = backups, audits, on_problem
         self._costly: Facts | None = None
-        self._costly_in = 0
+        self._costly_in = self._costly_done = 0
         self._snapshots: dict[str, int] = {}
         self._backup_ms: int | None = None
         self._problems: Collection[str] = ()
@@ -87,9 +89,10 @@ class Watch:
         began = clock.monotonic()
         problems = self._read_file()
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
+        earlier = self._costly if self._costly_done % _JVM_EVERY else None
         try:
             with self._flink.one_look() as flink:
-                facts = gather(self.pipeline, flink, self._environment, costly=costly)
+                facts = gather(self.pipeline, flink, self._environment, costly=costly, earlier=earlier)
             facts = self._follow_switch(facts, costly=costly)
             if costly:
                 problems |= self._look_for_backups()
@@ -175,6 +178,7 @@ class Watch:
             # Look again soon at what has just broken: a hiccup must not last until the alert fires.
             has_broken = broken(facts).keys() - (broken(self._costly) if self._costly else {}).keys()
             self._costly, self._costly_in = facts, _AFTER_CHANGE if has_broken else COSTLY_EVERY
+            self._costly_done += 1
         elif self._costly is None or not _are_alike(facts, self._costly):
             self._costly, self._costly_in = None, min(self._costly_in, _AFTER_CHANGE)
         self._costly_in -= 1

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -22,8 +22,7 @@ import requests
 from typer.testing import CliRunner
 
 from surecount.cli.main import app
-from surecount.config import Pipeline
-from surecount.doctor.facts import Away, Broken, Facts
+from surecount.doctor.facts import Away, Broken
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.monitor import exporter
@@ -65,7 +64,7 @@ class Clusters:
         self.costly: list[bool] = []
         self.wait: Callable[[], object] = lambda: None
 
-    def gather(self, pipeline: Pipeline, _flink: Flink, _environment: Mapping[str, str], *, costly: bool) -> Facts:
+    def gather(self, pipeline, _flink, _environment, *, costly, earlier=None):  # noqa: ARG002
         self.costly.append(costly)
         self.wait()
         return replace(FACTS, pipeline=pipeline, **self.changes)

@@ -10,10 +10,15 @@ import pytest
 from surecount import clock
 from surecount.audit.follow.follow import Follower
 from surecount.config import Security
+from surecount.doctor import ask_kafka
 from surecount.kafka import clients, kept, topics
 from surecount.kafka.admin import Admin
+from surecount.monitor import exporter
+from surecount.monitor.catalog import CHECK_STATE
 from surecount.view.looking import Looks
 from tests.simulation.meter import Meter
+
+LONG_TRANSACTIONS = {"transaction.timeout.ms": 900_000}
 
 
 @pytest.fixture
@@ -130,3 +135,26 @@ def test_a_view_looks_less_often_the_longer_the_silence_lasts(meter):
     assert pauses[:20] == [1] * 20
     assert (max(pauses), pauses.count(10) >= 4) == (10, True)
     assert turns[-10:] == [*range(90, 100)]
+
+
+def test_a_monitor_starts_a_jvm_only_once_an_hour_unless_a_transaction_is_open(meter, monkeypatch):
+    started, ask, run = [], ask_kafka.ask, meter.run
+    monkeypatch.setattr(ask_kafka, "ask", lambda *given, **named: started.append(1) or ask(*given, **named))
+    monkeypatch.setattr(exporter, "COSTLY_EVERY", 1)
+    watch = exporter.Watch(run.file, run.flink, run.stack.flink_env())
+    assert run.cluster.settle()
+
+    def states():
+        watch.collect()
+        return [watch.samples(60)[CHECK_STATE]["shop", check] for check in ("broker_versions", "open_transactions")]
+
+    assert [states() for _ in range(13)] == [[0, 0]] * 13
+    assert len(started) == 2
+
+    producer = clients.producer(clients.properties(meter.kafka) | {"transactional.id": "other", **LONG_TRANSACTIONS})
+    producer.init_transactions()
+    producer.begin_transaction()
+    producer.produce(run.pipeline.first_topic, b"{}")
+    producer.flush()
+    run.world.advance(600_000)
+    assert (states(), len(started)) == ([0, 1], 3)
