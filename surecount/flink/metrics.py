@@ -66,9 +66,10 @@ def failed_commits(flink: Flink, job_id: str, vertices: Iterable[str]) -> dict[s
     Right after a restart there are none, as they might be those of before it.
     """
     found: dict[str, int] = {}
-    details = flink.get(f"/jobs/{job_id}")
-    if restarts(flink, job_id) and details["now"] - details["timestamps"]["RUNNING"] < _RESTARTED_MS:
-        return found
+    if restarts(flink, job_id):
+        details = flink.get(f"/jobs/{job_id}")
+        if details["now"] - details["timestamps"]["RUNNING"] < _RESTARTED_MS:
+            return found
     for vertex in vertices:
         for name, value in flink.metric(job_id, vertex, _FAILED_COMMITS):
             found[_sink(name)] = found.get(_sink(name), 0) + int(value)

@@ -66,7 +66,6 @@ class SwitchWatch:
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
-        self._admin: Admin | None = None
         self._looked_s = float("-inf")
         self._end: int | None = None
 
@@ -77,7 +76,6 @@ class SwitchWatch:
         try:
             return self._look()
         except SurecountError:
-            self._admin = None
             return False
         finally:
             self._looked_s = clock.monotonic()
@@ -92,7 +90,7 @@ class SwitchWatch:
 
     def _end_of_journal(self) -> int:
         topic = self._pipeline.journal_topics.journal
-        self._admin = admin = self._admin or Admin(self._pipeline.kafka)
+        admin = Admin(self._pipeline.kafka)
         if topic not in admin.topics([topic]):
             return 0
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
