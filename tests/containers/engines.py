@@ -30,10 +30,15 @@ _PACKAGES = "podman runc netavark aardvark-dns catatonit iptables mmdebstrap cur
 _COMPOSE = shutil.which("docker-compose") or shutil.which(ROOT / ".cache/compose/bin/docker-compose")
 _UNSHARE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
 # Without systemd, Podman runs no health check by itself.
+# Netavark 1.4 gives its bridge no fixed address, so the bridge takes the lowest of its ports. When a container changes
+# that, the others still send their DNS queries to the former one, for half a minute.
 _SERVICE = """
 ip link set lo up
 podman system service --time 0 "$DOCKER_HOST" &
-while sleep 5; do podman ps --quiet --filter health=starting | xargs -rn1 podman healthcheck run; done
+while sleep 5; do
+    ip -brief link show type bridge | while read -r name _ address _; do ip link set "$name" address "$address"; done
+    podman ps --quiet --filter health=starting | xargs -rn1 podman healthcheck run
+done
 """
 _CONTAINERS_CONF = """
 [containers]
