@@ -241,7 +241,7 @@ class Admin:
         listing = self._call(lambda: self._client.list_consumer_groups(request_timeout=self._timeout_s))
         found = self._result(listing, failure := "consumer groups can't be listed")
         if found.errors:  # a broker failed, so its groups are missing in the list
-            raise self._error(failure, found.errors[0])
+            raise self._error(failure, ConnectionError(found.errors[0].str()))
         return sorted(group.group_id for group in found.valid)
 
     @_retried
