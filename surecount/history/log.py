@@ -31,6 +31,7 @@ from surecount.kafka.reader import (
     raise_unreadable,
 )
 from surecount.kafka.refusals import NoBrokerError
+from surecount.kafka.renewal import Renewal
 from surecount.kafka.sifter import Sifter
 
 Offsets = Mapping[TopicPartition, int]
@@ -89,6 +90,7 @@ class KafkaLog:
         self._kafka, self._needed, self._on_poll = kafka, [*needed], on_poll
         self._timeout_s, self._settings = timeout_s, settings
         self._consumers: dict[bool, tuple[Consumer, set[str]]] = {}
+        self._renewals: dict[bool, Renewal] = {}
 
     @cached_property
     def _admin(self) -> Admin:
@@ -185,7 +187,16 @@ class KafkaLog:
     def _runs(self, ranges: Ranges, *, is_sample: bool) -> Iterator[Run]:
         if topics := {topic for (topic, _), (begin, end) in ranges.items() if begin < end}:
             consumer, failed = self._consumer(topics, is_sample=is_sample), partial(raise_unreadable, self._kafka)
-            yield from read_ranges(consumer, ranges, self._polled, failed, is_sample=is_sample)
+            renewed = partial(self._renewed, topics, is_sample=is_sample)
+            yield from read_ranges(consumer, ranges, self._polled, failed, is_sample=is_sample, renewed=renewed)
+
+    def _renewed(self, topics: set[str], *, is_sample: bool) -> Consumer | None:
+        """Another consumer, if the secrets of the present one were replaced."""
+        if not self._renewals[is_sample].is_due():
+            return None
+        outdated, _ = self._consumers.pop(is_sample)
+        outdated.close()
+        return self._consumer(topics, is_sample=is_sample)
 
     def _polled(self, silent_s: float, left: Collection[TopicPartition]) -> None:
         if silent_s > self._timeout_s:
@@ -198,6 +209,7 @@ class KafkaLog:
         """The consumer for some topics. A connected one would look for a new topic's leaders only once a second."""
         if is_sample not in self._consumers:
             settings = _FOR_SAMPLES if is_sample else _FOR_RANGES
+            self._renewals[is_sample] = Renewal(self._kafka)
             self._consumers[is_sample] = open_consumer(self._current(), **settings, **self._settings), {*topics}
         consumer, known = self._consumers[is_sample]
         for topic in sorted(topics - known):
@@ -207,7 +219,8 @@ class KafkaLog:
         return consumer
 
     def close(self) -> None:
-        """Close the clients."""
+        """Close the clients. A service gets its admin client back for other questions."""
+        vars(self).pop("_admin", None)
         while self._consumers:
             self._consumers.popitem()[1][0].close()
 

@@ -124,6 +124,10 @@ class Admin:
         self._link.connect(servers)
         self._timeout_s, self._confirmed_s = timeout_s, float("-inf")
 
+    def close(self) -> None:
+        """End its clients now. An owner that is in a cycle of references would keep them until it is collected."""
+        self._link.disconnect()
+
     @_retried
     def metadata(self, names: Iterable[str] = ()) -> Any:
         """Brokers and all topics of the cluster. Waits for a controller, without which the list of brokers is empty.

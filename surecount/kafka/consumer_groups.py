@@ -17,7 +17,7 @@ from surecount.kafka import clients, kept
 from surecount.kafka.admin import Admin
 from surecount.kafka.clients import Consumer
 from surecount.kafka.refusals import lacks_right, unauthorized
-from surecount.kafka.renewal import file_contents
+from surecount.kafka.renewal import Renewal, file_contents
 from surecount.kafka.rights import Right
 from surecount.waiting import wait_until
 
@@ -49,8 +49,9 @@ def _borrowed(kafka: Kafka, group: str) -> Iterator[Consumer]:
         thing.close()
         thing = None
     if thing is None:
+        renewal = Renewal(kafka)
         consumer = clients.consumer(config)
-        thing = kept.Thing(key, consumer, clock.monotonic(), consumer.close)
+        thing = kept.Thing(key, consumer, clock.monotonic(), consumer.close, renewal.is_due)
     try:
         yield thing.value
     except BaseException:

@@ -15,17 +15,21 @@ from surecount import clock
 LIFE_S = 3_600.0
 """After so long, a client is replaced. So it knows the system's present authorities."""
 UNUSED_S = 120.0
-"""A thing is closed if nobody takes it for so long. A client with a replaced secret would keep trying to log in."""
+"""A thing is closed if nobody takes it for so long."""
 
 
 @dataclass(eq=False)
 class Thing:
-    """A client or an answer. ``key`` tells all that it was made of."""
+    """A client or an answer. ``key`` tells all that it was made of.
+
+    A client ``is_outdated`` once its secrets are replaced. It would try to log in with them, several times a second.
+    """
 
     key: Hashable
     value: Any
     made_s: float
     close: Callable[[], object] = lambda: None
+    is_outdated: Callable[[], bool] = lambda: False
     put_s: float = 0.0
 
 
@@ -37,11 +41,12 @@ class Shelf:
         self._things: list[Thing] = []
 
     def take(self, key: Hashable) -> Thing | None:
-        """Take out a thing with this key. Close those that are too old."""
+        """Take out a thing with this key. Close those that are too old, or outdated."""
         for thing in self._things.copy():
             is_old = clock.monotonic() > min(thing.made_s + LIFE_S, thing.put_s + UNUSED_S)
-            if (is_old or thing.key == key) and self._remove(thing):
-                if not is_old:
+            is_useless = is_old or (thing.key != key and thing.is_outdated())
+            if (is_useless or thing.key == key) and self._remove(thing):
+                if not is_useless:
                     return thing
                 thing.close()
         return None

@@ -13,7 +13,7 @@ from surecount.config import Kafka
 from surecount.kafka import clients, kept
 from surecount.kafka.membership import Witness
 from surecount.kafka.refusals import is_refused_login
-from surecount.kafka.renewal import file_contents
+from surecount.kafka.renewal import Renewal, file_contents
 
 
 class Link:
@@ -28,6 +28,7 @@ class Link:
         self.witness = Witness(partial(_client_at, kafka, lambda _: None))
         self.some_topic: str | None = None
         self._made_s = clock.monotonic()
+        self._renewal = Renewal(kafka)
         self._client: Any = None
         self.connect()
 
@@ -56,7 +57,7 @@ class Link:
     def put_back(self, shelf: kept.Shelf) -> None:
         """Let another Admin have it."""
         if shelf.is_open and not self.has_failed:
-            shelf.put(kept.Thing(self._key, self, self._made_s))
+            shelf.put(kept.Thing(self._key, self, self._made_s, self.disconnect, self._renewal.is_due))
 
     def connect(self, servers: str = "") -> None:
         """Replace the client by a new one, which may begin at other ``servers``."""

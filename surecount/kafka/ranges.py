@@ -32,13 +32,18 @@ class RangeCursor:
     def __init__(
         self, consumer: Consumer, ranges: Ranges, on_error: OnError, max_batch: int, *, is_sample: bool = False
     ) -> None:
-        self._consumer, self._ranges, self._on_error, self._is_sample = consumer, ranges, on_error, is_sample
+        self._ranges, self._on_error, self._is_sample = ranges, on_error, is_sample
         self._max_batch, self._batch = max_batch, min(500, max_batch)
         topics = {topic for topic, _ in ranges}
         self._only_topic = topics.pop() if len(topics) == 1 else None
         self.positions = {partition: begin for partition, (begin, _) in ranges.items()}
         self.unfinished = {partition for partition, (begin, end) in ranges.items() if begin < end}
         self.silent_s, self.last_error = 0.0, ""
+        self.continue_with(consumer)
+
+    def continue_with(self, consumer: Consumer) -> None:
+        """Read the rest of the ranges with a consumer."""
+        self._consumer = consumer
         consumer.assign([ClientPartition(*one, self.positions[one]) for one in sorted(self.unfinished)])
 
     def poll(self, wait_s: float) -> list[Run]:
@@ -97,11 +102,13 @@ def read_ranges(
     on_error: OnError,
     *,
     is_sample: bool = False,
+    renewed: Callable[[], Consumer | None] = lambda: None,
 ) -> Iterator[Run]:
     """The records of some ranges, in small batches, from a consumer that serves many readings.
 
     ``on_poll`` gets the seconds since the last message, and the unfinished partitions. It may raise. ``on_error`` gets
-    the errors of these partitions that do not pass, and has to raise.
+    the errors of these partitions that do not pass, and has to raise. While nothing arrives, ``renewed`` may give
+    another consumer.
     """
 
     def failed(message: Message, error: KafkaError) -> None:
@@ -111,4 +118,6 @@ def read_ranges(
     cursor = RangeCursor(consumer, ranges, failed, _SMALL_BATCH, is_sample=is_sample)
     while cursor.unfinished:
         on_poll(cursor.silent_s, cursor.unfinished)
+        if cursor.silent_s and (successor := renewed()) is not None:
+            cursor.continue_with(successor)
         yield from cursor.poll(0.002 if is_sample else 0.02)

@@ -23,6 +23,7 @@ from surecount.kafka.partition import TopicPartition, named
 from surecount.kafka.ranges import RangeCursor
 from surecount.kafka.ranges import Ranges as Ranges
 from surecount.kafka.refusals import check_allowed
+from surecount.kafka.renewal import Renewal
 from surecount.kafka.rights import AUDIT_GROUP, Right
 from surecount.kafka.security import for_librdkafka
 
@@ -121,6 +122,8 @@ class TopicReader:
 
     def __init__(self, kafka: Kafka, ranges: Ranges, *, spread_ms: int, timeout_s: float) -> None:
         self._ranges, self._timeout_s, self._last_error = ranges, timeout_s, ""
+        self._kafka = kafka
+        self._renewal = Renewal(kafka)
         self._consumer = open_consumer(kafka, error_cb=self._note)
         self._cursor = RangeCursor(self._consumer, ranges, partial(raise_unreadable, kafka), _MAX_BATCH)
         self._unfinished = self._cursor.unfinished
@@ -164,12 +167,23 @@ class TopicReader:
         """
         if (run := self._pacer.release()) is not None:
             return [run]
+        if self._cursor.silent_s and self._renewal.is_due():
+            self._renew()
         runs = self._cursor.poll(wait_s)
         if self._cursor.silent_s > self._timeout_s and self._unfinished:
             raise self._stalled()
         admitted = self._pacer.admit(runs)
         self._limit_held()
         return admitted
+
+    def _renew(self) -> None:
+        """Continue with the present secrets. A long reading outlives a password."""
+        outdated = self._consumer
+        self._renewal = Renewal(self._kafka)
+        self._consumer = open_consumer(self._kafka, error_cb=self._note)
+        outdated.close()
+        self._cursor.continue_with(self._consumer)
+        self._paused = frozenset()
 
     def _limit_held(self) -> None:
         """Pause partitions with held records while too many bytes are held.

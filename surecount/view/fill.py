@@ -111,6 +111,7 @@ class Session:
         self._group = f"{pipeline.name}.view.{self.store.id}"
         self._running: RunningReader | None = None
         with ExitStack() as opened:
+            opened.callback(self._admin.close)
             opened.callback(self.store.close)
             self._check_same_topics(database)
             self.store.note_types(pipeline.spec().aggregates)

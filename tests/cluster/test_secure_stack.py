@@ -16,10 +16,6 @@ import pytest
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclBindingFilter,
     AclPermissionType,
-    AdminClient,
-    ScramCredentialInfo,
-    ScramMechanism,
-    UserScramCredentialUpsertion,
 )
 
 from surecount import config
@@ -34,11 +30,12 @@ from surecount.journal.reading import read_journal
 from surecount.kafka import topics
 from surecount.kafka.grants import bindings, grant
 from surecount.kafka.rights import Right, Role, needed
-from surecount.kafka.security import for_librdkafka, password
+from surecount.kafka.security import password
 from surecount.local import secure
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
+from tests.support.logins import admin_of, kafka_threads, set_password
 from tests.support.pipelines import read_committed, running_stack
 from tests.support.terminal import refusal
 
@@ -86,11 +83,6 @@ def folder(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return made
 
 
-def _admin(stack: Stack) -> AdminClient:
-    settings: dict[str, Any] = for_librdkafka(stack.kafka_as_admin)
-    return AdminClient(settings)
-
-
 def _revoke(stack: Stack, right: Right, who: str) -> None:
     """Delete the ACL rules that grant a right."""
     filters = [
@@ -99,17 +91,9 @@ def _revoke(stack: Stack, right: Right, who: str) -> None:
         )
         for one in bindings(right, who)
     ]
-    admin = _admin(stack)
+    admin = admin_of(stack)
     for deleted in admin.delete_acls(filters).values():
         assert len(deleted.result(10)) == 1
-
-
-def _set_password(stack: Stack, user: str, secret: str) -> None:
-    """Create a user or change the password."""
-    scram = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
-    admin = _admin(stack)
-    changed = admin.alter_user_scram_credentials([UserScramCredentialUpsertion(user, scram, secret.encode())])
-    changed[user].result(10)
 
 
 def _running(stack: Stack) -> set[str]:
@@ -189,7 +173,7 @@ def _reads_journal(pipeline: Pipeline) -> bool:
 def _user(stack: Stack, folder: Path, name: str) -> Pipeline:
     """The pipeline with the login of a new user, who has no rights."""
     (file := folder / f"{name}.password").write_text(f"{name}'s")
-    _set_password(stack, name, f"{name}'s")
+    set_password(stack, name, f"{name}'s")
     pipeline = config.load(folder / "shop.toml")
     assert pipeline.kafka.security is not None
     security = pipeline.kafka.security.model_copy(update={"username": name, "password_file": str(file)})
@@ -203,7 +187,7 @@ def test_status_reports_a_changed_password_and_a_revoked_right(stack: Stack, fol
     assert pipeline.kafka.security is not None
     ids = Right("transactional-id", pipeline.job("ingest").transactional_id_prefix("clean"), ("Write",), prefixed=True)
     _revoke(stack, ids, WHO)
-    _set_password(stack, "surecount", "another")
+    set_password(stack, "surecount", "another")
     os.kill(stack.taskmanagers()["taskmanager-1"], signal.SIGKILL)
 
     def problems() -> str:
@@ -216,7 +200,7 @@ def test_status_reports_a_changed_password_and_a_revoked_right(stack: Stack, fol
 
     wrong_password = ("SaslAuthenticationException", "correct kafka.security")
     wait_until(lambda: reported(*wrong_password), 90, "status to report the password", poll_s=1, seen=problems)
-    _set_password(stack, "surecount", password(pipeline.kafka.security))
+    set_password(stack, "surecount", password(pipeline.kafka.security))
     missing_right = ("TransactionalIdAuthorizationException", "surecount acls")
     wait_until(lambda: reported(*missing_right), 90, "status to report the missing right", poll_s=1, seen=problems)
     assert "shop.ingest" in surecount("status", expect=1)
@@ -259,20 +243,10 @@ def test_every_command_reports_a_failed_login(
     ]
     assert message in run_command(folder, *commands[0], expect=2).replace("\n", " ")
     monkeypatch.chdir(folder)
-    before = _kafka_threads()
+    before = kafka_threads()
     for command in commands[1:]:
         assert message in refusal(*command).replace("\n", " "), command
-        assert _kafka_threads() <= before, f"a client of {command} still tries to log in"
-
-
-def _kafka_threads() -> set[int]:
-    """The ids of librdkafka's main threads in this process, one for each client. Only Linux lists them."""
-    found = set()
-    for task in Path("/proc/self/task").glob("*"):
-        with suppress(OSError):  # it has just ended
-            if (task / "comm").read_text().strip() == "rdk:main":
-                found.add(int(task.name))
-    return found
+        assert kafka_threads() <= before, f"a client of {command} still tries to log in"
 
 
 @pytest.fixture(scope="module")

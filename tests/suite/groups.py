@@ -86,6 +86,7 @@ REST = (
     Group("histories", 3.5, WHOLE, command=("-m", "tests.simulation.histories"), rank=Rank.ALWAYS),
     Group("java", 1, THIRD, "job/test_java", rank=Rank.ALWAYS),
     Group("security", 13, THIRD, "job/test_security cluster/test_secrets cluster/test_secure_stack", rank=Rank.ALWAYS),
+    Group("rotation", 1, THIRD, "cluster/test_rotated_password", rank=Rank.ALWAYS),
     Group("hosts", 4.5, 2 * THIRD, "hosts/*", rank=Rank.ALWAYS),
     Group("chaos", 3, 2 * THIRD, "cluster/test_chaos"),
     Group("jobs", 8, THIRD,
