@@ -98,11 +98,13 @@ def restarts(meter):
     return [failure.cause for failure in flink.failures(flink.running(meter.run.job.name).id, 16)]
 
 
+@pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("login", ["password", "tokens", "certificate"])
 def test_nothing_restarts_when_secrets_rotate(tmp_path, request, login):
     with live_meter(tmp_path, request, login) as (meter, tokens, rotation):
         live(meter, tokens, rotation, rotations=2, samples_for_each=4)
         check_books(meter)
+        print(f"idle serve: {idle_cores(meter):.3f} cores")
         assert restarts(meter) == []
         assert "starts again" not in meter.logs()
 
