@@ -17,6 +17,7 @@ from surecount.audit.follow.digest_files import DigestFiles, shelves_in
 from surecount.audit.follow.window_digests import Digest, Window, add_outputs, mismatches
 from surecount.audit.records.times import NEVER, format_rfc3339
 from surecount.audit.subtotals.times import Times, as_times, meets
+from surecount.garbage import rare_garbage_collection
 from surecount.journal.entries import Close, Positions, offsets, positions
 from surecount.kafka.alignment import Run
 from surecount.kafka.reader import Ranges, offset_of
@@ -67,7 +68,8 @@ class Proofs:
         head = self.head if is_whole else replace(self.head, lacking=latest_ms())
         read |= {at: max(begin, read.get(at, 0)) for at, (begin, _) in kept.items()}
         for runs in log.read({at: (read[at], end) for at, (_, end) in kept.items()}):
-            add_outputs(digests, _values(runs))
+            with rare_garbage_collection():
+                add_outputs(digests, _values(runs))
             read |= {at: offset_of(messages[-1]) + 1 for at, messages in runs}
             if len(digests) > _AT_ONCE:
                 self.save(replace(head, outputs=positions(read.items())), digests)

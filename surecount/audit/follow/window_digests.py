@@ -39,7 +39,7 @@ _Form = tuple[Any, Any, Any, tuple[str, ...], tuple[str, ...]]
 """Aggregate, start and end as they are written, the names of the key fields, and those of all members."""
 _BESIDE_MEASURES = {"aggregate", "key", "start", "end", COUNT, "late", "late_by_ms"}
 _KEY_TYPES = {str, int, bool, type(None)}
-_ESCAPED = re.compile(rb"\\u|" + "␀".encode())
+_ESCAPES = (b"\\u", "␀".encode())
 _DECIMAL = re.compile(r"-?[0-9]{1,80}(?:\.[0-9]{1,80})?")
 
 
@@ -70,8 +70,8 @@ def _of_plain(form: _Form, texts: Sequence[bytes], outputs: Sequence[Any]) -> tu
     aggregate, start_text, end, key_names, names = form
     start = parse_rfc3339(start_text)
     kinds = [name for name in names if name not in _BESIDE_MEASURES]
-    has_short_keys = max(map(len, texts)) * len(key_names) <= KEY_BYTES and not _ESCAPED.search(b"".join(texts))
-    if start is None or not has_short_keys:
+    has_short_keys = max(map(len, texts)) * len(key_names) <= KEY_BYTES
+    if start is None or not has_short_keys or _has_escapes(b"".join(texts)):
         raise ValueError("not plain")
     keys = [(*output["key"].values(), end) for output in outputs]
     if not {*map(type, chain.from_iterable(keys))} <= _KEY_TYPES:
@@ -90,6 +90,11 @@ def _of_plain(form: _Form, texts: Sequence[bytes], outputs: Sequence[Any]) -> tu
     if "late_by_ms" in names:
         digest[_CORRECTIONS] = [len(outputs), 0]
     return (str(aggregate), start, json.dumps(key_names)), digest
+
+
+def _has_escapes(text: bytes) -> bool:
+    """The search for one byte is many times as fast, and mostly enough."""
+    return any(escape[0] in text and escape in text for escape in _ESCAPES)
 
 
 def _numbers(written: list[Any], *, may_be_text: bool) -> list[int]:

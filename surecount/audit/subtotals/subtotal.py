@@ -25,6 +25,7 @@ from surecount.kafka.reader import Ranges
 _START = "start"
 _COUNT = "count"
 _KEY = "key"
+_SHORT_OFFSET_BYTES = 1 << 30
 
 
 class Rows(NamedTuple):
@@ -160,12 +161,20 @@ def merged_rows(several: Sequence[Rows], plan: AggregatePlan) -> Rows:
             groups.append(full_name)
         elif name:
             merges[full_name] = measures[int(index)].merge(name)
-    grouped = table.group_by(groups, use_threads=False).aggregate([*merges.items()])
-    columns = {name: grouped[name] for name in groups}
+    grouped = _with_short_offsets(table, groups).group_by(groups, use_threads=False).aggregate([*merges.items()])
+    columns = {name: grouped[name].cast(table[name].type) for name in groups}
     columns |= {name: grouped[f"{name}_{merge}"] for name, merge in merges.items()}
     rows = rows_in(pa.table(columns).sort_by([(name, "ascending") for name in groups]), plan)
     pairs = zip(measures, rows.measures, strict=True)
     return rows._replace(measures=[its if one.needs_sets else one.tidy(its) for one, its in pairs])
+
+
+def _with_short_offsets(table: pa.Table, groups: Sequence[str]) -> pa.Table:
+    """Arrow groups three times as fast if no column of the groups has offsets of 64 bits."""
+    for name in groups:
+        if table[name].type == pa.large_binary() and table.nbytes < _SHORT_OFFSET_BYTES:
+            table = table.set_column(table.column_names.index(name), name, table[name].cast(pa.binary()))
+    return table
 
 
 def single_records(starts: Ints, keys: Sequence[pa.Array], measures: Sequence[Columns]) -> Rows:
