@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
+from surecount.audit.narrow_rows import Narrowing
 from surecount.errors import SurecountError
 
 Rows = npt.NDArray[np.void]
@@ -17,6 +18,8 @@ Rows = npt.NDArray[np.void]
 
 ROWS = 100_000
 """So many rows are in memory at once, unless they all have the same key."""
+_CACHED_ROWS = 8_192
+"""So many rows fit into a processor's cache."""
 _BITS = 7
 _PARTS = 1 << _BITS
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
@@ -44,6 +47,13 @@ def rows_of(kind: np.dtype[np.void], size: int, **columns: Any) -> Rows:
     return rows
 
 
+def joined_rows(several: Sequence[Rows]) -> Rows:
+    """Concatenate arrays with the same columns. As plain bytes, they are copied many times faster."""
+    kind = several[0].dtype
+    joined: Rows = np.concatenate([rows.view(f"V{kind.itemsize}") for rows in several]).view(kind)
+    return joined
+
+
 def hashed(keys: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
     """The hashes by which a spill divides keys. No two keys have the same."""
     return keys * _FACTOR
@@ -52,6 +62,16 @@ def hashed(keys: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
 def leading_bits(keys: npt.NDArray[np.uint64], bits: int) -> npt.NDArray[np.int64]:
     """Number keys by the first bits of the hash by which a spill divides them. Its parts have few numbers each."""
     return ((hashed(keys) >> np.uint64(1)) >> np.uint64(63 - bits)).astype(np.int64)
+
+
+class _Chunk(NamedTuple):
+    """Rows of a table at a ``position`` of the file. ``bounds`` has the first row of each part."""
+
+    table: str
+    kind: np.dtype[np.void]
+    narrowing: Narrowing
+    position: int
+    bounds: npt.NDArray[np.int64]
 
 
 class Spill:
@@ -66,8 +86,7 @@ class Spill:
         self._waiting: dict[str, list[Rows]] = {}
         self._size = 0
         self._file: IO[bytes] | None = None
-        self._chunks: list[tuple[str, np.dtype[np.void], int, npt.NDArray[np.int64]]] = []
-        """The table, its columns, where the chunk is in the file, and the first row of each part."""
+        self._chunks: list[_Chunk] = []
 
     def close(self) -> None:
         """Delete the file."""
@@ -85,7 +104,7 @@ class Spill:
     def parts(self) -> Iterator[dict[str, Rows]]:
         """Yield all rows of some keys at a time, by table and in their order. Empty tables are left out."""
         if self._file is None:
-            yield {table: np.concatenate(self._waiting.pop(table)) for table in [*self._waiting]}
+            yield {table: joined_rows(self._waiting.pop(table)) for table in [*self._waiting]}
             return
         self._store()
         firsts, first = sum(bounds for *_, bounds in self._chunks), 0
@@ -102,26 +121,28 @@ class Spill:
                 for table, rows in self._read(first, end):
                     tables.setdefault(table, []).append(rows)
                 if tables:
-                    yield {table: np.concatenate(tables.pop(table)) for table in [*tables]}
+                    yield {table: joined_rows(tables.pop(table)) for table in [*tables]}
             first = end
 
     def _read(self, first: int, end: int) -> Iterator[tuple[str, Rows]]:
         assert self._file is not None
-        for table, kind, position, bounds in self._chunks:
+        for table, kind, narrowing, position, bounds in self._chunks:
             if size := int(bounds[end] - bounds[first]):
-                self._file.seek(position + int(bounds[first]) * kind.itemsize)
-                yield table, np.frombuffer(self._file.read(size * kind.itemsize), kind)
+                self._file.seek(position + int(bounds[first]) * narrowing.width)
+                rows = narrowing.widened(self._file.read(size * narrowing.width), size)
+                yield table, rows.reshape(-1).view(kind)
 
     def _store(self) -> None:
         with writing(self._file) as file:
             self._file = file
             for table, some in self._waiting.items():
-                kind = some[0].dtype
-                # As plain bytes, rows are copied many times faster.
-                rows = np.concatenate([one.view(f"V{kind.itemsize}") for one in some])
-                hashes = hashed(rows.view(kind)[self._key]) << np.uint64(_BITS * self._level)
+                rows = joined_rows(some)
+                hashes = hashed(rows[self._key]) << np.uint64(_BITS * self._level)
                 parts = (hashes >> np.uint64(64 - _BITS)).astype(np.uint8)
                 bounds = np.concatenate([[0], np.cumsum(np.bincount(parts, minlength=_PARTS))])
-                self._chunks.append((table, kind, file.tell(), bounds))
-                file.write(rows.take(np.argsort(parts, kind="stable")).tobytes())
+                as_bytes = rows.view(np.uint8).reshape(len(rows), -1)
+                narrowing = Narrowing(as_bytes)
+                self._chunks.append(_Chunk(table, rows.dtype, narrowing, file.tell(), bounds))
+                for chosen in np.array_split(np.argsort(parts, kind="stable"), 1 + len(rows) // _CACHED_ROWS):
+                    file.write(narrowing.narrowed(as_bytes.take(chosen, axis=0)))
         self._waiting, self._size = {}, 0

@@ -31,7 +31,7 @@ from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.spill import Rows
+from surecount.audit.spill import Rows, joined_rows
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import Times, as_times, times_of, united
@@ -253,7 +253,7 @@ class _Step(Earlier):
         for digest, time, origin in passed[["id", "time", "origin"]].tolist():
             if (void := markers.void_of(digest)) and origin not in self._taken(void):
                 self.passed.setdefault(void.id, []).append(time)
-        return np.concatenate([events, earlier])
+        return joined_rows([events, earlier])
 
     def _earlier(self, events: Rows, is_known: Mask) -> Rows:
         """The earlier records of some events.

@@ -36,7 +36,7 @@ from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
-from surecount.audit.spill import Rows, Spill, rows_of
+from surecount.audit.spill import Rows, Spill, joined_rows, rows_of
 from surecount.audit.subtotals.count import Detail
 from surecount.audit.subtotals.id_rows import ACCEPTED, INVALID
 from surecount.audit.subtotals.subtotal import Subtotal
@@ -175,7 +175,7 @@ class ListProof:
             self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
             if not self._earlier.has_ids:  # most events have one record, which is kept
                 rows = rows.compress(are_repeated(np.ascontiguousarray(rows["id"])) | (rows["found"] != CLEAN))
-            events = np.concatenate([as_events(rows), part.get("marked", np.zeros(0, EVENTS))])
+            events = joined_rows([as_events(rows), part.get("marked", np.zeros(0, EVENTS))])
             events = self._earlier.joined(events, markers)
             judge.judge(events.compress((events["found"] != REJECTS) & (events["found"] != NOWHERE)))
             if self._copies is not None:

@@ -16,7 +16,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from surecount.audit.offsets.matching import U64
-from surecount.audit.spill import Rows, leading_bits
+from surecount.audit.spill import Rows, joined_rows, leading_bits
 from surecount.audit.subtotals.id_set import IdSet
 
 DAMAGE = (zipfile.BadZipFile, pa.ArrowException, ValueError, KeyError, TypeError, EOFError, RuntimeError, OSError)
@@ -79,9 +79,7 @@ class Archive:
 
     def id_rows(self, kind: np.dtype[np.void], size: int) -> Rows:
         """All rows with ids. ``size`` is their number."""
-        found = [self._rows(number, self._ids(number), kind) for number in range(1 << _bits(size))]
-        joined: Rows = np.concatenate([rows.view(f"V{kind.itemsize}") for rows in found]).view(kind)
-        return joined
+        return joined_rows([self._rows(number, self._ids(number), kind) for number in range(1 << _bits(size))])
 
     def with_ids(self, ids: IdSet, kind: np.dtype[np.void], size: int) -> Rows:
         """Those of the ``size`` rows that have some ids."""
@@ -91,7 +89,7 @@ class Archive:
             is_sought = ids.has(own)
             if is_sought.any():
                 found.append(self._rows(number, own, kind)[is_sought])
-        return np.concatenate(found)
+        return joined_rows(found)
 
     def _ids(self, number: int) -> U64:
         return np.frombuffer(self.read(f"ids-{number}{_IDS}"), "<u8")

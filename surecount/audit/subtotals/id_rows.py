@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import marshal
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import repeat
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 from xxhash import xxh3_64_intdigest
@@ -15,7 +15,7 @@ from surecount.audit.offsets.origins import OFFSET_BITS, Origins, PathwayPartiti
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.spill import Rows, rows_of
+from surecount.audit.spill import Rows, joined_rows, rows_of
 from surecount.history.dropped import Fates
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
@@ -115,8 +115,7 @@ def add_digests(rows: Rows, judged: Judged, plans: Sequence[AggregatePlan], valu
 def joined(several: Sequence[IdRows]) -> IdRows:
     """The rows of all, in one numbering."""
     numbers = PathwayPartitions()
-    # As plain bytes, rows are copied many times faster.
-    rows = np.concatenate([one.rows.view(f"V{ID_ROW.itemsize}") for one in several]).view(ID_ROW)
+    rows = joined_rows([one.rows for one in several])
     rows["position"] = np.concatenate([one.positions_in(numbers) for one in several])
     return IdRows(rows, numbers.names)
 
@@ -132,8 +131,7 @@ def _contents(judged: Judged, plans: Sequence[AggregatePlan]) -> U64:
     fields = dict.fromkeys(field for plan in plans for field in plan.fields)
     aggregates = np.packbits(events.wanted, axis=0).tolist()
     times = repeat(0) if judged.events is None else events.times.tolist()
-    values = [*zip(times, *aggregates, *(events.columns[field] for field in fields), strict=False)]
-    digests = np.fromiter(map(xxh3_64_intdigest, _as_bytes(values)), np.uint64, len(events.times))
+    digests = _row_digests([times, *aggregates, *(events.columns[field] for field in fields)], len(events.times))
     if judged.events is None:
         return digests & _CONTENT_MASK
     of_records = np.zeros(len(judged.times), np.uint64)
@@ -141,9 +139,11 @@ def _contents(judged: Judged, plans: Sequence[AggregatePlan]) -> U64:
     return of_records & _CONTENT_MASK
 
 
-def _as_bytes(values: Sequence[tuple[object, ...]]) -> list[bytes]:
-    """Bytes that are equal only for equal values. ``marshal`` is five times as fast as ``repr``."""
+def _row_digests(columns: Sequence[Iterable[Any]], size: int) -> U64:
+    """Digest bytes that are equal only for equal rows. ``marshal`` is five times as fast as ``repr``."""
     try:
-        return [*map(marshal.dumps, values, repeat(_WITHOUT_REFERENCES))]  # type: ignore[arg-type]
+        marshalled = map(marshal.dumps, zip(*columns, strict=False), repeat(_WITHOUT_REFERENCES))
+        return np.fromiter(map(xxh3_64_intdigest, marshalled), np.uint64, size)
     except ValueError:  # a user's function has made a type of its own
-        return [repr(value).encode() for value in values]
+        spelled = (repr(row).encode() for row in zip(*columns, strict=False))
+        return np.fromiter(map(xxh3_64_intdigest, spelled), np.uint64, size)

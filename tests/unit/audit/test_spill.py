@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from surecount.audit import spill
+from surecount.audit.narrow_rows import Narrowing
 
 KIND = np.dtype([("key", np.uint64), ("number", np.int64)])
 
@@ -29,3 +30,15 @@ def test_each_key_is_in_one_part_which_is_small_unless_it_has_one_key(seed, monk
                 found[name] += sorted(table.tolist(), key=lambda row: row[0])
                 assert found[name][-len(table) :] == sorted(table.tolist())
     assert sorted(found["a"] + found["b"]) == sorted(rows.tolist())
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_a_row_is_stored_as_the_bytes_that_vary(seed):
+    chance = np.random.default_rng(seed)
+    size, width = int(chance.choice([1, 2, 63, 64, 65, 300])), int(chance.integers(1, 50))
+    rows = np.tile(chance.integers(256, size=width, dtype=np.uint8), (size, 1))
+    for _ in range(chance.choice([0, 1, 5, 500])):
+        rows[chance.integers(size), chance.integers(width)] ^= 1 << chance.integers(8)
+    narrowing, some = Narrowing(rows), rows[chance.integers(size) :]
+    assert narrowing.width == sum(len({*column}) > 1 for column in rows.T.tolist())
+    assert narrowing.widened(narrowing.narrowed(some), len(some)).tolist() == some.tolist()
