@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+_M_ARENA_MAX = -8  # from glibc's malloc.h
 _lock = threading.Lock()
 _before: list[tuple[int, int, int]] = []
 """The thresholds before each open block. The last block that ends restores the first ones."""
@@ -40,11 +41,17 @@ def sparing_modules() -> Iterator[None]:
         gc.unfreeze()
 
 
-def give_back_memory() -> None:
-    """Collect garbage, and return free memory to the system.
+def share_one_heap() -> None:
+    """Let all later threads use the main heap of glibc. Call it before a service has a client of Kafka.
 
-    Each thread of a Kafka client may get its own heap of glibc, which stays as large as it has ever been.
+    Else there are up to 8 heaps for each core. Each keeps up to 64 MiB at its end, which no call gives back.
     """
+    if (set_option := getattr(ctypes.CDLL(None), "mallopt", None)) is not None:
+        set_option(_M_ARENA_MAX, 1)
+
+
+def give_back_memory() -> None:
+    """Collect garbage, and return free memory to the system. glibc keeps what lies between blocks in use."""
     gc.collect()
     if (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)) is not None:
         trim(0)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import gc
 import platform
+import subprocess
+import sys
 
 import psutil
 import pytest
@@ -37,3 +39,28 @@ def test_memory_between_blocks_in_use_goes_back_to_the_system() -> None:
     before = psutil.Process().memory_info().rss
     give_back_memory()
     assert psutil.Process().memory_info().rss < before - (50 << 20)
+
+
+_THREADS = """
+import threading, psutil
+from surecount import garbage
+
+def fetch():
+    blocks = [b"x" * (100_000 + number) for number in range(200)]
+    barrier.wait()
+
+garbage.share_one_heap()
+bytearray(30 << 20)  # once a large block is freed, glibc keeps twice as much
+barrier = threading.Barrier(6)
+threads = [threading.Thread(target=fetch) for _ in range(6)]
+before = psutil.Process().memory_info().rss
+for step in (threading.Thread.start, threading.Thread.join):
+    [*map(step, threads)]
+garbage.give_back_memory()
+print(psutil.Process().memory_info().rss - before >> 20)
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other libraries have no such heaps")
+def test_what_threads_have_freed_goes_back_to_the_system() -> None:
+    assert int(subprocess.check_output([sys.executable, "-c", _THREADS])) < 10

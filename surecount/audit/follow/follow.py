@@ -140,13 +140,12 @@ class Follower:
         def follow() -> None:
             nonlocal followed_at
             self._attempt(self._follow, on_problem)
-            # Kafka's admin clients are in reference cycles. Without this, their threads and memory pile up.
-            give_back_memory()
             followed_at = clock.monotonic()
 
         def follow_at_times() -> None:
             if clock.monotonic() - followed_at > max(_TURN_S, self.pause_s):
                 follow()
+                give_back_memory()
 
         self._log.on_batch = follow_at_times
         if self._share.sample >= 1:
@@ -161,6 +160,8 @@ class Follower:
                 self._take_turn(on_problem)
                 self._attempt(lambda: self.check_journal(clock.now_ms()), on_problem)
                 self._keep_proofs()
+            # Kafka's admin clients are in reference cycles. Without this, their threads and memory pile up.
+            give_back_memory()
             rest_s = resting.after(None if self._problem else self._cut)
             clock.sleep(max(self.pause_s, rest_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
 
@@ -194,6 +195,7 @@ class Follower:
             self._follow_ingest(on_problem)
         if (cut := self._cut) is None or not self._keeping.is_due:
             return
+        give_back_memory()  # a turn is the peak
         self._keeping.begin_turn()
         if self._listed is not None:
             self._follow_ingest(on_problem)
