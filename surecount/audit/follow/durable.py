@@ -7,23 +7,37 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
+import pyarrow as pa
+
 from surecount.errors import SurecountError
 
+_WRITING = pa.ipc.IpcWriteOptions(compression="zstd", use_threads=False)
+_READING = pa.ipc.IpcReadOptions(use_threads=False)
 
-def replace_file(path: Path, write: Callable[[IO[bytes]], object]) -> int:
-    """Returns the size of the new file. Raises SurecountError."""
+
+def replace_file(path: Path, write: Callable[[IO[bytes]], object]) -> None:
+    """Raises SurecountError."""
     new = path.with_name(f"{path.name}.new")
     try:
         with new.open("wb") as file:
             write(file)
             file.flush()
             os.fsync(file.fileno())
-            size = file.tell()
         new.replace(path)
         sync_folder(path.parent)
     except OSError as error:
         raise unusable(path, error) from error
-    return size
+
+
+def write_table(file: IO[bytes], table: pa.Table) -> None:
+    """Write a table as a compressed Arrow stream."""
+    with pa.ipc.new_stream(file, table.schema, options=_WRITING) as stream:
+        stream.write_table(table)
+
+
+def read_table(file: IO[bytes]) -> pa.Table:
+    """Read the next Arrow stream."""
+    return pa.ipc.open_stream(file, options=_READING).read_all()
 
 
 def sync_folder(path: Path) -> None:

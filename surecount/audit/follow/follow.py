@@ -386,7 +386,8 @@ class Follower:
         status = Status(*of_job, state.filtered, *of_journal)
         self._on_progress(Progress(status, replace(found, notes=tuple(notes))))
         began = clock.monotonic()
-        self._saving.save_if_due(state)
+        if self._saving.save_if_due(state, recount.saved_rows):
+            recount.note_saved()
         self._store.save_status(status)
         self._saved_at = clock.monotonic()
         self.pause_s = _PAUSE_PER_SAVE * (self._saved_at - began)

@@ -149,6 +149,19 @@ class RunningRecount:
             tables |= {name: table.rows, **{f"{name} {part}": one for part, one in table.sets.tables.items()}}
         return replace(self._state, tables=tables)
 
+    @property
+    def saved_rows(self) -> dict[str, int]:
+        """For each set among the tables of the state, how many of its first rows it had at :meth:`note_saved`."""
+        tables = dict(zip(self._identities, self._tables, strict=True))
+        return {
+            f"{name} {part}": rows for name, table in tables.items() for part, rows in table.sets.saved_rows.items()
+        }
+
+    def note_saved(self) -> None:
+        """Note that the present state is saved."""
+        for table in self._tables:
+            table.sets.note_saved()
+
     def doubts(self) -> tuple[dict[str, Times], dict[str, list[int]]]:
         """By aggregate, the starts of the windows that are not proven, and of those without a verdict."""
         waiting: dict[str, list[int]] = {}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import asdict
 
 from surecount import clock
@@ -25,16 +26,18 @@ class Saving:
         self._offsets = 0
         self._saved_at = -math.inf
 
-    def save_if_due(self, state: State) -> None:
-        """Findings are saved at once, so that none is told twice. Raises SurecountError."""
+    def save_if_due(self, state: State, saved_rows: Mapping[str, int] = {}) -> bool:
+        """Returns whether it was due. Findings are due at once, so that none is told twice. Raises SurecountError."""
         progress = dict(state.positions), state.windows
         findings = state.differences, state.unjudged, state.reach, asdict(state.journal)
         offsets = sum(state.positions.values())
         is_cheap = self._store.size <= SMALL_BYTES + _BYTES_EACH * (offsets - self._offsets)
         is_old = clock.monotonic() - self._saved_at >= _LONGEST_S
-        if findings != self._findings or (progress != self._progress and (is_cheap or is_old)):
-            self._store.save(state)
+        is_due = findings != self._findings or (progress != self._progress and (is_cheap or is_old))
+        if is_due:
+            self._store.save(state, saved_rows)
             self._progress = progress
             self._findings = findings
             self._offsets = offsets
             self._saved_at = clock.monotonic()
+        return is_due

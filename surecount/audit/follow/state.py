@@ -16,8 +16,9 @@ from typing import IO, Any
 import orjson
 import pyarrow as pa
 
-from surecount.audit.follow.durable import replace_file, unusable
+from surecount.audit.follow.durable import read_table, replace_file, unusable, write_table
 from surecount.audit.follow.share import ALL, Share
+from surecount.audit.follow.value_log import Extent, ValueLog
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.times import NEVER
@@ -27,7 +28,7 @@ from surecount.history.deletions.retention import Reach
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
-VERSION = 6
+VERSION = 7
 _STATUS_VERSION = 1
 _HEADER = b"surecount"
 _BEGIN_AGAIN = "choose another --state: the audit then begins again"
@@ -159,7 +160,8 @@ class Store:
         self._file, self._status = folder / f"{name}.state", folder / f"{name}.json"
         self._lock: IO[bytes]
         self.size = 0
-        """The bytes of the state that was saved last."""
+        """The bytes of the state that was saved last, before compression and without its sets."""
+        self._values = ValueLog(self.file("values"))
         try:
             folder.mkdir(parents=True, exist_ok=True)
             self._lock = (folder / f"{name}.lock").open("wb")
@@ -194,10 +196,10 @@ class Store:
                         f"{self._file} is of an audit with --sample {content['sample']}",
                         "give that --sample, or choose another --state",
                     )
-                tables = {name: pa.ipc.open_stream(file).read_all() for name in content["tables"]}
+                tables = {name: read_table(file) for name in content["tables"]}
             if version == 2:
                 tables = {name: _from_version_2(table) for name, table in tables.items()}
-            return _state(content, tables)
+            return _state(content, tables | self._values.read(Extent(*content.get("values", ()))))
         except FileNotFoundError:
             return None
         except (OSError, ValueError, KeyError, TypeError, OverflowError, MemoryError) as error:
@@ -205,17 +207,24 @@ class Store:
                 raise unusable(self._file, error) from error
             raise SurecountError(f"{self._file} is damaged: {error}", f"restore it, or {_BEGIN_AGAIN}") from error
 
-    def save(self, state: State) -> None:
-        """Replace the state. After a crash, either the old or the new one is there."""
-        content = orjson.dumps({"version": VERSION, "sample": self._share.sample, **_content(state)})
+    def save(self, state: State, saved_rows: Mapping[str, int] = {}) -> None:
+        """Replace the state. After a crash, either the old or the new one is there.
+
+        ``saved_rows`` names the tables that are sets, each with the number of its first rows that the last save had.
+        """
+        extent = self._values.write({name: state.tables[name] for name in saved_rows}, saved_rows)
+        tables = {name: table for name, table in state.tables.items() if name not in saved_rows}
+        head = {"version": VERSION, "sample": self._share.sample, "tables": [*tables], "values": [*extent]}
+        content = orjson.dumps(head | _content(state))
 
         def write(file: IO[bytes]) -> None:
             file.write(_HEADER + len(content).to_bytes(8, "little") + content)
-            for table in state.tables.values():
-                with pa.ipc.new_stream(file, table.schema) as stream:
-                    stream.write_table(table)
+            for table in tables.values():
+                write_table(file, table)
 
-        self.size = replace_file(self._file, write)
+        replace_file(self._file, write)
+        self._values.commit(extent)
+        self.size = len(content) + sum(table.nbytes for table in tables.values())
 
     def save_status(self, status: Status) -> None:
         """Replace the status, which :func:`status_of` reads."""
@@ -273,7 +282,6 @@ def _content(state: State) -> dict[str, Any]:
     return {
         **{name: _listed(getattr(state, name)) for name in ("positions", "judged_at", "rejects_from")},
         **{name: getattr(state, name) for name in (*_PLAIN, *_LATER)},
-        "tables": list(state.tables),
         "rejects": [
             [*record, one.expected and [*one.expected], list(map(list, one.found)), one.seen]
             for record, one in state.rejects.items()

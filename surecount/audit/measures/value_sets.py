@@ -26,21 +26,33 @@ PARTS = ("values", "doubted")
 _SCHEMA = pa.schema({"high": pa.int64(), "low": pa.int64(), "end": pa.int64()})
 _GROWTH = 4
 _SEPARATOR, _NULL = b"\xff", b"\xfe"  # UTF-8 has neither
+_Run = list[Ints]
 
 
 class Digests:
     """A set of digests, each with the end of its window.
 
     It consists of runs, which are sorted by the high words. Each is several times as long as the next. So a batch is
-    looked up in few runs, and a digest is copied only a few times as the set grows.
+    looked up in few runs, and a digest is copied only a few times as the set grows. Saved runs are kept apart.
     """
 
     def __init__(self, table: pa.Table | None = None) -> None:
-        batches = [] if table is None else table.to_batches()
-        self._runs = [[column.to_numpy() for column in batch.columns] for batch in batches if len(batch)]
+        self._saved: list[_Run] = []
+        self._new: list[_Run] = []
+        for batch in filter(len, [] if table is None else table.to_batches()):
+            _push(self._new, [column.to_numpy() for column in batch.columns])
 
     def __len__(self) -> int:
         return sum(len(run[0]) for run in self._runs)
+
+    @property
+    def _runs(self) -> list[_Run]:
+        return self._saved + self._new
+
+    @property
+    def saved_rows(self) -> int:
+        """So many first rows of :attr:`table` were there at the last :meth:`note_saved`."""
+        return sum(len(run[0]) for run in self._saved)
 
     @property
     def table(self) -> pa.Table:
@@ -65,23 +77,15 @@ class Digests:
         order = np.argsort(high)
         order = order[~self.has(high[order], low[order])]
         if len(order):
-            self._runs.append([high[order], low[order], ends[order]])
-        while len(self._runs) > 1 and len(self._runs[-2][0]) < _GROWTH * len(self._runs[-1][0]):
-            self._merge_last()
+            _push(self._new, [high[order], low[order], ends[order]])
         is_new = np.zeros(len(high), bool)
         is_new[order] = True
         return is_new
 
-    def _merge_last(self) -> None:
-        """Merge the last two runs, a column at a time to save memory."""
-        new, run = self._runs.pop(), self._runs[-1]
-        places = run[0].searchsorted(new[0]) + np.arange(len(new[0]))
-        is_old = np.ones(len(run[0]) + len(places), bool)
-        is_old[places] = False
-        for index in range(len(run)):
-            merged = np.empty(len(is_old), np.int64)
-            merged[is_old], merged[places] = run[index], new.pop(0)
-            run[index] = merged
+    def note_saved(self) -> None:
+        """Count all digests among the :attr:`saved_rows`."""
+        while self._new:
+            _push(self._saved, self._new.pop(0))
 
     def forget(self, through: int) -> None:
         """Drop the digests of windows that end at ``through`` (ms) or before."""
@@ -89,7 +93,26 @@ class Digests:
             if not (is_kept := run[2] > through).all():
                 for index in range(len(run)):
                     run[index] = run[index][is_kept]
-        self._runs = [run for run in self._runs if len(run[0])]
+        self._saved = [run for run in self._saved if len(run[0])]
+        self._new = [run for run in self._new if len(run[0])]
+
+
+def _push(runs: list[_Run], new: _Run) -> None:
+    runs.append(new)
+    while len(runs) > 1 and len(runs[-2][0]) < _GROWTH * len(runs[-1][0]):
+        _merge_last(runs)
+
+
+def _merge_last(runs: list[_Run]) -> None:
+    """Merge the last two runs, a column at a time to save memory."""
+    new, run = runs.pop(), runs[-1]
+    places = run[0].searchsorted(new[0]) + np.arange(len(new[0]))
+    is_old = np.ones(len(run[0]) + len(places), bool)
+    is_old[places] = False
+    for index in range(len(run)):
+        merged = np.empty(len(is_old), np.int64)
+        merged[is_old], merged[places] = run[index], new.pop(0)
+        run[index] = merged
 
 
 class ValueSets:
@@ -99,13 +122,28 @@ class ValueSets:
     """
 
     def __init__(self, windows: Windows, tables: Mapping[str, pa.Table] = {}, forgotten: int = NEVER) -> None:
-        self.windows, self.forgotten = windows, forgotten
+        self.windows, self.forgotten = windows, NEVER
         self.values, self.doubted = (Digests(tables.get(part)) for part in PARTS)
+        self.forget(forgotten)
+
+    @property
+    def _filled(self) -> dict[str, Digests]:
+        return {part: its for part, its in zip(PARTS, (self.values, self.doubted), strict=True) if len(its)}
 
     @property
     def tables(self) -> dict[str, pa.Table]:
         """The sets that are not empty, for :class:`ValueSets`."""
-        return {part: one.table for part, one in zip(PARTS, (self.values, self.doubted), strict=True) if len(one)}
+        return {part: digests.table for part, digests in self._filled.items()}
+
+    @property
+    def saved_rows(self) -> dict[str, int]:
+        """Those of each of the :attr:`tables`."""
+        return {part: digests.saved_rows for part, digests in self._filled.items()}
+
+    def note_saved(self) -> None:
+        """Note that the present :attr:`tables` are saved."""
+        self.values.note_saved()
+        self.doubted.note_saved()
 
     def forget(self, through: int) -> None:
         """Drop the sets of windows that end at ``through`` (ms) or before. Later values of these are unsure."""

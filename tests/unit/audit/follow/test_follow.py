@@ -344,9 +344,9 @@ def test_a_kill_in_the_middle_of_a_step_does_not_change_the_verdict(name: str, m
         with audits(topics) as (audit,):
             save, saved = Store.save, 0
 
-            def save_and_die(store: Store, state: Any, *, last: int = last, save: Callable[..., None] = save) -> None:
+            def save_and_die(store: Store, *state: Any, last: int = last, save: Callable[..., None] = save) -> None:
                 nonlocal saved
-                save(store, state)
+                save(store, *state)
                 saved += 1
                 if saved == last:
                     raise KilledError
