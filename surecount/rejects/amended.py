@@ -17,7 +17,8 @@ from functools import partial
 from confluent_kafka import Message
 
 from surecount.config import Pipeline
-from surecount.engine.spec import FOREVER
+from surecount.engine.spec import FOREVER, MIN_KAFKA_MS
+from surecount.history.deletions.retention import first_timestamps, trimmed
 from surecount.history.log import KafkaLog
 from surecount.history.scope import since
 from surecount.journal.advice import recount_command
@@ -62,6 +63,7 @@ class Amended:
         self._recounts: list[Recounted] = []
         self._missing: dict[str, Span] = {}
         self._lacking: Counter[str] = Counter()
+        self._doubted: Counter[str] = Counter()
         self.gaps: list[str] = []
         if journal.is_hidden:
             topic = pipeline.journal_topics.journal
@@ -108,8 +110,11 @@ class Amended:
             for window in pickle.loads(windows)
             if recount.is_newest(window) and any(one.name == window.aggregate for one in self._pipeline.aggregate)
         }
+        if not counted and doubt:
+            self._doubted[doubt] += 1
+            return f"{_MAY}{doubt}"
         if not counted:
-            return f"{_MAY}{doubt}" if doubt else None
+            return None
         if reject.reason in BY_LIMITS:
             self._note_missing(pickle.loads(wanted))
             return f"{_MAY}the recount may have rejected it, too"
@@ -130,6 +135,13 @@ class Amended:
             f"{name} needs a recount for {self._lacking[name]:,} of the rejects that were left out; once the windows "
             f"have closed, run `{recount_command(span)}`"
             for name, span in sorted(self._missing.items())
+        ]
+
+    def doubts(self) -> list[str]:
+        """Warn of the rejects that :meth:`explain` has left out without finding their events."""
+        return [
+            f"{number:,} of the rejects that were left out may count nowhere: {doubt}"
+            for doubt, number in sorted(self._doubted.items())
         ]
 
     def _note_missing(self, windows: Sequence[Counted]) -> str:
@@ -153,7 +165,7 @@ class Amended:
                 read = [origin for origin in places[row] if recount.has_read(origin) and recount.takes(origin)]
                 if is_clean or read:
                     self._add_copy(events[row], recount, records[row], counted, is_clean=is_clean)
-                if recount.gap and any(map(recount.is_newest, (*counted, *wanted[row]))):
+                if recount.may_hide(records[row], (*counted, *wanted[row]), ids.reach_ms):
                     doubts[row] = recount.gap
         for row, reject in enumerate(rejects):
             by_origin = (self._journal.void_origins[one].id for one in places[row] if one in self._journal.void_origins)
@@ -199,7 +211,9 @@ class Amended:
 def _held(pipeline: Pipeline, names: Iterable[str]) -> Held:
     existing = topics.existing(pipeline.kafka, [*names])
     ids = topics.ids_of(pipeline.kafka, sorted({*existing, *pipeline.copies}))
-    return Held(topics.offsets(pipeline.kafka, existing), ids)
+    ranges = topics.offsets(pipeline.kafka, existing)
+    firsts = first_timestamps(pipeline.kafka, {at: ranges[at] for at in sorted(trimmed(ranges))})
+    return Held(ranges, ids, {at: ms for at, ms in firsts.items() if ms > MIN_KAFKA_MS})
 
 
 @contextmanager

@@ -33,7 +33,8 @@ class EventIds:
 
     def __init__(self, spec: Spec) -> None:
         self._fields, self._has_events = spec.event_id, spec.transform is not None
-        self._reach_ms = spec.max_ahead_ms + spec.horizon_ms
+        self.reach_ms = spec.max_ahead_ms + spec.horizon_ms
+        """The Kafka timestamp of a copy is at most so much before its event's time."""
         is_plain = spec.format.kind in ("json", "cloudevents") and not spec.transform
         self._are_cloudevents = spec.cloudevents is not None
         self._is_json = is_plain and all(field.place.kind == "value" for field in spec.event_id)
@@ -74,7 +75,7 @@ class EventIds:
             return min(map(stated_ms, records))  # copies have the same
         columns = decoded(self._all_rules, records, [*map(replayed_ms, records)])
         times = [int(one.time_ms.min()) for _, one in columns if len(one.time_ms)]
-        return min([*times, *map(stated_ms, records)]) - self._reach_ms
+        return min([*times, *map(stated_ms, records)]) - self.reach_ms
 
     def of_clean(self, messages: Sequence[Message]) -> tuple[Ids, int]:
         """Return the ids of clean records, in any order, and the number of records without a readable one."""

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from surecount.config import Pipeline
 from surecount.config.stored import pipeline_of
 from surecount.engine import reasons
+from surecount.engine.spec import FOREVER, NEVER
 from surecount.journal.entries import Origin, Recount, offsets
 from surecount.journal.log import Journal
 from surecount.kafka.partition import TopicPartition
@@ -22,16 +23,21 @@ BY_LIMITS = (reasons.RECORD_TOO_LARGE, reasons.OUT_OF_MEMORY, reasons.INTERNAL_E
 
 @dataclass(frozen=True)
 class Held:
-    """The raw topics on the pipeline's own cluster as they are now: their offsets, and their ids by name."""
+    """The raw topics on the pipeline's own cluster as they are now: their offsets, and their ids by name.
+
+    ``first_ms`` has the first Kafka timestamp of the partitions that have lost their beginning, if it is valid.
+    """
 
     ranges: Ranges
     ids: Mapping[str, str]
+    first_ms: Mapping[TopicPartition, int] = field(default_factory=dict)
 
 
 class Recounted:
     """What a recount has read, and how it has counted it. ``searched`` are the ranges that hold copies of rejects.
 
-    ``gap`` says why some copies cannot be found any more. It is empty if all can.
+    ``gap`` says why some copies cannot be found any more. It is empty if all can. It concerns the Kafka timestamps up
+    to ``gap_until_ms``.
     """
 
     def __init__(self, pipeline: Pipeline, journal: Journal, recount: Recount, held: Held) -> None:
@@ -44,16 +50,20 @@ class Recounted:
         self._others = {name for name, was in cut.topic_ids.items() if held.ids.get(name, was) != was}
         self.searched: dict[TopicPartition, tuple[int, int]] = {}
         self.gap = ""
+        self.gap_until_ms = NEVER
         # Without event ids, only a relay makes copies.
         topics = {topic for topic, _ in self._read if pipeline.source.id_fields or topic in pipeline.copies}
         for at, (begin, end) in self._read.items():
             low, high = held.ranges.get(at, (end, end))
             if begin < end and at[0] in self._others:
                 self.gap = f"{at[0]} is another topic than the one that {recount.id} has read"
+                self.gap_until_ms = FOREVER
             elif begin < end and at[0] in topics:
                 self.searched[at] = (max(begin, low), min(end, high))
                 if (low > begin or high < end) and not (pipeline.is_inline and at[0] == pipeline.topics.replay):
                     self.gap = f"Kafka has deleted records of {at[0]} that {recount.id} has read"
+                    until_ms = FOREVER if high < end else held.first_ms.get(at, FOREVER)
+                    self.gap_until_ms = max(self.gap_until_ms, until_ms)
 
     def has_searched(self, at: TopicPartition, offset: int) -> bool:
         """Whether a position is in the ``searched`` ranges."""
@@ -80,6 +90,11 @@ class Recounted:
     def windows(self, records: Sequence[Reject]) -> list[list[Counted]]:
         """Where each record counts by the recount's configuration, in its range or not."""
         return self._windows.of(records, [*map(stated_ms, records)])
+
+    def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int) -> bool:
+        """Whether the gap may have a copy of a record, which counts in one of its windows."""
+        earliest_ms = min([stated_ms(record), *(window.time_ms for window in windows)]) - reach_ms
+        return bool(self.gap) and earliest_ms <= self.gap_until_ms and any(map(self.is_newest, windows))
 
     def is_newest(self, window: Counted) -> bool:
         """Whether the totals of a window are those of this recount."""

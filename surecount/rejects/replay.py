@@ -57,7 +57,7 @@ _BATCH_BYTES = 16 << 10
 class Summary:
     """The number of replayed rejects by reason and topic, and of others by reason and explanation.
 
-    ``warnings`` say why an event may count twice, and which recounts are still needed.
+    ``warnings`` say why an event may count twice or not at all, and which recounts are still needed.
     """
 
     dry_run: bool = False
@@ -178,6 +178,7 @@ def _searched_chunks(
         targets = {topic for _, topic in summary.replayed}
         gaps = [*(duplicates.gaps if pipeline.topics.replay in targets else ()), *(amended.gaps if targets else ())]
         summary.warnings = [*(f"replayed events may count twice: {gap}" for gap in gaps), *amended.needed_recounts()]
+        summary.warnings += amended.doubts()
 
 
 def _chunks(

@@ -53,7 +53,7 @@ def void(**what):
 def kafka(monkeypatch):
     """Topics in memory. ``begin`` is their first offset, and ``id`` their id."""
     held = Topics()
-    held.begin, held.id = 0, "1"
+    held.begin, held.id, held.first_ms = 0, "1", {}
 
     def ranges(names):
         return {(name, 0): (held.begin, len(held.messages[name, 0])) for name in names}
@@ -62,7 +62,7 @@ def kafka(monkeypatch):
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr("surecount.history.log.KafkaLog.at_time", lambda _, of, __: dict.fromkeys(of, 0))
     monkeypatch.setattr(origins, "committed_ranges", lambda _, topic: ranges([topic]))
-    monkeypatch.setattr(amended, "_held", lambda _, names: Held(ranges(names), dict.fromkeys(names, held.id)))
+    monkeypatch.setattr(amended, "_held", lambda _, of: Held(ranges(of), dict.fromkeys(of, held.id), held.first_ms))
     return held
 
 
@@ -74,7 +74,7 @@ def sent(kafka, *values):
 def search(of, entries, rejects):
     with open_amended(of, Journal(tuple(entries))) as searched:
         searched.search(rejects, lambda _: True, no_progress)
-        return [*map(searched.explain, rejects)], searched.needed_recounts()
+        return [*map(searched.explain, rejects)], searched.needed_recounts() + searched.doubts()
 
 
 def test_a_recounted_event_is_left_out_with_its_later_copies(kafka):
@@ -123,6 +123,17 @@ def test_what_cannot_be_told_any_more_is_left_out(kafka):
     other = f"{may}raw is another topic than the one that recount-1 has read"
     assert search(pipeline(), [recount(pipeline(), 1)], found)[0] == [other, other, None]
     assert not is_recounted(other)
+
+
+def test_deleted_records_matter_only_if_they_can_be_copies_and_then_give_a_warning(kafka):
+    _, near, far = sent(kafka, event("deleted"), event("near"), event("far", T0 + 1))
+    source, far = pipeline().source, rejected(far.offset, far.value, timestamp=str(T0 + 1))
+    kafka.begin, kafka.first_ms = 1, {("raw", 0): T0 - source.horizon - source.max_ahead}
+    deleted = "Kafka has deleted records of raw that recount-1 has read"
+    assert search(pipeline(), [recount(pipeline(), 1)], [near, far]) == (
+        [f"its event may have been recounted, but {deleted}", None],
+        [f"1 of the rejects that were left out may count nowhere: {deleted}"],
+    )
 
 
 def test_a_reject_that_the_recount_may_have_found_too_large_needs_another_one(kafka):
