@@ -54,6 +54,7 @@ def _problems(model: Model, aggregate: str, start: int, row: Row, events: list[E
         "lower_bound": window in model.beyond_sets,
     }
     yield from (f"nothing explains the mark {mark}" for mark, cause in causes.items() if row.get(mark) and not cause)
+    is_all_partial = row.get("partial") and "partial_measures" not in row
     for figure in model.rules.figures(aggregate):
         kind, _, field = figure.replace("_of", "").partition(".")
         marks = {
@@ -61,6 +62,8 @@ def _problems(model: Model, aggregate: str, start: int, row: Row, events: list[E
             for mark in ("unsettled", "lower_bound", "partial_measures")
             if field in row.get(mark, {}).get(kind, ())
         }
+        if figure in ADDED and is_all_partial and start <= model.added_ms.get(aggregate, -1):
+            marks.add("partial")
         found, expected = figure_of(row, figure), FIGURES[figure](events)
         if marks == {"lower_bound"}:
             is_right = found <= expected

@@ -63,6 +63,11 @@ SHORT_PLANS = {
         Rules(),
         (Step("days", 850, days=60), Step("upgrade", 131), Step("recount", 234, trouble="late", at=2), Step("query")),
     ),
+    "a row that is partial as a whole does not name its added measures": Plan(
+        2693445500,
+        Rules(has_running=True),
+        (Step("upgrade", 47), Step("upgrade", 243), Step("days", 762, days=2), Step("kill", 942), Step("query", 748)),
+    ),
 }
 
 
@@ -70,6 +75,17 @@ SHORT_PLANS = {
 def test_a_plan_that_once_failed(plan):
     outcome = simulate(plan)
     assert not outcome.fault, outcome
+
+
+def test_a_replay_sends_an_event_that_is_weeks_after_the_deleted_records_of_a_recount():
+    steps = (
+        *(Step("days", 417, days=33), Step("days", 970, days=20), Step("upgrade", 349), Step("recount", 604)),
+        *(Step("days", 228, days=33), Step("old", 146), Step("replay", 763), Step("query")),
+    )
+    rules = Rules(zone="Europe/Berlin", retention_days=70)
+    deleting, keeping = (simulate(Plan(2693445497, its, steps)) for its in (rules, replace(rules, retention_days=None)))
+    assert not deleting.fault, deleting
+    assert without_timing(deleting.answers) == without_timing(keeping.answers) != []
 
 
 @pytest.mark.parametrize(("kill_seed", "fate"), [(200, "not rejected"), (201, "rejected")])
