@@ -63,7 +63,7 @@ function list() {
       ...[period.from, period.to, period.closed_at].map(localTime), auditCell(period), ...numbers(period.totals[name], sums),
       laterCell(name, period.name, sums),
     ],
-  })), known.error ?? "None. `surecount close` freezes a period for billing.");
+  })), known.error ?? "None. The command “surecount close” freezes a period for billing.");
 }
 
 function choose(period) {

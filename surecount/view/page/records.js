@@ -62,7 +62,7 @@ function fill(answer) {
     : `The records that count: ${totals(answer.listed)}. Results and corrections: ${totals(answer.written)}.`;
   say(...(VERDICTS[answer.verdict] ?? ["warn", answer.verdict]), why + compared, [
     accounts && `Accounts: ${accounts}.`,
-    answer.more && `${number(answer.more)} more records are not shown; \`surecount explain\` lists all.`,
+    answer.more && `${number(answer.more)} more records are not shown; the command “surecount explain” lists all.`,
     ...answer.notes.map(sentence),
   ]);
   list(answer);
