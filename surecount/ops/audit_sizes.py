@@ -13,6 +13,12 @@ _INGEST_ID_BYTES = 20
 _WRITES = 3
 _FOLLOWER_BYTES = 1 << 30
 _VALUE_BYTES = 24
+_STORED_VALUE_BYTES = 16
+_OPEN_ROW_BYTES = 25
+"""A key in an open window, in the compressed state."""
+_SAVED_BYTES = 5
+"""Saving the state takes up to so much for each record, but it is saved at least once in ``_SAVE_S``."""
+_SAVE_S = 600
 _INLINE_SPILL_BYTES = 30
 _INGEST_SPILL_BYTES = 100
 _MONTH_S = 31 * 86_400
@@ -27,28 +33,40 @@ MOST_FILES = 50_000
 """Each check of ids and each command goes through the list of all files of subtotals."""
 
 
+class Open(NamedTuple):
+    """What the follower's state has: ``rows`` of windows, distinct ``values``, and ``new_values`` a second."""
+
+    rows: float
+    values: float
+    new_values: float
+
+
 class AuditSizes(NamedTuple):
     """``writes`` are bytes a second. ``temporary`` is for closing a month."""
 
     subtotals: int
     ids: int
+    state: int
     writes: float
     memory: int
     temporary: int
 
 
-def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, distinct_values: float) -> AuditSizes:
+def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, held: Open) -> AuditSizes:
     """The sizes for ``rate`` records a second, each of which counts in so many ``aggregates``."""
     source = pipeline.source
     ids_kept_s = (2 * source.horizon + (source.remember or source.horizon)) / 1000
     of_subtotals = rate * (_ROW_BYTES * aggregates + _INLINE_ID_BYTES * pipeline.is_inline)
     of_ids = rate * _INGEST_ID_BYTES * pipeline.has_ingest
     spill = _INLINE_SPILL_BYTES * pipeline.is_inline + _INGEST_SPILL_BYTES * pipeline.has_ingest
+    rows = _OPEN_ROW_BYTES * held.rows
+    of_state = max(rate * _SAVED_BYTES, rows / _SAVE_S) + _STORED_VALUE_BYTES * held.new_values
     return AuditSizes(
         subtotals=round(of_subtotals * (max(kept_s, ids_kept_s) if pipeline.is_inline else kept_s)),
         ids=round(of_ids * ids_kept_s),
-        writes=_WRITES * (of_subtotals + of_ids),
-        memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * distinct_values),
+        state=round(2 * rows + (2 * _VALUE_BYTES + _STORED_VALUE_BYTES) * held.values),
+        writes=_WRITES * (of_subtotals + of_ids) + of_state,
+        memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * held.values),
         temporary=round(rate * _MONTH_S * spill),
     )
 

@@ -398,20 +398,30 @@ def _kept(load: Load) -> tuple[float, str]:
     return (365 * 86_400, "each year") if load.retention_ms < 0 else (load.retention_ms / 1000, "retention")
 
 
+def _open_in_audit(pipeline: Pipeline, load: Load) -> audit_sizes.Open:
+    source = pipeline.source
+    rows = values = new_values = 0.0
+    for aggregate in pipeline.spec().aggregates:
+        window_s = aggregate.window.longest_ms / 1000
+        records = load.rate * window_s
+        in_window = len(aggregate.with_sets) * min(records, load.values or records)
+        rows += _windows(aggregate, source.out_of_orderness) * _keys(load, aggregate)
+        values += _windows(aggregate, source.out_of_orderness + source.horizon) * in_window
+        new_values += in_window / window_s
+    return audit_sizes.Open(rows, values, new_values)
+
+
 def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     kept_s, time = _kept(load)
-    values = 0.0
-    for aggregate in _with_distinct(pipeline):
-        records = load.rate * aggregate.window.longest_ms / 1000
-        windows = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
-        values += windows * len(aggregate.with_sets) * min(records, load.values or records)
-    sizes = audit_sizes.of(pipeline, load.rate, kept_s, _most_counting(pipeline.spec().aggregates), values)
+    aggregates = _most_counting(pipeline.spec().aggregates)
+    sizes = audit_sizes.of(pipeline, load.rate, kept_s, aggregates, _open_in_audit(pipeline, load))
     files = audit_sizes.files(load.rate, kept_s)
     too_many = f"{files:,} files: too many, see docs/limits.md" if files > audit_sizes.MOST_FILES else ""
     yield Need("audit", "subtotals", sizes.subtotals, "B", too_many or f"rate × {time}")
     if sizes.ids:
         yield Need("audit", "ids of ingest", sizes.ids, "B", "in the folder of --state")
-    yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging")
+    yield Need("audit", "state of audit --follow", sizes.state, "B", "open windows and distinct values")
+    yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging, and saving the state")
     yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
     if not pipeline.has_ingest:
         shards, keeps_up = audit_sizes.shards(load.rate)

@@ -1,11 +1,21 @@
-"""`size` says how many shards the continuous audit needs."""
+"""`size` says what the continuous audit needs."""
 
 import pytest
 
-from surecount.ops.audit_sizes import shards
+from surecount.config import parse
+from surecount.ops.audit_sizes import Open, of, shards
 
 
 @pytest.mark.parametrize(("rate", "expected"), [(0.001, 1), (1_000, 1), (30_000, 2), (100_000, 9)])
 def test_shards_grow_with_the_rate_until_the_first_one_is_busy(rate, expected):
     assert shards(rate) == (expected, True)
     assert not shards(rate + 200_000)[1]
+
+
+def test_writes_follow_open_rows_and_new_values_but_not_the_size_of_sets():
+    aggregate = {"name": "a", "key": ["k"], "window": "1 h"}
+    pipeline = parse({"name": "shop", "source": {"topics": ["raw"]}, "aggregate": [aggregate]}, "test")
+    held = (Open(0, 0, 0), Open(1e7, 0, 0), Open(0, 1e7, 0), Open(0, 0, 100))
+    nothing, rows, values, new_values = (of(pipeline, 1_000, 86_400, 1, its) for its in held)
+    assert nothing.writes == values.writes < min(rows.writes, new_values.writes)
+    assert nothing.state < min(rows.state, values.state)
