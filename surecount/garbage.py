@@ -41,8 +41,8 @@ def sparing_modules() -> Iterator[None]:
         gc.unfreeze()
 
 
-def share_one_heap() -> None:
-    """Let all later threads use the main heap of glibc. Call it before a service has a client of Kafka.
+def make_no_more_heaps() -> None:
+    """Let later threads share the heaps that glibc has now. Call it before a service has a client of Kafka.
 
     Else there are up to 8 heaps for each core. Each keeps up to 64 MiB at its end, which no call gives back.
     """

@@ -35,7 +35,7 @@ from surecount.config import Pipeline, parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
-from surecount.garbage import share_one_heap, sparing_modules
+from surecount.garbage import make_no_more_heaps, sparing_modules
 from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.versions import NO_PAST, History, Past
@@ -98,7 +98,7 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
-        share_one_heap()
+        make_no_more_heaps()
         with sparing_modules():
             for present in each_generation(loaded, directory, flink):
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)

@@ -49,7 +49,7 @@ def fetch():
     blocks = [b"x" * (100_000 + number) for number in range(200)]
     barrier.wait()
 
-garbage.share_one_heap()
+garbage.make_no_more_heaps()
 bytearray(30 << 20)  # once a large block is freed, glibc keeps twice as much
 barrier = threading.Barrier(6)
 threads = [threading.Thread(target=fetch) for _ in range(6)]

@@ -198,6 +198,18 @@ def test_the_input_shows_that_a_set_is_dropped_if_no_output_does() -> None:
         assert values_kept(step(job.checkpoint([event(4), event(4)], 2))) == 0
 
 
+def test_each_value_is_saved_once_and_known_after_a_kill() -> None:
+    job = MeteredJob(DISTINCT, horizon=2)
+    with following(job) as step:
+        audit = step(job.checkpoint([event(0, user="a")], 0))
+        for user in "bcad":
+            audit.follower.step(job.checkpoint([event(0, user=user)], 0))
+        assert audit._store.file("values-1").exists()
+        assert values_kept(audit) == 4
+        step(job.checkpoint([event(0, user=user) for user in "bcde"], 1))
+        assert (audit.differences, audit.status.windows, audit.status.unjudged) == ([], 1, 0)
+
+
 def test_shards_divide_the_sets() -> None:
     job = MeteredJob(DISTINCT)
     cut, kept = job.checkpoint([event(0, str(who), user=user) for who in range(12) for user in "ab"], 1), []
