@@ -66,6 +66,27 @@ class Record:
     headers: Headers | None = None
 
 
+@dataclass
+class _Reports:
+    """What a client has reported.
+
+    It must not refer to the client. A record under way holds its callback where Python's collector cannot see it, so
+    the client and its threads would never end.
+    """
+
+    reason: str = ""
+    refusal: KafkaError | None = None
+
+    def on_failure(self, error: KafkaError | None, _message: Message | None) -> None:
+        if error is not None and error.code() in _REFUSALS:
+            self.refusal = self.refusal or error
+
+    def on_error(self, error: KafkaError) -> None:
+        # Less informative than the errors of the single brokers, which come too.
+        if error.code() != KafkaError._ALL_BROKERS_DOWN:
+            self.reason = error.str()
+
+
 class TransactionalProducer:
     """A producer with the transactional id ``name``. Connecting fences earlier producers with that id.
 
@@ -91,9 +112,7 @@ class TransactionalProducer:
         self._kafka, self._on_produced = kafka, on_produced
         self._check_patience = check_patience
         self._stuck_s = stuck_s
-        self._reason = ""
-        self.refusal: KafkaError | None = None
-        """Why Kafka refused a record of the last transaction; None if it did not."""
+        self._reports = _Reports()
         self.is_undecided = False
         """Whether the commit of the last transaction was sent, but not confirmed."""
         self._config: dict[str, Any] = {
@@ -105,18 +124,14 @@ class TransactionalProducer:
             "acks": "all",
             "transactional.id": name,
             "delivery.report.only.error": True,
-            "on_delivery": self._on_failure,
-            "error_cb": self._on_error,
+            "on_delivery": self._reports.on_failure,
+            "error_cb": self._reports.on_error,
         }
 
-    def _on_failure(self, error: KafkaError | None, _message: Message | None) -> None:
-        if error is not None and error.code() in _REFUSALS:
-            self.refusal = self.refusal or error
-
-    def _on_error(self, error: KafkaError) -> None:
-        # Less informative than the errors of the single brokers, which come too.
-        if error.code() != KafkaError._ALL_BROKERS_DOWN:
-            self._reason = error.str()
+    @property
+    def refusal(self) -> KafkaError | None:
+        """Why Kafka refused a record of the last transaction; None if it did not."""
+        return self._reports.refusal
 
     def connect(self) -> None:
         """Create a new client and register its transactional id. Call it again after a failure.
@@ -135,7 +150,7 @@ class TransactionalProducer:
             except KafkaException as failure:
                 if failure.args[0].code() != KafkaError._TIMED_OUT:
                     raise
-                self._check_patience(self._reason or clients.reason(failure))
+                self._check_patience(self._reports.reason or clients.reason(failure))
             else:
                 return
 
@@ -162,12 +177,12 @@ class TransactionalProducer:
             raise _unwrapped(error) from error
         except KafkaException as failure:
             # The client may refuse a record itself. If a broker does, the report of it may still wait for a call.
-            self._on_failure(failure.args[0], None)
+            self._reports.on_failure(failure.args[0], None)
             self._producer.poll(0)
             raise
 
     def _transact(self, records: Iterable[Record], offsets: Offsets) -> None:
-        self._reason, self.refusal = "", None
+        self._reports.reason, self._reports.refusal = "", None
         self.is_undecided = False
         self._producer.begin_transaction()
         for record in records:
@@ -178,7 +193,7 @@ class TransactionalProducer:
                 self._call(partial(self._producer.send_offsets_to_transaction, positions, group))
             if not (left := self._producer.flush(_STEP_S)):
                 break
-            self._check_patience(self._reason or f"{left:,} records are not acknowledged")
+            self._check_patience(self._reports.reason or f"{left:,} records are not acknowledged")
         self._on_produced()
         # All records are flushed, so this call sends the commit at once. From here on no abort is possible.
         self.is_undecided = True
@@ -208,7 +223,7 @@ class TransactionalProducer:
                 return
             except BufferError:
                 self._producer.poll(_STEP_S)
-                self._check_patience(self._reason or "the producer's memory stays full")
+                self._check_patience(self._reports.reason or "the producer's memory stays full")
 
     def _call(self, step: Callable[[float], object]) -> None:
         """Call a transactional method of librdkafka, and retry while its errors are retriable."""
@@ -219,9 +234,9 @@ class TransactionalProducer:
             except KafkaException as failure:
                 if not failure.args[0].retriable():
                     raise
-                self._reason = self._reason or clients.reason(failure)
+                self._reports.reason = self._reports.reason or clients.reason(failure)
             self._producer.poll(0)
-            self._check_patience(self._reason)
+            self._check_patience(self._reports.reason)
 
     def _call_in_thread(self, step: Callable[[float], object]) -> None:
         """Call ``step`` in a thread, and abandon the thread if it is stuck."""
@@ -238,7 +253,7 @@ class TransactionalProducer:
         stuck = clock.monotonic() + self._stuck_s
         thread.join(_STEP_S)
         while thread.is_alive():
-            self._check_patience(self._reason)
+            self._check_patience(self._reports.reason)
             if clock.monotonic() >= stuck:
                 raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "Kafka's client is stuck"))
             thread.join(_STEP_S)

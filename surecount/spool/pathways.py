@@ -94,6 +94,7 @@ class Route:
         )
         stored = producer.start()
         self.producer = producer
+        gc.collect()  # the last failure's error held its clients during disconnect()
         return stored
 
     def failed(self, reason: str) -> None:

@@ -5,11 +5,13 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import random
 import time
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -112,3 +114,25 @@ def test_a_frozen_spool_wakes_up_after_another_has_sent_its_events(plant: Act | 
     zombie.join(TIMEOUT_S)
     verdict = judged(spools, senders)
     assert (verdict.passed, verdict.doubled > 0) == (plant is None, plant is not None), f"{verdict}\n{spools.log}"
+
+
+def kafka_clients(pid: int) -> int:
+    """Each client of librdkafka has one main thread."""
+    names = []
+    for file in Path(f"/proc/{pid}/task").glob("*/comm"):
+        with suppress(OSError):  # the thread has ended
+            names.append(file.read_text().strip())
+    return names.count("rdk:main")
+
+
+def test_no_client_stays_from_an_outage_with_records_under_way(spools: Spools) -> None:
+    with clients(spools.client, rate=200) as senders:
+        process = psutil.Process(spools.start(gc.disable, at=At("sending", 2, freeze)).pid)
+        wait_until(lambda: process.status() == psutil.STATUS_STOPPED, TIMEOUT_S, "the spool to freeze")
+        with frozen_broker(spools.stack):
+            process.resume()
+            wait_until(lambda: "pathway main" in spools.log, TIMEOUT_S, "the spool to give up")
+    spools.wait_until_sent()
+    count = partial(kafka_clients, process.pid)
+    wait_until(lambda: count() == 1, 30, "only the new producer to be left", seen=count)
+    assert judged(spools, senders).passed
