@@ -17,8 +17,8 @@ from functools import partial
 from confluent_kafka import Message
 
 from surecount.config import Pipeline
-from surecount.engine.spec import FOREVER, MIN_KAFKA_MS
-from surecount.history.deletions.retention import first_timestamps, trimmed
+from surecount.engine.spec import FOREVER
+from surecount.history.deletions.inputs import deleted_until
 from surecount.history.log import KafkaLog
 from surecount.history.scope import since
 from surecount.journal.advice import recount_command
@@ -39,7 +39,7 @@ _MAY = "its event may have been recounted, but "
 _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE waiting (reject);
-CREATE TABLE chosen (reject PRIMARY KEY, event, void, windows, doubt) WITHOUT ROWID;
+CREATE TABLE chosen (reject PRIMARY KEY, event, void, windows, doubt, risk) WITHOUT ROWID;
 CREATE INDEX by_event ON chosen (event);
 CREATE TABLE copies (event, recount, is_not_clean, kafka_ms, pathway, topic, part, position, windows);
 CREATE INDEX by_rank ON copies (event, recount, is_not_clean, kafka_ms, pathway, topic, part, position);
@@ -84,7 +84,7 @@ class Amended:
         windows = EventWindows(pipeline)  # first: it says so if a function cannot be imported
         ids = EventIds(pipeline.spec())
         if journal.recounts:
-            held = _held(pipeline, {topic for one in journal.recounts for topic in one.cut.read})
+            held = _held(pipeline, {topic for one in journal.recounts for topic in one.cut.read}, journal)
             self._recounts = [Recounted(pipeline, journal, recount, held) for recount in journal.recounts]
         voids = {of_texts(texts): void.id for texts, void in journal.void_ids.items()}
         since_ms = FOREVER
@@ -97,10 +97,10 @@ class Amended:
 
     def explain(self, reject: Reject, *, is_counted: bool = False) -> str | None:
         """Return why a reject is left out, or None. One that ``is_counted`` by the jobs needs no recount."""
-        query = "SELECT event, void, windows, doubt FROM chosen WHERE reject = ?"
+        query = "SELECT event, void, windows, doubt, risk FROM chosen WHERE reject = ?"
         if (row := self._database.execute(query, (reject.position,)).fetchone()) is None:
             return None
-        event, void, wanted, doubt = row
+        event, void, wanted, doubt, risk = row
         if void or is_counted:
             return f"{void} has taken out its event" if void else None
         counted = {
@@ -114,6 +114,8 @@ class Amended:
             self._doubted[doubt] += 1
             return f"{_MAY}{doubt}"
         if not counted:
+            if risk and risk not in self.gaps:
+                self.gaps.append(risk)
             return None
         if reject.reason in BY_LIMITS:
             self._note_missing(pickle.loads(wanted))
@@ -140,7 +142,8 @@ class Amended:
     def doubts(self) -> list[str]:
         """Warn of the rejects that :meth:`explain` has left out without finding their events."""
         return [
-            f"{number:,} of the rejects that were left out may count nowhere: {doubt}"
+            f"{number:,} of the rejects that were left out may count nowhere: {doubt}; "
+            "compare their windows with your own records"
             for doubt, number in sorted(self._doubted.items())
         ]
 
@@ -158,20 +161,23 @@ class Amended:
         places = [*map(origins.of, rejects)]
         records = [with_origin(reject, found[-1]) for reject, found in zip(rejects, places, strict=True)]
         events, wanted = ids.of(records), windows.of(records, [*map(replayed_ms, records)])
-        doubts = [""] * len(records)
+        doubts, risks = [""] * len(records), [""] * len(records)
         for recount in self._recounts:
             for row, counted in enumerate(recount.windows(records)):
                 is_clean = recount.had_in_clean(places[row])
                 read = [origin for origin in places[row] if recount.has_read(origin) and recount.takes(origin)]
                 if is_clean or read:
                     self._add_copy(events[row], recount, records[row], counted, is_clean=is_clean)
-                if recount.may_hide(records[row], (*counted, *wanted[row]), ids.reach_ms):
+                may_hide = partial(recount.may_hide, records[row], (*counted, *wanted[row]), ids.reach_ms)
+                if may_hide(recount.likely_ms):
                     doubts[row] = recount.gap
+                elif may_hide(recount.certain_ms):
+                    risks[row] = f"{recount.gap}, and they may have been newer than those that remain"
         for row, reject in enumerate(rejects):
             by_origin = (self._journal.void_origins[one].id for one in places[row] if one in self._journal.void_origins)
             void = voids.get(events[row] or b"") or next(by_origin, None)
-            values = (reject.position, events[row], void, pickle.dumps(wanted[row]), doubts[row])
-            self._database.execute("INSERT INTO chosen VALUES (?, ?, ?, ?, ?)", values)
+            values = (reject.position, events[row], void, pickle.dumps(wanted[row]), doubts[row], risks[row])
+            self._database.execute("INSERT INTO chosen VALUES (?, ?, ?, ?, ?, ?)", values)
 
     def _searched(self) -> dict[TopicPartition, tuple[int, int]]:
         """The ranges that have those of all recounts."""
@@ -208,12 +214,12 @@ class Amended:
             self._database.execute("INSERT INTO copies VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", row)
 
 
-def _held(pipeline: Pipeline, names: Iterable[str]) -> Held:
+def _held(pipeline: Pipeline, names: Iterable[str], journal: Journal) -> Held:
     existing = topics.existing(pipeline.kafka, [*names])
     ids = topics.ids_of(pipeline.kafka, sorted({*existing, *pipeline.copies}))
     ranges = topics.offsets(pipeline.kafka, existing)
-    firsts = first_timestamps(pipeline.kafka, {at: ranges[at] for at in sorted(trimmed(ranges))})
-    return Held(ranges, ids, {at: ms for at, ms in firsts.items() if ms > MIN_KAFKA_MS})
+    lows = {at: low for at, (low, _) in ranges.items()}
+    return Held(ranges, ids, deleted_until(pipeline, lows, journal, journal.recounts[-1].cut.topic_ids))
 
 
 @contextmanager

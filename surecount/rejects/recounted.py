@@ -19,25 +19,26 @@ from surecount.rejects.reading import Reject
 
 BY_LIMITS = (reasons.RECORD_TOO_LARGE, reasons.OUT_OF_MEMORY, reasons.INTERNAL_ERROR)
 """Reasons that do not follow from a record and a configuration alone."""
+_UNLIMITED = (FOREVER, FOREVER)
 
 
 @dataclass(frozen=True)
 class Held:
     """The raw topics on the pipeline's own cluster as they are now: their offsets, and their ids by name.
 
-    ``first_ms`` has the first Kafka timestamp of the partitions that have lost their beginning, if it is valid.
+    ``deleted_until`` has the likely and the certain limit of the Kafka timestamps that a partition has lost.
     """
 
     ranges: Ranges
     ids: Mapping[str, str]
-    first_ms: Mapping[TopicPartition, int] = field(default_factory=dict)
+    deleted_until: Mapping[TopicPartition, tuple[int, int]] = field(default_factory=dict)
 
 
 class Recounted:
     """What a recount has read, and how it has counted it. ``searched`` are the ranges that hold copies of rejects.
 
-    ``gap`` says why some copies cannot be found any more. It is empty if all can. It concerns the Kafka timestamps up
-    to ``gap_until_ms``.
+    ``gap`` says why some copies cannot be found any more. It is empty if all can. It is likely to end at the Kafka
+    timestamp ``likely_ms``, and certain to end by ``certain_ms``.
     """
 
     def __init__(self, pipeline: Pipeline, journal: Journal, recount: Recount, held: Held) -> None:
@@ -50,20 +51,21 @@ class Recounted:
         self._others = {name for name, was in cut.topic_ids.items() if held.ids.get(name, was) != was}
         self.searched: dict[TopicPartition, tuple[int, int]] = {}
         self.gap = ""
-        self.gap_until_ms = NEVER
+        self.likely_ms = self.certain_ms = NEVER
         # Without event ids, only a relay makes copies.
         topics = {topic for topic, _ in self._read if pipeline.source.id_fields or topic in pipeline.copies}
         for at, (begin, end) in self._read.items():
             low, high = held.ranges.get(at, (end, end))
             if begin < end and at[0] in self._others:
                 self.gap = f"{at[0]} is another topic than the one that {recount.id} has read"
-                self.gap_until_ms = FOREVER
+                self.likely_ms = self.certain_ms = FOREVER
             elif begin < end and at[0] in topics:
                 self.searched[at] = (max(begin, low), min(end, high))
                 if (low > begin or high < end) and not (pipeline.is_inline and at[0] == pipeline.topics.replay):
                     self.gap = f"Kafka has deleted records of {at[0]} that {recount.id} has read"
-                    until_ms = FOREVER if high < end else held.first_ms.get(at, FOREVER)
-                    self.gap_until_ms = max(self.gap_until_ms, until_ms)
+                    likely_ms, certain_ms = _UNLIMITED if high < end else held.deleted_until.get(at, _UNLIMITED)
+                    self.likely_ms = max(self.likely_ms, likely_ms)
+                    self.certain_ms = max(self.certain_ms, certain_ms)
 
     def has_searched(self, at: TopicPartition, offset: int) -> bool:
         """Whether a position is in the ``searched`` ranges."""
@@ -91,10 +93,10 @@ class Recounted:
         """Where each record counts by the recount's configuration, in its range or not."""
         return self._windows.of(records, [*map(stated_ms, records)])
 
-    def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int) -> bool:
-        """Whether the gap may have a copy of a record, which counts in one of its windows."""
+    def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int, until_ms: int) -> bool:
+        """Whether a gap up to ``until_ms`` may have a copy of a record, which counts in one of its windows."""
         earliest_ms = min([stated_ms(record), *(window.time_ms for window in windows)]) - reach_ms
-        return bool(self.gap) and earliest_ms <= self.gap_until_ms and any(map(self.is_newest, windows))
+        return bool(self.gap) and earliest_ms <= until_ms and any(map(self.is_newest, windows))
 
     def is_newest(self, window: Counted) -> bool:
         """Whether the totals of a window are those of this recount."""

@@ -10,13 +10,13 @@ The event times of deleted records are unknown. There are two limits for them:
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from surecount.config import Pipeline
+from surecount.config import Kafka, Pipeline
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, MIN_KAFKA_MS
 from surecount.flink.run_ledger import now_ms
-from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
+from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms, timestamps_ahead_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, first_timestamps, passed_at
 from surecount.history.ledger import moments
 from surecount.history.log import Offsets
@@ -79,7 +79,9 @@ def deleted_input(
         if "compact" in config.get("cleanup.policy", "")
     ]
     doubts = []
-    if trimmed := _trimmed(pipeline, cut, lows, configs, runs, journal):
+    if any(lows.values()):
+        seen = [*moments(runs.reading), *_journal_moments(pipeline, journal, cut.topic_ids)]
+        trimmed = _trimmed(pipeline.kafka, lows, configs, seen, runs.reading[0].started_ms)
         ahead = max_ahead_of_append_ms(pipeline, ())
         ahead = None if ahead is None else ahead + max_ahead - pipeline.source.max_ahead
         for at, one in trimmed.items():
@@ -90,22 +92,42 @@ def deleted_input(
     return tuple(gaps), tuple(doubts)
 
 
-def _trimmed(
-    pipeline: Pipeline, cut: Cut, lows: Offsets, configs: Mapping[str, Mapping[str, str]], runs: Runs, journal: Journal
-) -> dict[TopicPartition, Trimmed]:
+def deleted_until(
+    pipeline: Pipeline, lows: Offsets, journal: Journal, topic_ids: Mapping[str, str]
+) -> dict[TopicPartition, tuple[int, int]]:
+    """The likely and the certain limit of the Kafka timestamps that each partition has lost.
+
+    It needs no run ledger. So the pipeline is taken to be older than its retention.
+    """
     if not any(lows.values()):
         return {}
-    ranges = topics.offsets(pipeline.kafka, {topic for (topic, _), low in lows.items() if low})
+    configs = Admin(pipeline.kafka).configs({topic for topic, _ in lows})
+    seen = [*_journal_moments(pipeline, journal, topic_ids)]
+    found = {}
+    for at, one in _trimmed(pipeline.kafka, lows, configs, seen, began_ms=0).items():
+        likely, certain = one.limits(max_ahead=0, disorder=0, ahead_of_append=timestamps_ahead_ms([configs[at[0]]]))
+        found[at] = min(max(likely, one.expired or 0), certain), certain
+    return found
+
+
+def _journal_moments(pipeline: Pipeline, journal: Journal, topic_ids: Mapping[str, str]) -> Iterator[Moment]:
+    for entry in journal.entries:
+        if entry.cut.topic_ids == topic_ids:
+            yield Moment(entry.at, raw_ends(pipeline, entry.cut))
+
+
+def _trimmed(
+    kafka: Kafka, lows: Offsets, configs: Mapping[str, Mapping[str, str]], seen: Sequence[Moment], began_ms: int
+) -> dict[TopicPartition, Trimmed]:
+    ranges = topics.offsets(kafka, {topic for (topic, _), low in lows.items() if low})
     ranges = {at: both for at, both in ranges.items() if lows.get(at)}
-    firsts, now = first_timestamps(pipeline.kafka, ranges), now_ms()
-    same = (entry for entry in journal.entries if entry.cut.topic_ids == cut.topic_ids)
-    seen = [*moments(runs.reading), *(Moment(entry.at, raw_ends(pipeline, entry.cut)) for entry in same)]
+    firsts, now = first_timestamps(kafka, ranges), now_ms()
     return {
         at: Trimmed(
             firsts[at] if firsts.get(at, -1) in _VALID else None,
             passed_at(seen, at, lows[at], now),
             # A first record with an invalid timestamp does not make a partition an empty one.
-            expired_until(configs[at[0]], runs.reading[0].started_ms, now) if firsts.get(at, now) in _VALID else None,
+            expired_until(configs[at[0]], began_ms, now) if firsts.get(at, now) in _VALID else None,
             configs[at[0]].get("message.timestamp.type") == "LogAppendTime",
         )
         for at in ranges

@@ -53,7 +53,7 @@ def void(**what):
 def kafka(monkeypatch):
     """Topics in memory. ``begin`` is their first offset, and ``id`` their id."""
     held = Topics()
-    held.begin, held.id, held.first_ms = 0, "1", {}
+    held.begin, held.id, held.until = 0, "1", {}
 
     def ranges(names):
         return {(name, 0): (held.begin, len(held.messages[name, 0])) for name in names}
@@ -62,7 +62,7 @@ def kafka(monkeypatch):
     monkeypatch.setattr("surecount.history.log.TopicReader", lambda _, of, **__: MemoryReader(held, of, 1))
     monkeypatch.setattr("surecount.history.log.KafkaLog.at_time", lambda _, of, __: dict.fromkeys(of, 0))
     monkeypatch.setattr(origins, "committed_ranges", lambda _, topic: ranges([topic]))
-    monkeypatch.setattr(amended, "_held", lambda _, of: Held(ranges(of), dict.fromkeys(of, held.id), held.first_ms))
+    monkeypatch.setattr(amended, "_held", lambda _, of, __: Held(ranges(of), dict.fromkeys(of, held.id), held.until))
     return held
 
 
@@ -128,11 +128,12 @@ def test_what_cannot_be_told_any_more_is_left_out(kafka):
 def test_deleted_records_matter_only_if_they_can_be_copies_and_then_give_a_warning(kafka):
     _, near, far = sent(kafka, event("deleted"), event("near"), event("far", T0 + 1))
     source, far = pipeline().source, rejected(far.offset, far.value, timestamp=str(T0 + 1))
-    kafka.begin, kafka.first_ms = 1, {("raw", 0): T0 - source.horizon - source.max_ahead}
+    kafka.begin, kafka.until = 1, {("raw", 0): (T0 - source.horizon - source.max_ahead,) * 2}
+    advice = "compare their windows with your own records"
     deleted = "Kafka has deleted records of raw that recount-1 has read"
     assert search(pipeline(), [recount(pipeline(), 1)], [near, far]) == (
         [f"its event may have been recounted, but {deleted}", None],
-        [f"1 of the rejects that were left out may count nowhere: {deleted}"],
+        [f"1 of the rejects that were left out may count nowhere: {deleted}; {advice}"],
     )
 
 

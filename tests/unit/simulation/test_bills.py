@@ -7,6 +7,8 @@ import pytest
 
 from surecount.audit import audit
 from surecount.cli.run import left_out
+from surecount.kafka import topics
+from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY, Meter
 
 KEPT = '[topics]\nretention = "400 d"\n'
@@ -212,3 +214,24 @@ def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_num
     recount = ("recount", "--from", "2025-04-14", "--to", "2025-04-15", "--aggregate=daily", "--reason=credit", "--yes")
     assert "would lower a number" in meter.refusal(*recount)
     assert "amount -5" in meter.command(*recount, "--trust-timestamps")
+
+
+@pytest.mark.parametrize(
+    ("kept_days", "warning"),
+    [(50, "may count nowhere"), (-1, "may count twice: Kafka has deleted records of shop.in that recount-1 has read")],
+)
+def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days, warning):
+    meter = Meter(simulate, KEPT)
+    meter.send(1)
+    meter.live_until("2025-02-03")
+    meter.send(50, at="2025-01-20", id="old")
+    meter.command("recount", *JANUARY, "--reason=too old", "--yes")
+    for (topic, partition), (_, end) in topics.offsets(meter.kafka, ["shop.in", "shop.rejects"]).items():
+        meter.run.world.kafka.log(topic, partition).delete_before(end)
+    meter.run.produce("shop.in", '{"env": "test"}', timestamp=ms_of("2024-06-01T00:00:00Z"))
+    meter.live_until("2025-03-30")
+    meter.keep(kept_days, "in")
+    meter.send(50, at="2025-01-20", id="old")
+
+    replayed = meter.ask("rejects replay", "--reason=beyond_horizon", "--dry-run")
+    assert any(warning in one for one in replayed["warnings"]), replayed
