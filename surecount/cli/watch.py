@@ -28,6 +28,7 @@ from surecount.flink import metrics
 from surecount.flink.rest import Flink
 from surecount.journal.marks import entry_of
 from surecount.kafka import clients, topics
+from surecount.kafka.renewal import Renewal
 from surecount.local.stack import DEFAULT_DIRECTORY
 
 _SHOWN_WINDOWS = 8
@@ -89,14 +90,22 @@ class Watch:
         self._counts = {"corrections": 0, "adjustments": 0, "rejects": 0}
         self._progress: dict[str, deque[tuple[float, int]]] = {}
         self._reported: dict[str, str] = {}
+        self._next: dict[tuple[str, int], int] = {}
+        self._connect()
+
+    def _connect(self) -> None:
+        self._renewal = Renewal(self._pipeline.kafka)
         self._consumer = clients.consumer(
             {
-                **clients.properties(pipeline.kafka),
-                "group.id": f"surecount.{pipeline.name}.watch",
+                **clients.properties(self._pipeline.kafka),
+                "group.id": f"surecount.{self._pipeline.name}.watch",
                 "enable.auto.commit": False,
                 "isolation.level": "read_committed",
             }
         )
+
+    def _assign(self) -> None:
+        self._consumer.assign([TopicPartition(*at, offset) for at, offset in self._next.items()])
 
     def __enter__(self) -> Self:
         names = self._pipeline.topics.all
@@ -105,7 +114,8 @@ class Watch:
         except BaseException:
             self._consumer.close()
             raise
-        self._consumer.assign([TopicPartition(t, p, high) for (t, p), (_, high) in found.items()])
+        self._next = {at: high for at, (_, high) in found.items()}
+        self._assign()
         return self
 
     def __exit__(
@@ -115,6 +125,10 @@ class Watch:
 
     def poll(self, seconds: float) -> None:
         """Read committed records for this time."""
+        if self._renewal.is_due():
+            self._consumer.close()
+            self._connect()
+            self._assign()
         deadline = clock.monotonic() + seconds
         while (left := deadline - clock.monotonic()) > 0:
             for message in self._consumer.consume(5000, min(left, 0.2)):
@@ -126,6 +140,7 @@ class Watch:
         self._closed.keep_newest(4 * _SHOWN_WINDOWS)
 
     def _count(self, message: Any) -> None:
+        self._next[message.topic(), message.partition()] = message.offset() + 1
         outputs = self._pipeline.topics
         if message.topic() == outputs.results:
             self._closed.add(message.value())

@@ -91,7 +91,7 @@ def test_measures_are_shown_over_all_keys_on_the_local_clock_and_distinct_counts
 
 def test_adjustments_are_not_counted_as_corrections(monkeypatch: pytest.MonkeyPatch) -> None:
     values = [b'{"count":1,"late_by_ms":4}', *[b'{"count":-1,"late_by_ms":0,"adjustment":{"id":"void-1"}}'] * 2]
-    batches = iter([[Message(topic="shop.corrections", value=value) for value in values]])
+    batches = iter([[Message(partition=0, offset=0, topic="shop.corrections", value=value) for value in values]])
     monkeypatch.setattr(watch.clients, "consumer", lambda _: Mock(consume=lambda *_: next(batches, [])))
     watched = watch.Watch(SHOP, Mock(running=lambda _: None))
     wait_until(lambda: watched.poll(0.01) or "2 adjustments" in printed(watched.view())[-1], 120, "the records")

@@ -9,6 +9,7 @@ import pytest
 
 from surecount import clock
 from surecount.audit.follow.follow import Follower
+from surecount.cli.watch import Watch
 from surecount.config import Security
 from surecount.doctor import ask_kafka
 from surecount.kafka import clients, kept, topics
@@ -88,6 +89,21 @@ def test_a_kept_client_is_replaced_with_its_certificate(meter, pem, tmp_path):
         assert Admin(kafka)._client is first
         install("two")
         assert Admin(kafka)._client is not first
+
+
+def test_watch_reads_on_with_a_new_password(meter, tmp_path, monkeypatch):
+    file, passwords, make = tmp_path / "password", [], clients.consumer
+    file.write_text("old")
+    security = Security(protocol="SASL_SSL", mechanism="PLAIN", username="me", password_file=str(file))
+    pipeline = meter.run.pipeline.model_copy(update={"kafka": meter.kafka.model_copy(update={"security": security})})
+    monkeypatch.setattr(clients, "consumer", lambda its: passwords.append(its.get("sasl.password")) or make(its))
+    with Watch(pipeline, meter.run.flink) as watch:
+        for password in ("old", "new"):
+            file.write_text(password)
+            meter.run.produce(pipeline.topics.rejects, "a reject")
+            watch.poll(2)
+        assert "rejects: 2" in watch.news()
+    assert "new" in passwords
 
 
 def test_an_audit_rests_in_silence_and_still_follows_the_job(meter, monkeypatch):
