@@ -36,12 +36,14 @@ USER 9999:9999
 def cluster(tmp_path_factory, request):
     with running_engine() as engine:
         running = Cluster(engine, tmp_path_factory.mktemp("compose"))
+        is_up = False
         try:
             running.documented("build")
             running.documented(UP)
+            is_up = True
             yield running
         finally:
-            if request.session.stash.get(FAILED, False):
+            if not is_up or request.session.stash.get(FAILED, False):
                 KEPT_LOGS.mkdir(exist_ok=True)
                 (KEPT_LOGS / "containers.log").write_text(running.compose("--profile '*' logs", codes=None).stdout)
             running.compose(f"{DOWN} --volumes --remove-orphans --timeout 1")
