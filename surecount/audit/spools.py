@@ -90,7 +90,7 @@ def _numbers(
     pieces = [Piece(ranges)]
     if store is not None:
         # A file also has the job's other topics, such as that of replays.
-        others = {at: (0, FOREVER) for file in store.files() for at in file.ranges}
+        others = {at: (0, FOREVER) for head in store.heads() for at in head.ranges}
         pieces = store.pieces({**others, **ranges}, skipped)
     for of_job, file in pieces:
         if not (own := {at: (begin, end) for at, (begin, end) in of_job.items() if at in ranges and begin < end}):

@@ -22,7 +22,7 @@ def race(folder, shards=3):
     def follow(shard):
         store = SimpleNamespace(
             manifest=SimpleNamespace(folder=folder, refresh=lambda: None),
-            files=files.copy,
+            files=lambda _: files.copy(),
             pieces=lambda ranges: choice.pieces(files.copy(), ranges),
         )
         taken = []

@@ -29,6 +29,7 @@ from surecount.audit.records.reasons import GIVEN_UP
 from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import meets
@@ -247,11 +248,16 @@ class Context:
         if self.subtotals is None:
             return [Piece(ranges)]
         until = end + max(windows_of(plan).longest_ms for plan in self._judges[1].all)
+
+        def matters(file: File) -> bool:
+            return file.has_forgotten or meets(file.times, begin, until)
+
         found = []
-        for own, file in self.subtotals.around(ranges):
-            usable = None if file is None or file.has_forgotten else file
-            if usable is None or meets(usable.times, begin, until):
-                found.append(Piece(own, usable))
+        for own, file in self.subtotals.around(ranges, matters):
+            if file is None or file.has_forgotten:
+                found.append(Piece(own))
+            elif matters(file):
+                found.append(Piece(own, file))
         return found
 
     def needless(self, entry: Recount, truth: Truth, ranges: Ranges) -> list[Ranges]:

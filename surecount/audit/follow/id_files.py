@@ -1,77 +1,28 @@
-"""Look for event ids in the files whose event times may have them, and keep those that no subtotal has."""
+"""Keep the event ids that no subtotal has."""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any
 
 import numpy as np
 
 from surecount.audit.events import EVENTS
 from surecount.audit.follow import former
 from surecount.audit.follow.shelf import Shelf, Shelved
-from surecount.audit.offsets.matching import U64
 from surecount.audit.records.times import NEVER
-from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals.archive import id_members
-from surecount.audit.subtotals.id_set import IdSet
-from surecount.audit.subtotals.times import Times, times_of
-
-
-class _HasTimes(Protocol):
-    @property
-    def times(self) -> Times: ...
-
-
-F = TypeVar("F", bound=_HasTimes)
+from surecount.audit.subtotals.id_search import IdSearch
+from surecount.audit.subtotals.times import times_of
 
 SUFFIX = "event-ids"
 MOST_ROWS = 1_000_000
 """An archive has about so many ids at most."""
 
 
-class Sought:
-    """Some ids, each to be sought among the events within ``reach_ms`` of its event time."""
-
-    def __init__(self, ids: U64, times: Ints, reach_ms: int) -> None:
-        order = np.argsort(times)
-        self._ids = ids[order]
-        self._times = times[order]
-        self._reach_ms = reach_ms
-
-    def near(self, intervals: Times) -> U64:
-        """Those that a file with these times may have. Some may be there twice."""
-        widened = [(begin - self._reach_ms, end + self._reach_ms) for begin, end in intervals]
-        return np.concatenate([self._ids[first:after] for first, after in self._times.searchsorted(widened).tolist()])
-
-
-class IdFiles(ABC, Generic[F]):
-    """Files with earlier records. Each answer has rows of ``EVENTS``."""
-
-    def near(self, sought: Sequence[Sought], recent_ms: int, of_recent: U64) -> list[Rows]:
-        """The records of the ``sought`` ids. Files with an event after ``recent_ms`` are asked for ``of_recent``."""
-        recent = IdSet(of_recent)
-        found = []
-        for file in self._files():
-            if file.times[-1][1] > recent_ms:
-                found += [self._with_ids(file, recent)] if recent else []
-            elif len(ids := np.concatenate([of_recent[:0], *(one.near(file.times) for one in sought)])):
-                found.append(self._with_ids(file, IdSet(ids)))
-        return found
-
-    @abstractmethod
-    def _files(self) -> Sequence[F]:
-        """Those that have times."""
-
-    @abstractmethod
-    def _with_ids(self, file: F, ids: IdSet) -> Rows:
-        """The records of one file."""
-
-
-class OwnIds(IdFiles[Shelved]):
+class OwnIds:
     """The ids on a shelf, into which it moves those of 0.3.0. Its methods raise SurecountError."""
 
     def __init__(self, folder: Path) -> None:
@@ -86,6 +37,15 @@ class OwnIds(IdFiles[Shelved]):
     def head(self) -> Mapping[str, Any]:
         """That of the last commit."""
         return self._shelf.head
+
+    def near(self, search: IdSearch) -> list[Rows]:
+        """The records that a search finds, as rows of ``EVENTS``."""
+        found = []
+        for file in self._searched:
+            if ids := search.ids_for(file.times):
+                with self._shelf.opened(file) as archive:
+                    found.append(archive.with_ids(ids, EVENTS, file.rows))
+        return found
 
     def add(self, events: Rows) -> None:
         """Add records. They are found from the next commit on."""
@@ -131,10 +91,3 @@ class OwnIds(IdFiles[Shelved]):
     def _all_of(self, file: Shelved) -> Rows:
         with self._shelf.opened(file) as archive:
             return archive.id_rows(EVENTS, file.rows)
-
-    def _files(self) -> Sequence[Shelved]:
-        return self._searched
-
-    def _with_ids(self, file: Shelved, ids: IdSet) -> Rows:
-        with self._shelf.opened(file) as archive:
-            return archive.with_ids(ids, EVENTS, file.rows)

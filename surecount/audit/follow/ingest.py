@@ -17,7 +17,7 @@ import numpy as np
 from surecount import clock
 from surecount.audit.books.report import Report
 from surecount.audit.events import CLEAN, EVENTS, MARKED, REJECTS
-from surecount.audit.follow.id_files import OwnIds, Sought
+from surecount.audit.follow.id_files import OwnIds
 from surecount.audit.follow.reading import subtotals_of
 from surecount.audit.follow.residual_table import CHECKPOINTS
 from surecount.audit.follow.stored_ids import Elsewhere, StoredIds, with_ranges
@@ -26,13 +26,13 @@ from surecount.audit.inline.proof import ListProof
 from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.markers import Markers
 from surecount.audit.offsets.beginnings import Deleted
-from surecount.audit.offsets.matching import U64
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.spill import Rows, joined_rows
 from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.id_search import IdSearch
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import Times, as_times, times_of, united
 from surecount.audit.upstream import Earlier, Upstream
@@ -261,25 +261,33 @@ class _Step(Earlier):
         A kept record must have no other within the horizon, nor among the recent ones. A copy needs only one, which
         mostly has its event time. So it is sought there, then within the horizon, and then everywhere.
         """
-        is_copy = ~is_known & (events["found"] != REJECTS)
-        ids = np.ascontiguousarray(events["id"])
-        times = np.ascontiguousarray(events["time"])
-        sought = [Sought(ids[~is_copy], times[~is_copy], self._horizon), Sought(ids[is_copy], times[is_copy], 0)]
-        found = self._near(sought, self._recent_ms, ids)
+        search = self._search(events)
+        ids = search.ids
+        is_copy = search.is_exact
+        found = self._near(search)
         if not is_copy.any():
             return self._once(found)
 
         is_lacking = is_copy & ~np.isin(ids, ids[is_known])
         is_lacking[is_lacking] = ~np.isin(ids[is_lacking], self._once(found)["id"])
         if is_lacking.any():
-            found += self._near([Sought(ids[is_lacking], times[is_lacking], self._horizon)], self._recent_ms, ids[:0])
+            found += self._near(search.widened(is_lacking))
             lacking = np.setdiff1d(ids[is_lacking], self._once(found)["id"])
-            found += self._near([], NEVER, lacking[:_SOUGHT_EVERYWHERE])
+            found += self._near(IdSearch.everywhere(lacking[:_SOUGHT_EVERYWHERE]))
         return self._once(found)
 
-    def _near(self, sought: Sequence[Sought], recent_ms: int, of_recent: U64) -> list[Rows]:
-        found = self._ids.near(sought, recent_ms, of_recent)
-        return found if self.stored is None else found + self.stored.near(sought, recent_ms, of_recent)
+    def _search(self, events: Rows) -> IdSearch:
+        return IdSearch(
+            ids=np.ascontiguousarray(events["id"]),
+            times=np.ascontiguousarray(events["time"]),
+            is_exact=~np.isin(events["found"], (CLEAN, MARKED, REJECTS)),
+            reach_ms=self._horizon,
+            recent_ms=self._recent_ms,
+        )
+
+    def _near(self, search: IdSearch) -> list[Rows]:
+        found = self._ids.near(search)
+        return found if self.stored is None else found + self.stored.near(search)
 
     def _once(self, found: Sequence[Rows]) -> Rows:
         """Files may overlap. Leave out repeated records, forgotten ones, and those that an inline job has failed on."""

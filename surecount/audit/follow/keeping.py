@@ -78,7 +78,7 @@ class Keeping:
         self._turn_began = clock.monotonic()
         self.detach()
         if self.store is not None:
-            self.store.refresh()
+            self.store.refresh(verifies=True)
 
     def end_turn(self, cut: Cut, *, tidies: bool) -> list[str]:
         """Tidy up, and plan the next turn. Returns a note if the store has begun to fail."""

@@ -7,18 +7,19 @@ from contextlib import contextmanager
 
 import numpy as np
 
-from surecount.audit.events import CLEAN, EVENTS, MARKED
-from surecount.audit.follow.id_files import IdFiles
+from surecount.audit.events import CLEAN, MARKED
 from surecount.audit.follow.reading import OpenReader, subtotals_of
 from surecount.audit.inline.kept_events import as_events, events_of
 from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
+from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
-from surecount.audit.subtotals.id_set import IdSet
+from surecount.audit.subtotals.id_rows import IdRows
+from surecount.audit.subtotals.id_search import IdFile, IdSearch
 from surecount.audit.subtotals.store import Subtotals
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
@@ -40,7 +41,7 @@ def with_ranges(elsewhere: Elsewhere, ranges: Ranges) -> Elsewhere:
     return found
 
 
-class StoredIds(IdFiles[File]):
+class StoredIds:
     """The kept records before the offsets ``until``. Its methods raise NoAnswerError if the store fails."""
 
     def __init__(self, store: Subtotals, until: Offsets, numbers: PathwayPartitions, replays: OwnReplays) -> None:
@@ -48,7 +49,7 @@ class StoredIds(IdFiles[File]):
         self._replays = replays
         self._ranges = {at: (0, end) for at, end in until.items()}
         self._numbers = numbers
-        self._with_times: Sequence[File] = ()
+        self._files: Sequence[IdFile] = ()
 
     def complete(
         self, elsewhere: Elsewhere, begins: Offsets, inputs: Inputs, open_reader: OpenReader, now_ms: int
@@ -60,12 +61,14 @@ class StoredIds(IdFiles[File]):
         """
         store = self._store
         read_by = NEVER
-        pieces = store.pieces(self._ranges)
+        pieces = choice.pieces(store.heads(), self._ranges)
         for number, (ranges, file) in enumerate(pieces):
             lacking = {} if file else _without(ranges, store.manifest.expired, elsewhere)
             if size(lacking):  # a file that overlaps with the pieces is searched, too
-                lacking = _without(lacking, {}, _offsets_of(store.files()))
-            if size(lacking) and store.problem:  # the files may still be there
+                lacking = _without(lacking, {}, _offsets_of(self._heads_in(lacking)))
+            if not size(lacking):
+                continue
+            if store.problem:  # the files may still be there
                 raise NoAnswerError(store.problem)
             in_kafka = {at: (min(max(begin, begins.get(at, end)), end), end) for at, (begin, end) in lacking.items()}
             if size(in_kafka) < size(lacking):
@@ -74,20 +77,20 @@ class StoredIds(IdFiles[File]):
                 pass
             if size(in_kafka) and not all(file for _, file in store.pieces(in_kafka)):
                 read_by = now_ms  # they could not be stored
-        self._with_times = [file for file in store.files() if file.times and self._has_earlier(file)]
+        earlier = self._heads_in(self._ranges)
+        self._files = [IdFile(head.name, head.times, store.version_of(head)) for head in earlier]
         return read_by, store.manifest.expired_ms
 
-    def _files(self) -> Sequence[File]:
-        return self._with_times
-
-    def _has_earlier(self, file: File) -> bool:
-        return any(begin < min(end, self._ranges.get(at, (0, 0))[1]) for at, (begin, end) in file.ranges.items())
-
-    def _with_ids(self, file: File, ids: IdSet) -> Rows:
+    def near(self, search: IdSearch) -> list[Rows]:
+        """The records that a search finds, as rows of ``EVENTS``."""
         with _as_passing():
-            version, found = self._store.with_ids(file, ids)
-        if not len(found.rows):
-            return np.zeros(0, EVENTS)
+            found = search.run(self._store.manifest, self._files)
+        return [self._events(version, rows) for version, rows in found.items()]
+
+    def _heads_in(self, ranges: Ranges) -> list[File]:
+        return self._store.files(ranges, lambda _: False)
+
+    def _events(self, version: int, found: IdRows) -> Rows:
         pipeline = self._store.rules.versions[version].pipeline
         kept_ms = pipeline.source.remember or pipeline.source.horizon
         earlier = found.only(found.are_in(self._ranges))

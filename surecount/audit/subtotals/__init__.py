@@ -1,7 +1,8 @@
 """What the audit has counted of a job's input, and the store that keeps it. docs/subtotals.md describes the files.
 
 - :mod:`.count` turns records into a :class:`~.subtotal.Subtotal`. Every comparison with outputs begins with one.
-- :mod:`.collector` adds subtotals up to files, in the :mod:`.file_format`. The :mod:`.manifest` lists them.
+- :mod:`.collector` adds subtotals up to files, in the :mod:`.file_format`. The :mod:`.manifest` lists them,
+  and sums up those of old :mod:`.volumes`.
 - :mod:`.store` divides ranges of offsets into such files and what is left to count, by :mod:`.choice`.
 - :mod:`.helpers` divides what is left among processes, and :mod:`.claims` among the shards of a continuous audit.
 - :mod:`.hints` and :mod:`.needless` tell other commands what to read.

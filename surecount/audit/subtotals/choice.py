@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise, starmap
 from typing import NamedTuple, Protocol, TypeVar
 
@@ -101,6 +101,20 @@ def _longest_chain(files: Iterable[R]) -> list[R]:
 def are_adjacent(first: File, second: File) -> bool:
     """Whether the second file begins where the first ends."""
     return _place(first, _END) == _place(second, _BEGIN)
+
+
+def spanned(row: Sequence[File]) -> Ranges:
+    """The offsets of adjacent files."""
+    return {at: (row[0].ranges.get(at, (0, 0))[_BEGIN], end) for at, (_, end) in row[-1].ranges.items()}
+
+
+def overlap(ranges: Ranges, others: Ranges) -> bool:
+    """Whether both have some offset."""
+    for at, (begin, end) in ranges.items():
+        first, after = others.get(at, (0, 0))
+        if first < end and begin < after and begin < end and first < after:
+            return True
+    return False
 
 
 def _fits(file: Ranged, ranges: Ranges, open_ended: Collection[TopicPartition]) -> bool:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import takewhile
 from typing import NamedTuple
 
 from surecount import clock
@@ -30,6 +31,8 @@ _PARTS_EACH = 4
 """A range has so many parts for each shard, so that all finish at about the same time."""
 _PATIENCE_S = 120.0
 _WAIT_S = 0.5
+_FRESH_S = 5.0
+"""It looks at the store again after so long: files may have been merged."""
 
 Count = Callable[[Ranges], Iterable[object]]
 """Counts some ranges into the store, batch by batch."""
@@ -63,12 +66,15 @@ class Claims:
             except SurecountError as error:
                 store.problem = error.message
                 break
-            first, *_ = store.pieces(rest)
-            if first.file is not None:
-                yield first
-                rest = _after(rest, first.ranges)
+            if stored := [*takewhile(lambda piece: piece.file is not None, store.pieces(rest))]:
+                listed_at = clock.monotonic()
+                for piece in stored:
+                    yield piece
+                    rest = _after(rest, piece.ranges)
+                    if clock.monotonic() - listed_at > _FRESH_S:
+                        break
                 continue
-            free = choice.gaps([*store.files(), *claims], rest)
+            free = choice.gaps([*store.files(rest), *claims], rest)
             if not free:
                 clock.sleep(_WAIT_S)
                 yield None

@@ -41,10 +41,8 @@ def hints(
     covered: dict[TopicPartition, list[tuple[int, int]]] = {at: [] for at in ranges if at[0] != newest.topics.replay}
     places: dict[TopicPartition, list[tuple[int, int]]] = {at: [] for at in covered}
     found = set[int]()
-    for file in store.files():
+    for file in store.files({at: ranges[at] for at in covered}):
         own = {at: ends for at, ends in file.ranges.items() if at in covered}
-        if not any(max(begin, ranges[at][0]) < min(end, ranges[at][1]) for at, (begin, end) in own.items()):
-            continue
         with suppress(SurecountError):
             _, rows = store.with_ids(file, digests)
             found.update(rows.rows["id"].tolist())
@@ -57,4 +55,5 @@ def hints(
 
 def are_all_timed(store: Subtotals, ranges: Ranges) -> bool:
     """Whether files have all records of some ranges, and each has a valid Kafka timestamp."""
-    return all(file is not None and not file.has_untimed for _, file in store.around(ranges))
+    pieces = store.around(ranges, lambda series: series.has_untimed)
+    return all(file is not None and not file.has_untimed for _, file in pieces)

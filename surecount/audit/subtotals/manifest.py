@@ -2,20 +2,27 @@
 
 The folder decides which files exist, and each file describes itself. The manifest only saves opening them all. So
 writers need no lock: whoever finds it out of date or damaged writes it again.
+
+Of sealed :mod:`.volumes`, it has only the series. Whoever changes such a volume, or misses a file of it, deletes its
+index. Then the subfolder decides again.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from itertools import groupby
+from typing import IO, Any, TypeVar
 
 from xxhash import xxh3_64_hexdigest
 
+from surecount import clock
 from surecount.audit.records.times import NEVER
+from surecount.audit.subtotals import volumes
 from surecount.audit.subtotals.archive import DAMAGE
 from surecount.audit.subtotals.file_format import File, Opened
+from surecount.audit.subtotals.volumes import Index, Series, index_of, is_index, volume_of
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.history.stores import Folder
@@ -23,11 +30,14 @@ from surecount.journal.entries import offsets, positions
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
-VERSION = 1
+T = TypeVar("T")
+
+VERSION = 2
 SUFFIX = ".zip"
 _NAME = "manifest.json"
 _UNLISTED = 32
 """The manifest is written again once it lacks so many files."""
+_VERIFIED_AT_ONCE = 8
 
 
 class LostFileError(SurecountError):
@@ -42,35 +52,96 @@ class Manifest:
 
     def __init__(self, folder: Folder) -> None:
         self.folder = folder
-        self.files: dict[str, File] = {}
         self.expired: dict[TopicPartition, int] = {}
         self.expired_ms = NEVER
+        self._heads: dict[str, Sequence[File]] = {}
+        """That of each file, and the series of each index."""
+        self._indexes: dict[int, list[str]] = {}
+        """By volume. Writers that seal one at the same time may leave several."""
+        self._volumes: set[int] = set()
         self._listed: set[str] = set()
-        self._unreadable: set[str] = set()
+        self._ignored: set[str] = set()
+        self._verified = clock.now_ms()  # not 0, or a process that is often restarted would never reach the last
+
+    def heads(self) -> dict[str, File]:
+        """The series of sealed volumes and the files of the others, by name."""
+        return {head.name: head for heads in self._heads.values() for head in heads}
 
     def refresh(self) -> None:
         """Take in what other processes have written and removed."""
-        names = {*self.folder.files()}
-        if _NAME in names and not (self.files and self.files.keys() <= names):
-            self._load()
-        self.files = {name: file for name, file in self.files.items() if name in names}
-        for name in sorted(names - self.files.keys() - self._unreadable):
-            if name.endswith(SUFFIX):
-                with suppress(LostFileError), self.opened(name) as opened:
-                    self.files[name] = opened.file
+        at_top = self.folder.files()
+        names = self._present(at_top)
+        if _NAME in at_top and not (self._heads and self._heads.keys() <= names):
+            self._load(names)
+        self._heads = {name: heads for name, heads in self._heads.items() if name in names}
+        self._take_in(names)
+
+    def verify(self) -> None:
+        """Look into the next few sealed volumes. So a lost file is missed while Kafka still has its records."""
+        sealed = sorted(filter(is_index, self._heads))
+        for _ in sealed[:_VERIFIED_AT_ONCE]:
+            self._verified += 1
+            index = sealed[self._verified % len(sealed)]
+            if not volumes.is_index_for(index, self._listing(volume_of(index))):
+                self.unseal(volume_of(index))
 
     def add(self, file: File, content: bytes) -> None:
         """Write a file."""
-        self.folder.write(file.name, content)
-        self.files[file.name] = file
-        self._unreadable.discard(file.name)
-        if len(self.files.keys() - self._listed) >= _UNLISTED:
+        self.unseal(volume_of(file.name))
+        folder, name = self._place(file.name)
+        folder.write(name, content)
+        self._heads[file.name] = [file]
+        self._ignored.discard(file.name)
+        if len(self._heads.keys() - self._listed) >= _UNLISTED:
             self.save()
 
-    def remove(self, name: str) -> None:
-        """Delete a file."""
-        self.files.pop(name, None)
-        self.folder.delete(name)
+    def remove(self, names: Iterable[str]) -> None:
+        """Delete files, and those of series."""
+        for volume, of_volume in groupby(sorted(names, key=volume_of), volume_of):
+            files = [file for name in of_volume for file in self._names_in(name)]
+            self.unseal(volume)
+            for file in files:
+                self._heads.pop(file, None)
+                folder, name = self._place(file)
+                folder.delete(name)
+
+    def remove_empty(self, before: int) -> None:
+        """Delete the subfolders of earlier volumes that have no files."""
+        for volume in self._volumes - {*map(volume_of, self._heads)}:
+            if volume < before and not self._listing(volume):
+                self.folder.folder(str(volume)).remove()
+
+    def seal(self, volume: int, rows: Sequence[Sequence[File]]) -> None:
+        """Write the index of a volume, unless it has other files by now. Each of the ``rows`` becomes a series."""
+        listing = self._listing(volume)
+        names = {file.name for row in rows for file in row}
+        if names != listing - self._ignored:
+            return
+        index, content = volumes.encode(volume, listing, rows)
+        self.folder.write(index, content)
+        self._ignored.discard(index)
+        self._indexes.setdefault(volume, []).append(index)
+        self._heads[index] = self._read_heads(index)
+        for name in names:
+            self._heads.pop(name, None)
+
+    def unseal(self, volume: int) -> None:
+        """Take the files of a volume instead of its series. A user who may not write does that for this process."""
+        if volume not in self._indexes:
+            return
+        names = self._listing(volume) - self._ignored
+        for name in self._indexes.pop(volume):
+            self._heads.pop(name, None)
+            with suppress(SurecountError), self.index(name) as index:
+                files = (file for series in index.series for file in index.files(series.name))
+                self._heads |= {file.name: [file] for file in files if file.name in names}
+            self._ignored.add(name)
+            with suppress(SurecountError):
+                self.folder.delete(name)
+                self._ignored.discard(name)
+        self._take_in(names)
+        with suppress(SurecountError):
+            self.save()
 
     def expire(self, ends: Offsets, until_ms: int) -> None:
         """Note that files are removed for their age."""
@@ -79,31 +150,82 @@ class Manifest:
 
     def save(self) -> None:
         """Write the manifest."""
-        files = [file.to_json() for file in self.files.values()]
+        self._load(set())  # another process may have noted that more has expired
+        heads = {name: [head.to_json() for head in its] for name, its in self._heads.items()}
         expired = {"expired": positions(self.expired.items()), "expired_ms": self.expired_ms}
-        self.folder.write(_NAME, checked_json({"version": VERSION, "files": files, **expired}))
-        self._listed = {*self.files}
+        self.folder.write(_NAME, checked_json({"version": VERSION, "heads": heads, **expired}))
+        self._listed = {*heads}
+
+    def opened(self, name: str) -> AbstractContextManager[Opened]:
+        """Read a file within a block. Raises LostFileError."""
+        return self._reading(name, Opened)
+
+    def index(self, name: str) -> AbstractContextManager[Index]:
+        """Read an index within a block. Raises LostFileError."""
+        return self._reading(name, Index)
 
     @contextmanager
-    def opened(self, name: str) -> Iterator[Opened]:
-        """Read a file within a block. Raises LostFileError."""
+    def _reading(self, name: str, reader: Callable[[IO[bytes], str], T]) -> Iterator[T]:
+        folder, in_folder = self._place(name)
         try:
-            with self.folder.opened(name) as stream:
-                yield Opened(stream, name)
+            with folder.opened(in_folder) as stream:
+                yield reader(stream, name)
         except (SurecountError, *DAMAGE) as error:
-            self.folder.files()  # a store that does not answer has lost nothing
-            self.files.pop(name, None)
-            self._unreadable.add(name)
+            folder.files()  # a store that does not answer has lost nothing
+            self._heads.pop(name, None)
+            self._ignored.add(name)
+            self.unseal(volume_of(name))
             raise LostFileError(f"{self.folder.uri}: {name} is missing or damaged, and is counted again") from error
 
-    def _load(self) -> None:
+    def _present(self, at_top: Sequence[str]) -> set[str]:
+        """One index of each sealed volume, and the files of the others."""
+        self._volumes = {int(one.name) for one in self.folder.folders() if one.name.isdecimal()}
+        indexes: dict[int, list[str]] = {}
+        for name in filter(is_index, at_top):
+            if name not in self._ignored:
+                indexes.setdefault(volume_of(name), []).append(name)
+        names = {name for name in at_top if name.endswith(SUFFIX)}
+        for volume in self._volumes:
+            names.update(indexes[volume][:1] if volume in indexes else self._listing(volume))
+        self._indexes = indexes
+        return names - self._ignored
+
+    def _listing(self, volume: int) -> set[str]:
+        return {f"{volume}/{name}" for name in self.folder.folder(str(volume)).files() if name.endswith(SUFFIX)}
+
+    def _place(self, name: str) -> tuple[Folder, str]:
+        subfolder, _, in_folder = name.rpartition("/")
+        return self.folder.folder(subfolder) if subfolder else self.folder, in_folder
+
+    def _names_in(self, name: str) -> list[str]:
+        if not index_of(name):
+            return [name]
+        with suppress(LostFileError), self.index(index_of(name)) as index:
+            return [*index.times(name)]
+        return []
+
+    def _take_in(self, names: set[str]) -> None:
+        for name in sorted(names - self._heads.keys()):
+            with suppress(LostFileError):
+                self._heads[name] = self._read_heads(name)
+
+    def _read_heads(self, name: str) -> Sequence[File]:
+        if is_index(name):
+            with self.index(name) as index:
+                return index.series
+        with self.opened(name) as opened:
+            return [opened.file]
+
+    def _load(self, names: set[str]) -> None:
         with suppress(SurecountError, *DAMAGE):
             content = parse_checked(self.folder.read(_NAME))
             version_of(content, VERSION, _NAME)
-            listed = {file.name: file for file in map(File.of_json, content["files"])}
-            self.files |= {name: file for name, file in listed.items() if name not in self._unreadable}
-            self._listed = {*listed}
             self.expire(offsets(content["expired"]), content["expired_ms"])
+            listed = content["heads"]  # version 1 has none, so the files are opened
+            for name in sorted(names.intersection(listed) - self._heads.keys()):
+                kind = Series if is_index(name) else File
+                self._heads[name] = [*map(kind.of_json, listed[name])]
+            self._listed = {*listed}
 
 
 def checked_json(content: object) -> bytes:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from surecount import clock
 from surecount.audit.records.times import FOREVER
-from surecount.audit.subtotals import choice
+from surecount.audit.subtotals import choice, volumes
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.entries import ProvenEntries
 from surecount.audit.subtotals.file_format import File, Opened, encode
@@ -20,6 +20,7 @@ from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.volumes import Series, index_of, volume_of
 from surecount.errors import SurecountError
 from surecount.history.versions import ConfigVersion, Past
 from surecount.kafka.partition import TopicPartition
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from surecount.config import Pipeline
 
 TopicIds = Callable[[Collection[str]], Mapping[str, str]]
+Matters = Callable[[File], bool]
 T = TypeVar("T")
 
 
@@ -41,7 +43,7 @@ class Subtotals:
         self.rules = Rules(versions)
         self.entries = ProvenEntries(manifest.folder.folder("entries"))
         self.problem = ""
-        self.used: dict[str, File] = {}
+        self.used: set[str] = set()
         """The files of other processes whose amounts were read."""
         self._ask_ids = topic_ids
         self._topic_ids: dict[str, str | None] = {}
@@ -59,28 +61,65 @@ class Subtotals:
         subtotals.refresh()
         return subtotals
 
-    def refresh(self) -> None:
-        """Take in what other processes have written and removed."""
+    def refresh(self, *, verifies: bool = False) -> None:
+        """Take in what other processes have written and removed. It may also look into a few sealed volumes."""
         try:
             self.manifest.refresh()
+            if verifies:
+                self.manifest.verify()
         except SurecountError as error:
             self.problem = error.message
 
-    def files(self) -> list[File]:
-        """The files that hold. Raises SurecountError if Kafka does not answer."""
-        known = self.manifest.files
-        self._look_up({topic for file in known.values() for topic in file.topic_ids})
-        self._holding = {name: self._holding.get(name) or self._held(file) for name, file in known.items()}
-        return [file for file in self._holding.values() if file is not None]
+    def heads(self) -> list[File]:
+        """The files and series that hold. Raises SurecountError if Kafka does not answer."""
+        known = self.manifest.heads()
+        self._look_up({topic for head in known.values() for topic in head.topic_ids})
+        self._holding = {name: self._holding.get(name) or self._held(head) for name, head in known.items()}
+        unfit = (known[name] for name, held in self._holding.items() if held is None)
+        if mixed := [head for head in unfit if isinstance(head, Series) and head.rules in self.rules.digests]:
+            try:
+                for series in mixed:  # some of its files may hold
+                    self.manifest.unseal(volume_of(series.name))
+            except SurecountError as error:
+                self.problem = error.message
+            else:
+                return self.heads()
+        return [head for head in self._holding.values() if head is not None]
+
+    def files(self, ranges: Ranges, matters: Matters = lambda _: True) -> list[File]:
+        """The files that hold, and have some of the ranges. A series that does not matter stands for its files."""
+        while True:
+            with suppress(LostFileError):  # an index, without which the manifest has its files
+                heads = [head for head in self.heads() if choice.overlap(ranges, head.ranges)]
+                files = (file for head in heads for file in (self._files_of(head) if matters(head) else [head]))
+                return [file for file in files if choice.overlap(ranges, file.ranges)]
+
+    def _files_of(self, head: File) -> list[File]:
+        if not isinstance(head, Series):
+            return [head]
+        try:
+            with self.manifest.index(index_of(head.name)) as index:
+                files = index.files(head.name)
+        except LostFileError:
+            raise
+        except SurecountError as error:
+            self.problem = error.message
+            return []
+        return [*filter(None, map(self._held, files))]
 
     def pieces(self, ranges: Ranges, open_ended: Collection[TopicPartition] = ()) -> list[Piece]:
         """Divide ranges as :func:`~.choice.pieces` does."""
-        return choice.pieces(self.files(), ranges, open_ended)
+        return choice.pieces(self.files(ranges), ranges, open_ended)
 
-    def around(self, ranges: Ranges) -> list[Piece]:
-        """Like :meth:`pieces`, but a file may reach beyond the ranges at both ends."""
+    def around(self, ranges: Ranges, matters: Matters = lambda _: True) -> list[Piece]:
+        """Like :meth:`pieces`, but a file may reach beyond the ranges at both ends. See :meth:`files` for series."""
+
+        def is_needed(series: File) -> bool:
+            return matters(series) or any(begin < end for at, (begin, end) in series.ranges.items() if at not in ranges)
+
         found = []
-        for own, file in self.pieces({at: (begin, FOREVER) for at, (begin, _) in ranges.items()}, ranges):
+        endless = {at: (begin, FOREVER) for at, (begin, _) in ranges.items()}
+        for own, file in choice.pieces(self.files(ranges, is_needed), endless, ranges):
             inside = {at: (min(begin, ranges[at][1]), min(end, ranges[at][1])) for at, (begin, end) in own.items()}
             if choice.size(inside):
                 found.append(Piece(inside, file))
@@ -131,7 +170,7 @@ class Subtotals:
                 return False
             rules = self.rules.digests[subtotal.version]
             file = File(
-                name=digest_of(rules, ranges, topic_ids) + SUFFIX,
+                name=volumes.placed(digest_of(rules, ranges, topic_ids) + SUFFIX, ranges),
                 rules=rules,
                 ranges=dict(sorted(ranges.items())),
                 topic_ids=topic_ids,
@@ -161,8 +200,7 @@ class Subtotals:
         """Delete what was used, since the topics tell otherwise."""
         with suppress(SurecountError):
             self.entries.discard_used()
-            for name in self.used:
-                self.manifest.remove(name)
+            self.manifest.remove(self.used)
 
     def reset(self) -> None:
         """Forget the problem, and what was used and written, which would pile up in a long run."""
@@ -173,7 +211,7 @@ class Subtotals:
 
     def _note_use(self, file: File) -> None:
         if file.name not in self._written:
-            self.used[file.name] = file
+            self.used.add(file.name)
 
     def _look_up(self, topics: Iterable[str]) -> None:
         if new := sorted({*topics} - self._topic_ids.keys()):

@@ -1,16 +1,17 @@
-"""Keep a store small: merge small files, and remove those that nobody can use any more."""
+"""Keep a store small: merge small files, remove those that nobody can use any more, and seal old volumes."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from surecount import clock
-from surecount.audit.records.times import NEVER
-from surecount.audit.subtotals import collector
-from surecount.audit.subtotals.choice import are_adjacent, in_a_row, pieces
+from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.subtotals import collector, volumes
+from surecount.audit.subtotals.choice import are_adjacent, gaps, in_a_row, overlap, spanned
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import added
+from surecount.audit.subtotals.volumes import Series, volume_of
 from surecount.engine.spec import DAY_MS
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
@@ -23,28 +24,26 @@ _FOREIGN_MS = 30 * DAY_MS
 
 
 def tidy(store: Subtotals, begins: Offsets) -> None:
-    """Do both. ``begins`` are the first offsets that Kafka has. A failure becomes the problem of the store."""
+    """Do all that. ``begins`` are the first offsets that Kafka has. A failure becomes the problem of the store."""
     try:
         if not store.problem:
             compact(store)
             remove_useless(store, begins)
+            seal(store)
     except SurecountError as error:
         store.problem = error.message
 
 
 def compact(store: Subtotals) -> None:
     """Merge files that follow each other. Raises SurecountError."""
-    for group in _groups(in_a_row(store.files())):
+    for group in _groups([head for head in in_a_row(store.heads()) if not isinstance(head, Series)]):
         subtotals = [one for file in group if (one := store.read(file, with_ids=True)) is not None]
         if len(subtotals) < len(group) or len({one.version for one in subtotals}) > 1:
             continue
-        first, last = group[0], group[-1]
-        ranges = {at: (first.ranges.get(at, (0, 0))[0], end) for at, (_, end) in last.ranges.items()}
         merged = added(subtotals, store.rules.plans(subtotals[0].version))
         del subtotals
-        if store.write(merged, ranges, level=first.level + 1, at_ms=last.at_ms):
-            for file in group:
-                store.manifest.remove(file.name)
+        if store.write(merged, spanned(group), level=group[0].level + 1, at_ms=group[-1].at_ms):
+            store.manifest.remove(file.name for file in group)
 
 
 def remove_useless(store: Subtotals, begins: Offsets) -> None:
@@ -53,21 +52,37 @@ def remove_useless(store: Subtotals, begins: Offsets) -> None:
     A file has expired once Kafka's ``begins`` have passed it, and the job has forgotten its ids.
     """
     manifest = store.manifest
-    holding = store.files()
+    holding = store.heads()
     row = in_a_row(holding)
-    chosen = {file.name for file in row}
-    for file in holding:
-        if file.name not in chosen and _is_covered(file, row):
-            manifest.remove(file.name)
-    for name in manifest.files.keys() - {file.name for file in holding}:
-        if manifest.files[name].at_ms < clock.now_ms() - _FOREIGN_MS:
-            manifest.remove(name)
+    old = {name for name, head in manifest.heads().items() if head.at_ms < clock.now_ms() - _FOREIGN_MS}
+    foreign = old - {file.name for file in holding}
     if expired := [*_expired(store, row, begins)]:
         ends = {at: end for at, (_, end) in expired[-1].ranges.items()}
         manifest.expire(ends, max((end for file in expired for _, end in file.times), default=NEVER))
         manifest.save()  # first, so that nobody takes them for lost
-        for file in expired:
-            manifest.remove(file.name)
+    manifest.remove([*sorted(foreign), *(file.name for file in (*_covered(holding, row), *expired))])
+
+
+def seal(store: Subtotals) -> None:
+    """Seal the volumes in which nothing has to be chosen, added or removed, and no others. Raises SurecountError."""
+    manifest = store.manifest
+    if not (row := in_a_row(store.heads())):
+        return
+    heads = manifest.heads()
+    own = {name for name, head in heads.items() if head.rules in store.rules.digests}
+    spare = own - {head.name for head in row}
+    changing = {volumes.FIRST, *map(volume_of, [row[0].name, row[-1].name, *spare])}
+    settled: dict[int, list[File]] = {}
+    for name, head in heads.items():
+        if volume_of(name) not in changing and not isinstance(head, Series):
+            settled.setdefault(volume_of(name), []).append(head)
+    for volume, files in settled.items():
+        manifest.seal(volume, _adjacent(store, files))
+    if settled:
+        manifest.save()
+    for volume in changing:
+        manifest.unseal(volume)
+    manifest.remove_empty(before=volume_of(row[0].name))
 
 
 def ids_kept_ms(store: Subtotals) -> int:
@@ -93,13 +108,25 @@ def _expired(store: Subtotals, row: Sequence[File], begins: Offsets) -> Iterator
         yield file
 
 
-def _is_covered(file: File, row: Sequence[File]) -> bool:
-    whole = {at: (0, end) for at, (_, end) in {**file.ranges, **row[-1].ranges}.items()}
-    gaps = [piece.ranges for piece in pieces(row, whole) if piece.file is None]
-    is_within = all(end <= whole[at][1] for at, (_, end) in file.ranges.items())
-    return is_within and not any(
-        max(begin, gap[at][0]) < min(end, gap[at][1]) for gap in gaps for at, (begin, end) in file.ranges.items()
-    )
+def _covered(files: Sequence[File], row: Sequence[File]) -> list[File]:
+    """The files that a row lacks, although it has all their records."""
+    chosen = {file.name for file in row}
+    if not (spare := [file for file in files if file.name not in chosen]):
+        return []
+    lacking = gaps(row, {at: (0, FOREVER) for file in files for at in file.ranges})
+    return [file for file in spare if not any(overlap(file.ranges, gap) for gap in lacking)]
+
+
+def _adjacent(store: Subtotals, files: Iterable[File]) -> list[list[File]]:
+    """Divide files into rows without a gap, whose files all hold or all do not."""
+    by_kind: dict[Hashable, list[list[File]]] = {}
+    for file in sorted(files, key=lambda file: (sum(begin for begin, _ in file.ranges.values()), file.name)):
+        kind = file.rules, store.rules.version_of(file.rules, file.ranges), frozenset(file.topic_ids.items())
+        rows = by_kind.setdefault(kind, [])
+        if not (rows and are_adjacent(rows[-1][-1], file)):
+            rows.append([])
+        rows[-1].append(file)
+    return [row for rows in by_kind.values() for row in rows]
 
 
 def _groups(row: Sequence[File]) -> Iterator[list[File]]:

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from surecount.audit.subtotals import volumes
 from surecount.config import Pipeline
 from surecount.engine.spec import Spec
 from tests.simulation.flink import Cluster
@@ -71,6 +72,15 @@ def _less_work() -> Iterator[None]:
         yield
 
 
+@contextmanager
+def _small_volumes(seed: int) -> Iterator[None]:
+    """Every other history has so few offsets in a volume of subtotals that most are sealed."""
+    with pytest.MonkeyPatch.context() as patch:
+        if seed % 2:
+            patch.setattr(volumes, "OFFSETS", 25)
+        yield
+
+
 def simulate(plan: Plan, start_ms: int = START_MS) -> Outcome:
     fault = detail = ""
     with (
@@ -78,6 +88,7 @@ def simulate(plan: Plan, start_ms: int = START_MS) -> Outcome:
         World(plan.seed, Path(folder), start_ms) as world,
         Cluster(world) as cluster,
         _less_work(),
+        _small_volumes(plan.seed),
     ):
         desk = Desk(SimulatedStage(world, cluster), plan)
         try:

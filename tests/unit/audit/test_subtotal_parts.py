@@ -117,7 +117,14 @@ def test_ids_are_not_lost_because_the_file_of_an_audit_overlaps_with_theirs(is_t
     expired, begins, end = ({**dict.fromkeys(PARTITIONS, 0), raw: a, replay: b} for a, b in [(24, 6), (27, 0), (40, 9)])
     files = [*chain("audit", [begins, end]), *chain("follower", [expired, end])[:is_there]]
     manifest = SimpleNamespace(expired=expired, expired_ms=NEVER)
-    store = SimpleNamespace(files=lambda: files, pieces=partial(pieces, files), manifest=manifest, problem="")
+    store = SimpleNamespace(
+        heads=files.copy,
+        files=lambda *_: files,
+        version_of=lambda _: 0,
+        pieces=partial(pieces, files),
+        manifest=manifest,
+        problem="",
+    )
     assert [piece.file.name for piece in store.pieces({at: (0, end[at]) for at in end}) if piece.file] == ["audit0"]
 
     read_by, _ = StoredIds(store, end, None, None).complete([], begins, None, None, 1_000)

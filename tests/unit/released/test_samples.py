@@ -30,8 +30,8 @@ from surecount.audit.follow.ingest import IdsHead
 from surecount.audit.follow.shelf import Shelf
 from surecount.audit.follow.state import Store, status_of
 from surecount.audit.outputs.results import MalformedError, OutputReader
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals.id_search import IdSearch
 from surecount.audit.subtotals.manifest import checked_json
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
@@ -331,7 +331,7 @@ def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
     assert not old.exists()
 
     own, ids = id_files.OwnIds(folder), np.array(id_digests([event["id"] for event in BEFORE])["id"])
-    events = np.concatenate(own.near([], NEVER, ids))
+    events = np.concatenate(own.near(IdSearch.everywhere(ids)))
     assert IdsHead(**own.head).positions
     assert len(np.unique(events)) == len(events)
     assert {*zip(ids.tolist(), (event["ts"] for event in BEFORE), strict=True)} <= {*events[["id", "time"]].tolist()}

@@ -52,7 +52,7 @@ def meter(simulate):
 
 
 def files(meter):
-    return sorted((meter.run.stack.savepoints_dir / SUBTOTALS).glob("*/*.zip"))
+    return sorted((meter.run.stack.savepoints_dir / SUBTOTALS).glob("**/*.zip"))
 
 
 @contextmanager

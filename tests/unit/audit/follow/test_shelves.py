@@ -9,11 +9,12 @@ import pytest
 
 from surecount.audit.events import EVENTS
 from surecount.audit.follow import digest_files, id_files, shelf, window_digests
-from surecount.audit.follow.id_files import OwnIds, Sought
+from surecount.audit.follow.id_files import OwnIds
 from surecount.audit.follow.window_digests import add_digest, add_output, add_outputs
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.spill import rows_of
 from surecount.audit.subtotals import archive
+from surecount.audit.subtotals.id_search import IdSearch
 from surecount.errors import SurecountError
 
 HOUR = 3_600_000
@@ -32,8 +33,12 @@ def events(chance, size, hour=0):
     return rows_of(EVENTS, size, id=ids, check=ids % 1000, time=times, origin=ids >> np.uint64(20), found=1)
 
 
-def found(own, *question):
-    return {row for rows in own.near(*question) for row in rows.tolist()}
+def within(reach, ids, times):
+    return IdSearch(ids, times, np.zeros(len(ids), bool), reach, FOREVER)
+
+
+def found(own, search):
+    return {row for rows in own.near(search) for row in rows.tolist()}
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -53,10 +58,10 @@ def test_committed_ids_are_found_near_their_time_until_they_are_dropped(seed, tm
     needed = kept[kept["time"] >= 4 * HOUR]
     everything = np.concatenate([kept, *lost])["id"].copy()
 
-    assert {*needed.tolist()} <= found(own, [], NEVER, everything) <= {*kept.tolist()}
+    assert {*needed.tolist()} <= found(own, IdSearch.everywhere(everything)) <= {*kept.tolist()}
     for reach in (0, HOUR):
-        sought = Sought(needed["id"], needed["time"] + reach, reach)
-        assert found(own, [sought], FOREVER, everything) == {*needed.tolist()}
+        search = within(reach, needed["id"], needed["time"] + reach)
+        assert found(own, search) == {*needed.tolist()}
     assert len([*folder.iterdir()]) == len(shelf.Shelf(folder).archives) + 1
     own.commit({}, 15 * HOUR)
     assert [file.name for file in folder.iterdir()] == ["head.json"]
@@ -67,7 +72,7 @@ def test_an_old_id_is_sought_only_in_the_files_of_its_time(tmp_path):
     for hour in range(0, 20, 4):
         own.add(last := events(chance, 100, hour))
         own.commit({}, NEVER)
-    assert len(own.near([Sought(last["id"], last["time"], HOUR)], FOREVER, last["id"][:0])) == 1
+    assert len(own.near(within(HOUR, last["id"], last["time"]))) == 1
 
 
 @pytest.mark.parametrize("name", ["1.zip", "head.json"])
@@ -79,7 +84,7 @@ def test_a_changed_byte_is_named(tmp_path, name):
     content[45] ^= 1
     file.write_bytes(content)
     with pytest.raises(SurecountError, match=f"{name} is missing or damaged"):
-        OwnIds(file.parent).near([], NEVER, rows["id"].copy())
+        OwnIds(file.parent).near(IdSearch.everywhere(rows["id"].copy()))
 
 
 def test_digests_add_up_over_commits_and_merges(tmp_path):
