@@ -93,6 +93,11 @@ class Spill:
         if self._file is not None:
             self._file.close()
 
+    @property
+    def has_file(self) -> bool:
+        """Whether its rows did not fit into memory. Only then can :meth:`parts` be called again."""
+        return self._file is not None
+
     def add(self, table: str, rows: Rows) -> None:
         """Add rows to a table."""
         if len(rows):

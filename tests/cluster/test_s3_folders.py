@@ -11,12 +11,13 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount.audit.subtotals import shared_searches, upkeep, volumes
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink import storage
 from surecount.flink.run_ledger import LEDGER, Ledger, TakenError
 from surecount.flink.storage import Folder
 from surecount.local.ports import HOST
-from tests.support import racing_shards
+from tests.support import racing_shards, stores
 from tests.support.s3 import READER, S3Server, needs_s3, s3_server
 from tests.support.snapshots import run
 
@@ -87,6 +88,26 @@ def test_shards_divide_a_range_by_their_claims(s3: S3Server) -> None:
     counted, taken = racing_shards.race(Folder(s3.uri("shards")))
     racing_shards.assert_each_takes_all_once(taken)
     assert len(counted) < sum(map(len, taken))
+
+
+def test_a_shard_searches_sealed_volumes_for_the_first_one(s3: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(volumes, "OFFSETS", 10)
+    folder = Folder(s3.uri("volumes"))
+    writer = stores.opened(folder)
+    for offset in range(0, 50, 2):
+        stores.write(writer, offset, offset + 2)
+    for deleted in (0, 18):
+        upkeep.tidy(writer, {stores.RAW: deleted})
+        writer.refresh(verifies=True)
+    assert not writer.problem
+    assert [volumes.volume_of(name) for name in folder.files() if volumes.is_index(name)] == [3, 4]
+
+    offers = shared_searches.Offers(folder, stores.id_files(stores.opened(folder)), lambda: None)
+    offers.add(search := stores.search_for([3, 20, 33, 49]))
+    shared_searches.answer_offers(folder, 2)
+    assert stores.offsets_in(offers.answer_to(search)) == {20, 33, 49}
+    offers.close()
+    assert not folder.folder("searches").files()
 
 
 def test_errors_name_the_fix_and_no_setting(s3: S3Server) -> None:

@@ -26,7 +26,7 @@ from surecount.audit.follow.saving import Saving
 from surecount.audit.follow.share import ALL, Share
 from surecount.audit.follow.state import Status, Store, Watch
 from surecount.audit.inline.listed import Listed
-from surecount.audit.subtotals import claims
+from surecount.audit.subtotals import claims, shared_searches
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.times import united
 from surecount.errors import SurecountError
@@ -37,6 +37,7 @@ from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.history.log import KafkaLog, Reader
+from surecount.history.stores import Folder
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.journal.entries import Close, offsets, positions
 from surecount.kafka.admin import NoBrokerError
@@ -112,6 +113,8 @@ class Follower:
         self._ingest_due, self._ingest_problem = -math.inf, ""
         self._keeping = Keeping(pipeline)
         self._claims = claims.Claims(share.shard, share.shards)
+        self._folder: Folder | None = None
+        """That of the subtotals."""
         self._saving = Saving(store)
         self._cut: Cut | None = None
         """That of the last whole step."""
@@ -151,7 +154,8 @@ class Follower:
         if self._share.sample >= 1:
             self._proofs = Proofs(self._store.file(digest_files.SUFFIX))
         if self._share.sample >= 1 and self._share.shard == 1 and self._pipeline.deduplicates:
-            self._ingest = IngestFollower(self._store.file(id_files.SUFFIX), self._ahead_ms, self._timeout_s)
+            on_search = self._show_life if self._share.shards > 1 else None
+            self._ingest = IngestFollower(self._store.file(id_files.SUFFIX), self._ahead_ms, self._timeout_s, on_search)
         resting = Resting()
         while True:
             on_turn()
@@ -163,7 +167,14 @@ class Follower:
             # Kafka's admin clients are in reference cycles. Without this, their threads and memory pile up.
             give_back_memory()
             rest_s = resting.after(None if self._problem else self._cut)
-            clock.sleep(max(self.pause_s, rest_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
+            if not self._help_the_first_shard():
+                clock.sleep(max(self.pause_s, rest_s, aggregate_stage(self._newest).checkpoint_ms / 1_000))
+
+    def _help_the_first_shard(self) -> bool:
+        """Search for earlier ids. Returns whether there may be more to do."""
+        if self._share.shard == 1 or self._listed is None or self._folder is None:
+            return False
+        return shared_searches.answer_offers(self._folder, self._share.shard)
 
     def _attempt(self, work: Callable[[], None], on_problem: Callable[[str], None]) -> None:
         try:
@@ -260,6 +271,11 @@ class Follower:
         if head != self._proofs.head or clock.now_ms() - head.at_ms > ALIVE_MS / 3:
             self._proofs.save(replace(head, at_ms=clock.now_ms()))
 
+    def _show_life(self) -> None:
+        """``surecount close`` waits only for an audit that runs."""
+        if self._proofs is not None and clock.now_ms() - self._proofs.head.at_ms > ALIVE_MS / 3:
+            self._keep_proofs()
+
     def _check_period(self, close: Close) -> Proven:
         if self._proofs is None:
             return Proven()
@@ -316,6 +332,7 @@ class Follower:
         """Read up to a cut, judge, and save. Raises SurecountError if Kafka does not answer, or records are deleted."""
         past, pattern = self._past(), self._newest.aggregate_job.pattern
         self._cut = None
+        self._folder = past.store
         if past.versions and past.versions != self._versions:
             self._save(behind=0)  # a step that failed may have found something
             self._keeping.detach()

@@ -6,7 +6,7 @@ have marked, and those of records for which no subtotal could be written.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
@@ -48,6 +48,8 @@ from surecount.kafka.reader import Ranges
 if TYPE_CHECKING:
     from surecount.config import Pipeline
 
+OnSearch = Callable[[], object]
+
 _SPARE_MS = 3_600_000
 _SOUGHT_EVERYWHERE = 1_000
 """So many duplicates of a part are sought in all files, if the likely ones lack their events."""
@@ -81,10 +83,14 @@ class IdsHead:
 class IngestFollower:
     """Judges ingest, or inline deduplication, step by step. Its methods raise SurecountError.
 
-    ``ahead_ms`` limits event times, as in Evidence.
+    ``ahead_ms`` limits event times, as in Evidence. With ``on_search``, other shards help to search for earlier ids,
+    and it is called meanwhile.
     """
 
-    def __init__(self, folder: Path, ahead_ms: Callable[[], int], timeout_s: float) -> None:
+    def __init__(
+        self, folder: Path, ahead_ms: Callable[[], int], timeout_s: float, on_search: OnSearch | None = None
+    ) -> None:
+        self._on_search = on_search
         self._evidence, self._timeout_s = Evidence(ahead_ms), timeout_s
         self._ids = OwnIds(folder)
         self.head = IdsHead(**self._ids.head)
@@ -157,12 +163,13 @@ class IngestFollower:
         log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s)
         self._listed = listed = self._listed or Listed(pipeline, self._timeout_s)
         inputs, proof = Inputs(versions, Plans(versions), listed), ListProof(pipeline, versions, cut, step)
-        with closing(proof), listed.opened(versions), rare_garbage_collection():
+        with closing(proof), closing(step), listed.opened(versions), rare_garbage_collection():
             if store is not None:
                 until = {at: begin for at, (begin, _) in cut.sources.items()}
                 begins = log.begins(until)
                 replays = OwnReplays(pipeline, between(begins, until))
                 step.stored = StoredIds(store, until, step.pathway_partitions, replays)
+                step.on_search = self._on_search
                 read_by, expired_ms = step.stored.complete(
                     step.elsewhere(cut.sources), begins, inputs, log.reader, cut.at_ms
                 )
@@ -203,6 +210,7 @@ class _Step(Earlier):
         """Whether the list of dropped records no longer had some of the step's records."""
         self.passed: dict[str, list[int]] = {}
         self.stored: StoredIds | None = None
+        self.on_search: OnSearch | None = None
         self.is_stored = False
         """Whether subtotals have the step's own records."""
         self.lost_ms = NEVER
@@ -237,6 +245,15 @@ class _Step(Earlier):
         self._head.deleted = max(self._head.deleted, since_then.clean, since_then.rejects)
         is_lacking = self.lost_ms > self._head.dropped
         return replace(since_then, clean=max(self._head.deleted, self.lost_ms + self._horizon if is_lacking else NEVER))
+
+    def expect(self, parts: Iterable[Rows]) -> None:
+        if self.stored is not None and self.on_search is not None:
+            self.stored.offer(map(self._search, parts), self.on_search)
+
+    def close(self) -> None:
+        """End the searches."""
+        if self.stored is not None:
+            self.stored.close()
 
     def joined(self, events: Rows, markers: Markers) -> Rows:
         is_known = np.isin(events["found"], (CLEAN, MARKED))

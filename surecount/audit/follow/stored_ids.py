@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 import numpy as np
@@ -14,7 +14,7 @@ from surecount.audit.inline.replays import OwnReplays
 from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
-from surecount.audit.subtotals import choice
+from surecount.audit.subtotals import choice, shared_searches
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
@@ -50,6 +50,8 @@ class StoredIds:
         self._ranges = {at: (0, end) for at, end in until.items()}
         self._numbers = numbers
         self._files: Sequence[IdFile] = ()
+        self._records = 0
+        self._offers: shared_searches.Offers | None = None
 
     def complete(
         self, elsewhere: Elsewhere, begins: Offsets, inputs: Inputs, open_reader: OpenReader, now_ms: int
@@ -79,12 +81,27 @@ class StoredIds:
                 read_by = now_ms  # they could not be stored
         earlier = self._heads_in(self._ranges)
         self._files = [IdFile(head.name, head.times, store.version_of(head)) for head in earlier]
+        self._records = sum(head.records for head in earlier)
         return read_by, store.manifest.expired_ms
+
+    def offer(self, searches: Iterable[IdSearch], on_step: Callable[[], object]) -> None:
+        """Let other shards begin with the searches that will follow, if the store is large."""
+        if self._records >= shared_searches.LEAST_RECORDS:
+            self._offers = shared_searches.Offers(self._store.manifest.folder, self._files, on_step)
+            for search in searches:
+                self._offers.add(search)
+
+    def close(self) -> None:
+        """Withdraw the offers."""
+        if self._offers is not None:
+            self._offers.close()
 
     def near(self, search: IdSearch) -> list[Rows]:
         """The records that a search finds, as rows of ``EVENTS``."""
-        with _as_passing():
-            found = search.run(self._store.manifest, self._files)
+        found = self._offers.answer_to(search) if self._offers else None
+        if found is None:
+            with _as_passing():
+                found = search.run(self._store.manifest, self._files)
         return [self._events(version, rows) for version, rows in found.items()]
 
     def _heads_in(self, ranges: Ranges) -> list[File]:

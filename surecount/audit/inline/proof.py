@@ -10,7 +10,7 @@ The count of windows then shows that exactly the kept records have counted, and 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -53,6 +53,7 @@ if TYPE_CHECKING:
 
 _TOO_OLD = np.dtype([("id", "<u8"), ("origin", "<u8"), ("needed", "<i8"), ("watermark", "<i8")])
 """A record is too old once the watermark is later than ``needed``."""
+_NO_ROWS = np.zeros(0, WITH_CONTENT)
 
 
 class ListProof:
@@ -165,19 +166,20 @@ class ListProof:
         too_late = np.fromiter(markers.too_late(version.begin for version in versions), np.uint64)
         failed = np.array(self._failed, np.uint64)
         uncovered = self._accounts.records["outputs_deleted"].total()
+        if self._by_id.has_file:
+            self._earlier.expect(_to_judge(part.get("events", _NO_ROWS), part) for part in self._by_id.parts())
         for part in self._by_id.parts():
             if (old := part.get("too_old")) is not None:
                 is_held = np.minimum(old["watermark"], self._newest_ms) <= old["needed"]
                 detail = "is dropped as too old, but the job must still know the ids of its event time"
                 self._report("reject_unexpected", old["origin"][is_held], detail)
-            rows = self._with_failed(failed, part.get("events", np.zeros(0, WITH_CONTENT)))
+            rows = self._with_failed(failed, part.get("events", _NO_ROWS))
             passed = rows["origin"][np.isin(rows["origin"], too_late) & (rows["found"] == CLEAN)]
             self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
             if not self._earlier.has_ids:  # most events have one record, which is kept
                 rows = rows.compress(are_repeated(np.ascontiguousarray(rows["id"])) | (rows["found"] != CLEAN))
-            events = joined_rows([as_events(rows), part.get("marked", np.zeros(0, EVENTS))])
-            events = self._earlier.joined(events, markers)
-            judge.judge(events.compress((events["found"] != REJECTS) & (events["found"] != NOWHERE)))
+            events = self._earlier.joined(_to_judge(rows, part), markers)
+            judge.judge(events.compress(events["found"] != REJECTS))
             if self._copies is not None:
                 self._copies.screen(rows, judge.void)
         if self._copies is not None:
@@ -208,3 +210,9 @@ class ListProof:
 
     def _report(self, kind: Kind, origins: Origins, detail: str) -> None:
         self._differences.add_all(origins.tolist(), lambda origin: Difference(kind, detail, self._numbers.name(origin)))
+
+
+def _to_judge(rows: Rows, part: Mapping[str, Rows]) -> Rows:
+    """Some records of a part, and its markers. One that is too old needs no other record, so none is sought."""
+    events = joined_rows([as_events(rows), part.get("marked", np.zeros(0, EVENTS))])
+    return events.compress(events["found"] != NOWHERE)

@@ -5,6 +5,7 @@
   and sums up those of old :mod:`.volumes`.
 - :mod:`.store` divides ranges of offsets into such files and what is left to count, by :mod:`.choice`.
 - :mod:`.helpers` divides what is left among processes, and :mod:`.claims` among the shards of a continuous audit.
+- :mod:`.id_search` finds earlier records by their ids. With :mod:`.shared_searches`, all shards help.
 - :mod:`.hints` and :mod:`.needless` tell other commands what to read.
 - :mod:`.upkeep` merges small files, and removes old ones. :mod:`.entries` remembers proofs of the journal.
 

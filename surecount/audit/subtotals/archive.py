@@ -16,7 +16,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from surecount.audit.offsets.matching import U64
-from surecount.audit.spill import Rows, joined_rows, leading_bits
+from surecount.audit.spill import Rows, joined_rows, leading_bits, rows_of
 from surecount.audit.subtotals.id_set import IdSet
 
 DAMAGE = (zipfile.BadZipFile, pa.ArrowException, ValueError, KeyError, TypeError, EOFError, RuntimeError, OSError)
@@ -45,6 +45,18 @@ def parquet(table: pa.Table, **options: Any) -> bytes:
     sink = pa.BufferOutputStream()
     pq.write_table(table, sink, compression="zstd", write_statistics=False, **options)
     return bytes(sink.getvalue())
+
+
+def table_from(rows: Rows, without: str = "") -> pa.Table:
+    """The columns of some rows."""
+    names = [name for name in rows.dtype.names or () if name != without]
+    schema = pa.schema(pa.field(name, pa.from_numpy_dtype(rows.dtype[name]), nullable=False) for name in names)
+    return pa.table({name: np.ascontiguousarray(rows[name]) for name in names}, schema)
+
+
+def rows_from(table: pa.Table, kind: np.dtype[np.void]) -> Rows:
+    """The rows of a table. Columns that it lacks are 0."""
+    return rows_of(kind, len(table), **{name: table[name].to_numpy() for name in table.column_names})
 
 
 def id_members(rows: Rows, order: str) -> dict[str, bytes]:
@@ -95,11 +107,8 @@ class Archive:
         return np.frombuffer(self.read(f"ids-{number}{_IDS}"), "<u8")
 
     def _rows(self, number: int, ids: U64, kind: np.dtype[np.void]) -> Rows:
-        table = self.table(f"ids-{number}.parquet")
-        rows = np.zeros(len(ids), kind)
+        rows = rows_from(self.table(f"ids-{number}.parquet"), kind)
         rows["id"] = ids
-        for name in table.column_names:
-            rows[name] = table[name].to_numpy()
         return rows
 
 
@@ -108,9 +117,8 @@ def _bits(rows: int) -> int:
 
 
 def _other_columns(rows: Rows) -> bytes:
-    names = [name for name in rows.dtype.names or () if name != "id"]
-    schema = pa.schema(pa.field(name, pa.from_numpy_dtype(rows.dtype[name]), nullable=False) for name in names)
-    table = pa.table({name: np.ascontiguousarray(rows[name]) for name in names}, schema)
+    table = table_from(rows, without="id")
+    names = table.column_names
     codes = [name for name in names if rows.dtype[name] == np.uint8]
     encodings = {name: "DELTA_BINARY_PACKED" for name in names if name in _RISING}
     return parquet(table, use_dictionary=codes, column_encoding=encodings)

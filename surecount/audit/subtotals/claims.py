@@ -29,8 +29,8 @@ LEAST_OFFSETS = 100_000
 _MOST_OFFSETS = 500_000
 _PARTS_EACH = 4
 """A range has so many parts for each shard, so that all finish at about the same time."""
-_PATIENCE_S = 120.0
-_WAIT_S = 0.5
+PATIENCE_S = 120.0
+WAIT_S = 0.5
 _FRESH_S = 5.0
 """It looks at the store again after so long: files may have been merged."""
 
@@ -76,14 +76,14 @@ class Claims:
                 continue
             free = choice.gaps([*store.files(rest), *claims], rest)
             if not free:
-                clock.sleep(_WAIT_S)
+                clock.sleep(WAIT_S)
                 yield None
                 continue
             part = divided(free[0], -(-size(free[0]) // part_size))[0]
             part = part if size(part) else free[0]
             with self._claimed(folder, part) as is_ours:
                 if not is_ours:
-                    clock.sleep(_WAIT_S)  # until the other one's claim is listed
+                    clock.sleep(WAIT_S)  # until the other one's claim is listed
                     continue
                 if all(part[at][0] == begin for at, (begin, _) in rest.items()):
                     yield Piece(part)
@@ -100,7 +100,7 @@ class Claims:
         known = {name: self._known.get(name) or _read(folder, name) for name in names}
         self._known = {}
         for name, claim in known.items():
-            if claim is None or claim.shard == self._shard or clock.monotonic() - claim.seen_at > _PATIENCE_S:
+            if claim is None or claim.shard == self._shard or clock.monotonic() - claim.seen_at > PATIENCE_S:
                 folder.delete(name)
             else:
                 self._known[name] = claim

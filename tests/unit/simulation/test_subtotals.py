@@ -9,7 +9,10 @@ from datetime import UTC, datetime
 import pytest
 
 from surecount.amend import void_measures
-from surecount.audit.subtotals import claims, rules, upkeep
+from surecount.audit import spill
+from surecount.audit.follow.stored_ids import StoredIds
+from surecount.audit.subtotals import claims, rules, shared_searches, upkeep, volumes
+from surecount.audit.subtotals.id_search import IdSearch
 from surecount.explain.search import Steps
 from surecount.explain.trail import Trail
 from surecount.history.log import KafkaLog
@@ -428,3 +431,59 @@ def test_a_shard_counts_what_a_dead_one_has_claimed(meter, monkeypatch):
     assert read.total() == len(meter.run.read("shop.in"))
     assert last["verdict_ms"] and not last["difference_count"]
     assert not [*folder.iterdir()]
+
+
+@contextmanager
+def searches(monkeypatch):
+    """Collect the searches for some ids that a block makes in subtotals."""
+    made, run = [], IdSearch.run
+
+    def noted(search, *arguments):
+        made.extend([search] if len(search.ids) else [])
+        return run(search, *arguments)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(IdSearch, "run", noted)
+        yield made
+
+
+@pytest.mark.parametrize("is_helped", [True, False])
+def test_the_first_shard_judges_ids_by_what_the_second_has_found(meter, monkeypatch, is_helped):
+    monkeypatch.setattr(shared_searches, "LEAST_RECORDS", 1)
+    monkeypatch.setattr(volumes, "OFFSETS", 3)
+    monkeypatch.setattr(spill, "ROWS", 1)
+    for date in ("2025-01-02", "2025-01-10", "2025-01-20"):
+        meter.live_until(date)
+        assert not follow_shard(meter, 1)[-1]["difference_count"]
+    for _ in range(12):
+        meter.send(1)
+    meter.send(5, id="e0", at="2025-01-01")
+    misjudge(monkeypatch, duplicate=False)
+    meter.send(7, id="e1", at="2025-01-01")
+    offer, of_second = StoredIds.offer, []
+
+    def offer_and_pause(*arguments):
+        offer(*arguments)
+        with searches(monkeypatch) as made:
+            follow_shard(meter, 2, for_ms=30_000)
+        of_second.extend(made)
+
+    if is_helped:
+        monkeypatch.setattr(StoredIds, "offer", offer_and_pause)
+    with searches(monkeypatch) as of_both:
+        lines = follow_shard(meter, 1, for_ms=200_000)
+
+    assert [one["kind"] for line in lines for one in line["new_differences"]] == ["clean_doubled"]
+    assert len(of_both) > 1
+    assert len(of_second) == (len(of_both) if is_helped else 0)
+    assert not [*meter.run.stack.savepoints_dir.glob(f"{SUBTOTALS}/*/searches/*")]
+
+
+def test_a_record_that_is_too_old_is_not_sought_in_all_files(simulate, monkeypatch):
+    meter = make(simulate, source='[source]\ndeduplicate = "inline"')
+    follow_until(meter, "2025-01-20")
+    meter.send(1, at="2025-01-02")
+    assert len(meter.run.read("shop.rejects")) == 1
+    with searches(monkeypatch) as made:
+        assert meter.follow() == []
+    assert made == []
