@@ -103,8 +103,9 @@ def test_a_shard_searches_sealed_volumes_for_the_first_one(s3: S3Server, monkeyp
     assert [volumes.volume_of(name) for name in folder.files() if volumes.is_index(name)] == [3, 4]
 
     offers = shared_searches.Offers(folder, stores.id_files(stores.opened(folder)), lambda: None)
-    offers.add(search := stores.search_for([3, 20, 33, 49]))
+    offers.add([search := stores.search_for([3, 20, 33, 49])])
     shared_searches.answer_offers(folder, 2)
+    assert any(name.endswith(".answer") for name in folder.folder("searches").files())
     assert stores.offsets_in(offers.answer_to(search)) == {20, 33, 49}
     offers.close()
     assert not folder.folder("searches").files()

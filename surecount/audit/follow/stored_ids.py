@@ -88,8 +88,7 @@ class StoredIds:
         """Let other shards begin with the searches that will follow, if the store is large."""
         if self._records >= shared_searches.LEAST_RECORDS:
             self._offers = shared_searches.Offers(self._store.manifest.folder, self._files, on_step)
-            for search in searches:
-                self._offers.add(search)
+            self._offers.add(searches)
 
     def close(self) -> None:
         """Withdraw the offers."""

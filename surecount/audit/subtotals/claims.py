@@ -29,7 +29,7 @@ LEAST_OFFSETS = 100_000
 _MOST_OFFSETS = 500_000
 _PARTS_EACH = 4
 """A range has so many parts for each shard, so that all finish at about the same time."""
-PATIENCE_S = 120.0
+_PATIENCE_S = 120.0
 WAIT_S = 0.5
 _FRESH_S = 5.0
 """It looks at the store again after so long: files may have been merged."""
@@ -100,7 +100,7 @@ class Claims:
         known = {name: self._known.get(name) or _read(folder, name) for name in names}
         self._known = {}
         for name, claim in known.items():
-            if claim is None or claim.shard == self._shard or clock.monotonic() - claim.seen_at > PATIENCE_S:
+            if claim is None or claim.shard == self._shard or clock.monotonic() - claim.seen_at > _PATIENCE_S:
                 folder.delete(name)
             else:
                 self._known[name] = claim

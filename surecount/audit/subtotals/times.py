@@ -12,7 +12,8 @@ from surecount.audit.records.wide_ints import Ints
 Times = tuple[tuple[int, int], ...]
 """Ascending intervals, each with its first ms since 1970 and the one after its last."""
 
-_STEP_MS = 60_000
+_STEP_MS = 1_000
+"""An old copy is sought in each file that has its time, and a file may have only seconds."""
 _MOST = 8
 
 

@@ -25,29 +25,33 @@ def store(tmp_path, monkeypatch):
     return store
 
 
+def rows_in(found):
+    return [(version, row) for version, rows in found.items() for row in rows.rows.tolist()]
+
+
 def offered(store, *searches, on_step=lambda: None):
     offers = Offers(store.manifest.folder, id_files(store), on_step)
-    for search in searches:
-        offers.add(search)
+    offers.add(searches)
     return offers
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_an_answer_has_each_id_that_is_near_or_recent(store, tmp_path, seed):
+def test_an_answer_has_each_id_that_is_near_or_recent(store, tmp_path, monkeypatch, seed):
+    monkeypatch.setattr(shared_searches, "MOST_IDS", 20)
     chance = np.random.default_rng(seed)
     searches = []
-    for size in (0, 1, 30):
-        ids = chance.integers(50, size=size)
-        times = (ids + chance.integers(-4, 5, size)) * HOUR
-        recent_ms = int(chance.integers(50)) * HOUR
-        searches.append(IdSearch(ids.astype(np.uint64), times, chance.random(size) < 0.5, 2 * HOUR, recent_ms))
+    recent_ms = int(chance.integers(50)) * HOUR
+    for ids in np.split(chance.permutation(50), [0, 1, 9, 18, 45]):
+        times = (ids + chance.integers(-4, 5, len(ids))) * HOUR
+        searches.append(IdSearch(ids.astype(np.uint64), times, chance.random(len(ids)) < 0.5, 2 * HOUR, recent_ms))
     offers = offered(store, *searches)
 
     answer_offers(store.manifest.folder, 2)
 
+    assert len([*tmp_path.glob("searches/*.answer")]) == 3
     for search in searches:
         answer, own = offers.answer_to(search), search.run(store.manifest, id_files(store))
-        assert [rows.rows.tolist() for rows in answer.values()] == [rows.rows.tolist() for rows in own.values()]
+        assert rows_in(answer) == rows_in(own)
         stored_ms = search.ids.astype(np.int64) * HOUR
         is_near = abs(search.times - stored_ms) <= np.where(search.is_exact, 0, search.reach_ms)
         needed = search.ids[(search.ids < 40) & (is_near | (stored_ms > search.recent_ms))]
@@ -63,7 +67,7 @@ def test_a_wider_search_finds_an_id_in_the_older_files_of_a_recent_series(store)
 
 
 def test_what_the_first_shard_has_taken_back_is_left_to_it(store, tmp_path):
-    assert offered(store, SEARCH).answer_to(SEARCH) is None
+    assert offsets_in(offered(store, SEARCH).answer_to(SEARCH)) == {1, 23}
     answer_offers(store.manifest.folder, 2)
     assert not [*tmp_path.glob("searches/*.answer")]
 
@@ -103,5 +107,5 @@ def test_the_first_shard_waits_for_one_that_has_claimed_a_search_but_not_forever
     if is_dead:
         monkeypatch.setattr(shared_searches, "PATIENCE_S", 0.01)
 
-    answer = offers.answer_to(SEARCH)
-    assert answer is None if is_dead else offsets_in(answer) == {1, 23}
+    assert offsets_in(offers.answer_to(SEARCH)) == {1, 23}
+    assert offer.with_suffix(".answer").exists() != is_dead

@@ -450,6 +450,7 @@ def searches(monkeypatch):
 @pytest.mark.parametrize("is_helped", [True, False])
 def test_the_first_shard_judges_ids_by_what_the_second_has_found(meter, monkeypatch, is_helped):
     monkeypatch.setattr(shared_searches, "LEAST_RECORDS", 1)
+    monkeypatch.setattr(shared_searches, "MOST_IDS", 10)
     monkeypatch.setattr(volumes, "OFFSETS", 3)
     monkeypatch.setattr(spill, "ROWS", 1)
     for date in ("2025-01-02", "2025-01-10", "2025-01-20"):
