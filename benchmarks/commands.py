@@ -19,6 +19,7 @@ from benchmarks import (
     ids,
     kills,
     large_meter,
+    large_store,
     latency,
     life,
     monitoring,
@@ -33,6 +34,7 @@ from benchmarks import (
     restarts,
     running,
     shapes,
+    shards,
     short_windows,
     sizing,
     spool,
@@ -382,6 +384,21 @@ def subtotals_command(
 ) -> None:
     """Measure `audit --follow`, `close` and `void` on a month of the reference meter."""
     subtotals.run(context.obj, events or [3_000_000, 30_000_000])
+
+
+@app.command("shards")
+def shards_command(
+    context: typer.Context,
+    events: Annotated[int, typer.Option(min=4_000, help="Send this many events, and a quarter.")] = 4_000_000,
+) -> None:
+    """Measure what each kind of shard of `audit --follow` takes for an event of the large meter."""
+    shards.run(context.obj, events)
+
+
+@app.command("large-store")
+def large_store_command() -> None:
+    """Measure the list of the large meter's subtotals at three ages, and the search for ids in them."""
+    large_store.run()
 
 
 @app.command("recount")

@@ -1,0 +1,151 @@
+"""The benchmark ``large-store``: the subtotals of the large meter, in a real folder. Their content is made up.
+
+No disk here holds them. So a sealed volume has one file for all its offsets, and a search opens a few files many times.
+"""
+
+from __future__ import annotations
+
+import tempfile
+import time
+import tomllib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import cache
+from itertools import cycle, pairwise
+from pathlib import Path
+
+import numpy as np
+
+from benchmarks.live import reference
+from benchmarks.tables import markdown
+from surecount.audit.offsets.matching import U64
+from surecount.audit.offsets.version_plans import Plans
+from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.spill import leading_bits, rows_of
+from surecount.audit.subtotals import upkeep, volumes
+from surecount.audit.subtotals.count import Inputs
+from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
+from surecount.audit.subtotals.id_search import IdFile, IdSearch
+from surecount.audit.subtotals.manifest import Manifest
+from surecount.audit.subtotals.store import Subtotals
+from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.times import times_of
+from surecount.cli.console import out
+from surecount.config import parse
+from surecount.engine.spec import DAY_MS
+from surecount.errors import SurecountError
+from surecount.flink.storage import Folder
+from surecount.history.versions import ConfigVersion
+from surecount.kafka.reader import Ranges
+
+_EVENTS_PER_MS = 100
+_PARTITIONS = 64
+_FILE = 1_000_000
+_FILE_MS = _FILE // _EVENTS_PER_MS
+_REAL_FILES = 16
+_PART_BITS = 5
+_PART = 600_000 * _EVENTS_PER_MS >> _PART_BITS
+"""The ids of ten minutes are offered in parts of so many."""
+_OLD_COPIES = _PART // 500
+_RECENT_MS = 2 * DAY_MS + 3_600_000
+
+
+@cache
+def _versions() -> list[ConfigVersion]:
+    return [ConfigVersion(parse({"name": "large", **tomllib.loads(reference.toml("raw"))}, "the benchmark"))]
+
+
+@cache
+def _nothing() -> Subtotal:
+    return Inputs(_versions(), Plans(_versions())).nothing(0)
+
+
+def run() -> None:
+    """Print both tables. Raises SurecountError if a search misses an id."""
+    ages = markdown(("days", "files", "heads", "s to open", "s to tidy up"), [_of_age(days) for days in (4, 40, 400)])
+    searches = markdown(("search", "files", "CPU µs for each event"), [*_searches()])
+    out.print(ages, searches, sep="\n", highlight=False, soft_wrap=True, markup=False)
+
+
+def _of_age(days: int) -> list[str]:
+    """The oldest volume and the newest one have all their files."""
+    end = days * DAY_MS * _EVENTS_PER_MS // volumes.OFFSETS * volumes.OFFSETS
+    sealed = range(volumes.OFFSETS - _FILE, end - volumes.OFFSETS, volumes.OFFSETS)
+    bounds = [*range(0, sealed[0], _FILE), *sealed, *range(sealed[-1] + _FILE, end, _FILE)]
+    begins = dict.fromkeys(_ranges(0, 0), 0)
+    with _store() as store:
+        for first, after in pairwise(bounds):
+            times = ((first // _EVENTS_PER_MS, after // _EVENTS_PER_MS),)
+            store.write(replace(_nothing(), records=Counter(raw=after - first), times=times), _ranges(first, after))
+        upkeep.tidy(store, begins)
+        open_s = _cpu_s(lambda: _opened(store.manifest.folder).pieces(_ranges(bounds[-60], bounds[-1])))
+        tidy_s = _cpu_s(lambda: store.refresh(verifies=True)) + _cpu_s(lambda: upkeep.tidy(store, begins))
+        return [str(days), f"{end // _FILE:,}", f"{len(store.heads()):,}", f"{open_s:.1f}", f"{tidy_s:.1f}"]
+
+
+def _searches() -> Iterator[list[str]]:
+    """One part's ids in the recent files, and its old copies in those of a month."""
+    chance = np.random.default_rng(1)
+    with _store() as store:
+        stored = [_write_ids(store, number, chance) for number in range(_REAL_FILES)]
+        names = cycle(file.name for _, file in store.pieces(_ranges(0, _REAL_FILES * _FILE)) if file)
+        starts = range(0, 30 * DAY_MS, _FILE_MS)
+        files = [IdFile(next(names), times_of(np.array([ms - 2_000, ms + _FILE_MS])), 0) for ms in starts]
+        recent = files[: _RECENT_MS // _FILE_MS]
+
+        ids = np.concatenate([_of_part(_ids(chance, _PART)) for _ in range(1 << _PART_BITS)])
+        new = IdSearch(ids, np.zeros(len(ids), np.int64), np.zeros(len(ids), bool), DAY_MS, NEVER)
+        recent_s = _cpu_s(lambda: new.run(store.manifest, recent))
+        yield ["all ids, in two days", f"{len(recent):,}", f"{recent_s / _PART * 1e6:.0f}"]
+
+        numbers = chance.integers(len(files), size=_OLD_COPIES)
+        ids = np.array([chance.choice(stored[number % _REAL_FILES]) for number in numbers.tolist()])
+        old = IdSearch(ids, numbers * _FILE_MS, np.ones(len(ids), bool), DAY_MS, FOREVER)
+        began = time.process_time()
+        found = old.run(store.manifest, files)
+        old_s = time.process_time() - began
+        if not np.isin(ids, found[0].rows["id"]).all():
+            raise SurecountError("the search has missed an old copy", exit_code=1)
+        yield ["0.2 % old copies, in a month", f"{len(files):,}", f"{old_s / _PART * 1e6:.0f}"]
+
+
+def _write_ids(store: Subtotals, number: int, chance: np.random.Generator) -> U64:
+    """Write a full file. Returns its ids of the first part."""
+    ids = _ids(chance, _FILE)
+    others = {name: chance.integers(1 << 14, size=_FILE) for name in ("check", "time", "content", "value")}
+    rows = rows_of(ID_ROW, _FILE, id=ids, position=np.arange(_FILE), **others)
+    partitions = [("main", *at) for at in _ranges(0, 0)]
+    store.write(replace(_nothing(), ids=IdRows(rows, partitions)), _ranges(number * _FILE, (number + 1) * _FILE))
+    return _of_part(ids)
+
+
+def _ids(chance: np.random.Generator, size: int) -> U64:
+    return chance.integers(1 << 64, size=size, dtype=np.uint64)
+
+
+def _of_part(ids: U64) -> U64:
+    return ids.compress(leading_bits(ids, _PART_BITS) == 0)
+
+
+def _ranges(begin: int, end: int) -> Ranges:
+    return {("raw", number): (begin // _PARTITIONS, end // _PARTITIONS) for number in range(_PARTITIONS)}
+
+
+@contextmanager
+def _store() -> Iterator[Subtotals]:
+    with tempfile.TemporaryDirectory(prefix="surecount-store-") as folder:
+        yield _opened(Folder(Path(folder).as_uri()))
+
+
+def _opened(folder: Folder) -> Subtotals:
+    store = Subtotals(Manifest(folder), _versions(), lambda topics: dict.fromkeys(topics, "an id"))
+    store.refresh()
+    return store
+
+
+def _cpu_s(work: Callable[[], object]) -> float:
+    began = time.process_time()
+    work()
+    return time.process_time() - began
