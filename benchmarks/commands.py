@@ -397,7 +397,7 @@ def shards_command(
 
 @app.command("large-store")
 def large_store_command() -> None:
-    """Measure the list of the large meter's subtotals at three ages, and the search for ids in them."""
+    """Measure the list of the large meter's subtotals at two ages, and the search for ids in them."""
     large_store.run()
 
 

@@ -64,7 +64,7 @@ def _nothing() -> Subtotal:
 
 def run() -> None:
     """Print both tables. Raises SurecountError if a search misses an id."""
-    ages = markdown(("days", "files", "heads", "s to open", "s to tidy up"), [_of_age(days) for days in (4, 40, 400)])
+    ages = markdown(("days", "files", "heads", "s to open", "s to tidy up"), [_of_age(days) for days in (40, 400)])
     searches = markdown(("search", "files", "CPU µs for each event"), [*_searches()])
     out.print(ages, searches, sep="\n", highlight=False, soft_wrap=True, markup=False)
 
@@ -78,7 +78,9 @@ def _of_age(days: int) -> list[str]:
     with _store() as store:
         for first, after in pairwise(bounds):
             times = ((first // _EVENTS_PER_MS, after // _EVENTS_PER_MS),)
+            store.manifest = Manifest(store.manifest.folder)  # one that knows all files would be saved many times
             store.write(replace(_nothing(), records=Counter(raw=after - first), times=times), _ranges(first, after))
+        store.refresh()
         upkeep.tidy(store, begins)
         open_s = _cpu_s(lambda: _opened(store.manifest.folder).pieces(_ranges(bounds[-60], bounds[-1])))
         tidy_s = _cpu_s(lambda: store.refresh(verifies=True)) + _cpu_s(lambda: upkeep.tidy(store, begins))
@@ -92,7 +94,7 @@ def _searches() -> Iterator[list[str]]:
         stored = [_write_ids(store, number, chance) for number in range(_REAL_FILES)]
         names = cycle(file.name for _, file in store.pieces(_ranges(0, _REAL_FILES * _FILE)) if file)
         starts = range(0, 30 * DAY_MS, _FILE_MS)
-        files = [IdFile(next(names), times_of(np.array([ms - 2_000, ms + _FILE_MS])), 0) for ms in starts]
+        files = [IdFile(next(names), times_of(np.arange(ms - 2_000, ms + _FILE_MS, 500)), 0) for ms in starts]
         recent = files[: _RECENT_MS // _FILE_MS]
 
         ids = np.concatenate([_of_part(_ids(chance, _PART)) for _ in range(1 << _PART_BITS)])

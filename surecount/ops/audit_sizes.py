@@ -22,15 +22,20 @@ _SAVE_S = 600
 _INLINE_SPILL_BYTES = 30
 _INGEST_SPILL_BYTES = 100
 _MONTH_S = 31 * 86_400
-_COUNT_S = 25e-6
-"""CPU seconds to count a record. Shards divide them."""
-_FIRST_SHARD_S = 5e-6
-"""What the first shard takes for each record besides: all subtotals, outputs and ids."""
+_COUNT_S = 32e-6
+"""CPU seconds to count a record. Shards divide them, and the search for inline ids."""
+_RECENT_FILE_CORES = 270e-6
+"""To search a file of the last two horizons every ten minutes."""
+_OLD_COPIES_S = 14e-6
+"""For each record, if one in 500 is an old copy."""
+_EACH_SHARD_S = 1.2e-6
+"""What each shard takes for a record besides, to read the subtotals. The first also judges all ids."""
+_FIRST_SHARD_S = 6e-6
 _USABLE_CORES = 0.8
 _LEAST_SPARE_CORES = 0.1
 _FILE_RECORDS = 1_000_000
-MOST_FILES = 50_000
-"""Each check of ids and each command goes through the list of all files of subtotals."""
+MOST_FILES = 5_000_000
+"""Each command goes through a list with an entry for each thousand files of subtotals."""
 
 
 class Open(NamedTuple):
@@ -76,7 +81,17 @@ def files(rate: float, kept_s: float) -> int:
     return math.ceil(rate * kept_s / _FILE_RECORDS)
 
 
-def shards(rate: float) -> tuple[int, bool]:
-    """How many shards of ``audit --follow`` a rate needs without an ingest job, and whether the first keeps up."""
-    spare_cores = _USABLE_CORES - rate * _FIRST_SHARD_S
-    return math.ceil(rate * _COUNT_S / max(spare_cores, _LEAST_SPARE_CORES)), spare_cores > 0
+def shards(pipeline: Pipeline, rate: float) -> tuple[int, bool]:
+    """How many shards of ``audit --follow`` a rate needs without an ingest job, and whether the first keeps up.
+
+    Together they do all the work. And the first waits for the search, so that has to fit into its spare time.
+    """
+    search_cores = 0.0
+    if pipeline.is_inline:
+        recent = files(rate, 2 * pipeline.source.horizon / 1000 + 3_600)
+        search_cores = recent * _RECENT_FILE_CORES + rate * _OLD_COPIES_S
+    cores = search_cores + rate * (_COUNT_S + _FIRST_SHARD_S - _EACH_SHARD_S)
+    of_each = _USABLE_CORES - rate * _EACH_SHARD_S
+    of_first = _USABLE_CORES - rate * _FIRST_SHARD_S
+    needed = max(cores / max(of_each, _LEAST_SPARE_CORES), search_cores / max(of_first, _LEAST_SPARE_CORES))
+    return math.ceil(needed), of_first >= _LEAST_SPARE_CORES

@@ -424,7 +424,7 @@ def _audit(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     yield Need("audit", "writes of audit --follow", sizes.writes, "B/s", "with merging, and saving the state")
     yield Need("audit", "memory of audit --follow", sizes.memory, "B", "1 GiB, and distinct values")
     if not pipeline.has_ingest:
-        shards, keeps_up = audit_sizes.shards(load.rate)
+        shards, keeps_up = audit_sizes.shards(pipeline, load.rate)
         how = "a core each" if keeps_up and not too_many else "but the first falls behind at this rate"
         yield Need("audit", "shards of audit --follow", shards, "", how)
     if sizes.temporary:

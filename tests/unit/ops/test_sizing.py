@@ -287,7 +287,7 @@ def test_a_hashed_pipeline_needs_more_memory_for_ids_and_falls_behind_sooner() -
     assert warning.endswith("the job falls behind")
 
 
-@pytest.mark.parametrize(("rate", "has_too_many"), [(1_000, False), (100_000, True)])
+@pytest.mark.parametrize(("rate", "has_too_many"), [(100_000, False), (200_000, True)])
 def test_it_says_if_the_audit_would_have_too_many_files(rate, has_too_many):
     needs = estimate(pipeline(), replace(LOAD, rate=rate, retention_ms=400 * 86_400_000)).needs
     assert any("files: too many" in str(need) for need in needs) == has_too_many
