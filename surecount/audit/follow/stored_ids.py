@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 import numpy as np
 
@@ -16,6 +17,7 @@ from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
 from surecount.audit.subtotals import choice, shared_searches
 from surecount.audit.subtotals.choice import size
+from surecount.audit.subtotals.claims import Count
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_rows import IdRows
@@ -24,6 +26,8 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.kafka.reader import NoAnswerError, Ranges
+
+_MOST_PASSES = 4
 
 Elsewhere = list[list[object]]
 """Offsets whose ids are in no file, but in the follower's own ids: topic, partition, begin and end."""
@@ -62,27 +66,41 @@ class StoredIds:
         of the files that have expired.
         """
         store = self._store
+        count = partial(subtotals_of, store=store, inputs=inputs, open_reader=open_reader)
+        for _ in range(_MOST_PASSES):
+            heads = store.heads()
+            read_by = self._fill_gaps(heads, elsewhere, begins, count, now_ms)
+            # Filling a gap may show that more is lost. Only the files whose gaps are known may be searched.
+            if {head.name for head in heads} == {head.name for head in store.heads()}:
+                earlier = _overlapping(heads, self._ranges)
+                self._files = [IdFile(head.name, head.times, store.version_of(head)) for head in earlier]
+                self._records = sum(head.records for head in earlier)
+                return read_by, store.manifest.expired_ms
+        raise NoAnswerError(f"{store.manifest.folder.uri} keeps losing files, which are counted again")
+
+    def _fill_gaps(
+        self, heads: Sequence[File], elsewhere: Elsewhere, begins: Offsets, count: Count, now_ms: int
+    ) -> int:
+        store = self._store
         read_by = NEVER
-        pieces = choice.pieces(store.heads(), self._ranges)
+        pieces = choice.pieces(heads, self._ranges)
         for number, (ranges, file) in enumerate(pieces):
             lacking = {} if file else _without(ranges, store.manifest.expired, elsewhere)
             if size(lacking):  # a file that overlaps with the pieces is searched, too
-                lacking = _without(lacking, {}, _offsets_of(self._heads_in(lacking)))
+                lacking = _without(lacking, {}, _offsets_of(_overlapping(heads, lacking)))
             if not size(lacking):
                 continue
             if store.problem:  # the files may still be there
                 raise NoAnswerError(store.problem)
             in_kafka = {at: (min(max(begin, begins.get(at, end)), end), end) for at, (begin, end) in lacking.items()}
             if size(in_kafka) < size(lacking):
-                read_by = next((later.at_ms for _, later in pieces[number:] if later), now_ms)
-            for _ in subtotals_of(in_kafka, store, inputs, open_reader):
+                later = (piece.file for own, head in pieces[number:] if head for piece in store.pieces(own))
+                read_by = next((file.at_ms for file in later if file), now_ms)
+            for _ in count(in_kafka):
                 pass
             if size(in_kafka) and not all(file for _, file in store.pieces(in_kafka)):
                 read_by = now_ms  # they could not be stored
-        earlier = self._heads_in(self._ranges)
-        self._files = [IdFile(head.name, head.times, store.version_of(head)) for head in earlier]
-        self._records = sum(head.records for head in earlier)
-        return read_by, store.manifest.expired_ms
+        return read_by
 
     def offer(self, searches: Iterable[IdSearch], on_step: Callable[[], object]) -> None:
         """Let other shards begin with the searches that will follow, if the store is large."""
@@ -103,9 +121,6 @@ class StoredIds:
                 found = search.run(self._store.manifest, self._files)
         return [self._events(version, rows) for version, rows in found.items()]
 
-    def _heads_in(self, ranges: Ranges) -> list[File]:
-        return self._store.files(ranges, lambda _: False)
-
     def _events(self, version: int, found: IdRows) -> Rows:
         pipeline = self._store.rules.versions[version].pipeline
         kept_ms = pipeline.source.remember or pipeline.source.horizon
@@ -113,6 +128,10 @@ class StoredIds:
         events = as_events(events_of(earlier, self._numbers, self._replays.among(earlier), kept_ms))
         events["is_earlier"] = True
         return events[np.isin(events["found"], (CLEAN, MARKED))]
+
+
+def _overlapping(heads: Sequence[File], ranges: Ranges) -> list[File]:
+    return [head for head in heads if choice.overlap(ranges, head.ranges)]
 
 
 def _offsets_of(files: Sequence[File]) -> Elsewhere:

@@ -112,12 +112,11 @@ class Manifest:
                 self.folder.folder(str(volume)).remove()
 
     def seal(self, volume: int, rows: Sequence[Sequence[File]]) -> None:
-        """Write the index of a volume, unless it has other files by now. Each of the ``rows`` becomes a series."""
-        listing = self._listing(volume)
+        """Write the index of a volume, unless it has other files, too. Each of the ``rows`` becomes a series."""
         names = {file.name for row in rows for file in row}
-        if names != listing - self._ignored:
+        if names != self._listing(volume):
             return
-        index, content = volumes.encode(volume, listing, rows)
+        index, content = volumes.encode(volume, rows)
         self.folder.write(index, content)
         self._ignored.discard(index)
         self._indexes.setdefault(volume, []).append(index)

@@ -53,6 +53,8 @@ def remove_useless(store: Subtotals, begins: Offsets) -> None:
     """
     manifest = store.manifest
     holding = store.heads()
+    if store.problem:  # then more may hold
+        return
     row = in_a_row(holding)
     old = {name for name, head in manifest.heads().items() if head.at_ms < clock.now_ms() - _FOREIGN_MS}
     foreign = old - {file.name for file in holding}
@@ -66,12 +68,15 @@ def remove_useless(store: Subtotals, begins: Offsets) -> None:
 def seal(store: Subtotals) -> None:
     """Seal the volumes in which nothing has to be chosen, added or removed, and no others. Raises SurecountError."""
     manifest = store.manifest
-    if not (row := in_a_row(store.heads())):
+    holding = store.heads()
+    if not (row := in_a_row(holding)):
         return
     heads = manifest.heads()
     own = {name for name, head in heads.items() if head.rules in store.rules.digests}
     spare = own - {head.name for head in row}
-    changing = {volumes.FIRST, *map(volume_of, [row[0].name, row[-1].name, *spare])}
+    contested = [head.ranges for head in holding if head.name in spare]
+    rivals = [head.name for head in row if any(overlap(head.ranges, ranges) for ranges in contested)]
+    changing = {volumes.FIRST, *map(volume_of, [row[0].name, row[-1].name, *spare, *rivals])}
     settled: dict[int, list[File]] = {}
     for name, head in heads.items():
         if volume_of(name) not in changing and not isinstance(head, Series):
@@ -109,11 +114,12 @@ def _expired(store: Subtotals, row: Sequence[File], begins: Offsets) -> Iterator
 
 
 def _covered(files: Sequence[File], row: Sequence[File]) -> list[File]:
-    """The files that a row lacks, although it has all their records."""
+    """The files that a row lacks, although it has all their records. A series does not count: it may have lost one."""
     chosen = {file.name for file in row}
     if not (spare := [file for file in files if file.name not in chosen]):
         return []
-    lacking = gaps(row, {at: (0, FOREVER) for file in files for at in file.ranges})
+    listed = [file for file in row if not isinstance(file, Series)]
+    lacking = gaps(listed, {at: (0, FOREVER) for file in files for at in file.ranges})
     return [file for file in spare if not any(overlap(file.ranges, gap) for gap in lacking)]
 
 

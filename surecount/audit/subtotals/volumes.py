@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import IO
 
 from xxhash import xxh3_64_hexdigest
@@ -60,10 +61,10 @@ def is_index_for(index: str, listing: Iterable[str]) -> bool:
     return index.split("-")[1] == _digest(sorted(listing))
 
 
-def encode(volume: int, listing: Iterable[str], rows: Sequence[Sequence[File]]) -> tuple[str, bytes]:
+def encode(volume: int, rows: Sequence[Sequence[File]]) -> tuple[str, bytes]:
     """The name and the content of an index. Each of the ``rows`` becomes a series."""
     divided = [[file.name for file in row] for row in rows]
-    name = f"{volume}-{_digest(sorted(listing))}-{_digest(divided)}.index"
+    name = f"{volume}-{_digest(sorted(chain(*divided)))}-{_digest(divided)}.index"
     heads = [_series(f"{name}#{number}", row) for number, row in enumerate(rows)]
     members: dict[str, object] = {_HEADS: [head.to_json() for head in heads]}
     for head, row in zip(heads, rows, strict=True):
@@ -102,7 +103,7 @@ def _series(name: str, row: Sequence[File]) -> Series:
         times=united(interval for file in row for interval in file.times),
         newest_ms=max(file.newest_ms for file in row),
         level=max(file.level for file in row),
-        at_ms=min(file.at_ms for file in row),
+        at_ms=max(file.at_ms for file in row),
         has_untimed=any(file.has_untimed for file in row),
         accepted=united(interval for file in row for interval in file.accepted),
     )

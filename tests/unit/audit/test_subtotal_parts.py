@@ -119,7 +119,6 @@ def test_ids_are_not_lost_because_the_file_of_an_audit_overlaps_with_theirs(is_t
     manifest = SimpleNamespace(expired=expired, expired_ms=NEVER)
     store = SimpleNamespace(
         heads=files.copy,
-        files=lambda *_: files,
         version_of=lambda _: 0,
         pieces=partial(pieces, files),
         manifest=manifest,

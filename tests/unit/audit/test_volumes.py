@@ -4,11 +4,15 @@ import random
 import shutil
 from collections import Counter
 from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
 
 from surecount import clock
+from surecount.audit.follow import stored_ids
 from surecount.audit.follow.stored_ids import StoredIds
+from surecount.audit.inline.replays import OwnReplays
+from surecount.audit.offsets.origins import PathwayPartitions
 from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import rules, upkeep, volumes
 from surecount.audit.subtotals.manifest import LostFileError, checked_json
@@ -86,9 +90,9 @@ def test_a_range_and_an_id_take_as_many_requests_at_five_times_the_age(folder, m
 def test_the_check_for_lost_ids_does_not_go_through_all_files_for_each_one(folder, monkeypatch):
     monkeypatch.setattr(volumes, "OFFSETS", 1_000)
     store = filled(folder, 40)
-    calls = counting(monkeypatch, Subtotals, "files")
+    calls = counting(monkeypatch, Subtotals, "heads")
     assert StoredIds(store, {RAW: 40}, None, None).complete([], NOTHING_DELETED, None, None, 1)[0] == NEVER
-    assert calls["files"] <= 2
+    assert calls["heads"] <= 2
 
 
 @pytest.mark.parametrize("how", ["searched", "verified"])
@@ -108,6 +112,60 @@ def test_a_lost_file_of_a_sealed_volume_becomes_a_gap_until_it_is_written_again(
     assert sealed(tmp_path) == [1, 2, 3]
     write(opened(folder), 22, 24)
     assert gaps(opened(folder), 40) == []
+
+
+def test_a_file_that_is_missed_while_another_is_counted_again_is_counted_too(folder, tmp_path, monkeypatch):
+    store = filled(folder, 40)
+    store.manifest.remove(file.name for file in store.files({RAW: (20, 22)}))
+    upkeep.tidy(store, NOTHING_DELETED)
+    (tmp_path / store.files({RAW: (24, 26)})[0].name).unlink()
+    monkeypatch.setattr(stored_ids, "subtotals_of", lambda ranges, **_: [write(store, *ranges[RAW])])
+    stored = StoredIds(store, {RAW: 40}, PathwayPartitions(), OwnReplays(PIPELINE, {}))
+
+    assert stored.complete([], NOTHING_DELETED, None, None, 1)[0] == NEVER
+    assert sum(map(len, stored.near(search_for(range(40))))) == 40
+
+
+def test_a_gap_was_read_by_the_time_of_the_next_file_and_not_of_its_series(folder, monkeypatch):
+    store = opened(folder)
+    for offset in {*range(0, 40, 2)} - {20}:
+        monkeypatch.setattr(clock, "now_ms", lambda now_ms=offset: now_ms)
+        write(store, offset, offset + 2)
+    upkeep.tidy(store, NOTHING_DELETED)
+    assert StoredIds(store, {RAW: 40}, None, None).complete([], {RAW: 30}, None, None, 99)[0] == 22
+    assert [head.at_ms for head in store.heads() if head.ranges == {RAW: (22, 28)}] == [26]
+
+
+def test_a_passing_error_hides_no_file_from_other_processes(folder):
+    store = filled(folder, 40)
+    with pytest.raises(LostFileError), store.manifest.opened(store.files({RAW: (22, 24)})[0].name):
+        raise OSError("slow down")
+    upkeep.tidy(store, NOTHING_DELETED)
+    assert gaps(opened(folder), 40) == []
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_spare_file_goes_only_if_the_sealed_ones_are_still_there(folder, tmp_path, is_lost):
+    store = filled(folder, 50)
+    if is_lost:
+        (tmp_path / store.files({RAW: (26, 28)})[0].name).unlink()
+    write(store, 26, 30)
+    for _ in range(2):
+        upkeep.tidy(store, NOTHING_DELETED)
+    store.refresh(verifies=True)
+    assert gaps(store, 50) == []
+    assert sum(file.records for file in store.files({RAW: (0, 50)})) == 50
+    assert sealed(tmp_path) == [1, 2, 3, 4]
+
+
+def test_an_old_series_that_could_not_be_divided_is_not_removed(folder, tmp_path, monkeypatch):
+    filled(folder, 40)
+    store = opened(folder, [*VERSIONS, ConfigVersion(PIPELINE, {RAW: 24})])
+    later = clock.now_ms() + 31 * 24 * HOUR
+    monkeypatch.setattr(clock, "now_ms", lambda: later)
+    monkeypatch.setattr(store.manifest, "unseal", Mock(side_effect=[DeniedError("no"), None]))
+    upkeep.remove_useless(store, NOTHING_DELETED)
+    assert len([*tmp_path.rglob("*.zip")]) == 20
 
 
 def test_a_lost_subfolder_is_a_gap_at_once(folder, tmp_path):
