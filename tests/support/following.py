@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,9 @@ from tests.support.pipelines import Running
 
 
 @contextmanager
-def following(run: Running, folder: Path) -> Iterator[subprocess.Popen[bytes]]:
+def following(
+    run: Running, folder: Path, *more: str, command: Sequence[str] = COMMAND
+) -> Iterator[subprocess.Popen[bytes]]:
     """Run the audit as a process, and kill it at the end. Its output is appended to a file."""
     arguments = [
         "audit",
@@ -28,7 +30,7 @@ def following(run: Running, folder: Path) -> Iterator[subprocess.Popen[bytes]]:
     ]
     with (
         (folder / "out").open("ab") as out,
-        subprocess.Popen([*COMMAND, *arguments], stdout=out, stderr=out) as process,
+        subprocess.Popen([*command, *arguments, *more], stdout=out, stderr=out) as process,
     ):
         try:
             yield process
