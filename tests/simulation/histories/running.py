@@ -74,10 +74,10 @@ def _less_work() -> Iterator[None]:
 
 @contextmanager
 def _small_volumes(seed: int) -> Iterator[None]:
-    """Every other history has so few offsets in a volume of subtotals that most are sealed."""
+    """Every other history has so few offsets in a volume of subtotals that some are sealed."""
     with pytest.MonkeyPatch.context() as patch:
         if seed % 2:
-            patch.setattr(volumes, "OFFSETS", 25)
+            patch.setattr(volumes, "OFFSETS", 8)
         yield
 
 
