@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 import numpy as np
 import numpy.typing as npt
 
@@ -15,24 +17,38 @@ _SIDE_BY_SIDE = 64
 class Narrowing:
     """Fits one or more rows. Each then takes ``width`` bytes."""
 
-    __slots__ = ("_first", "_varying", "width")
+    __slots__ = ("_first", "_stretches", "width")
 
     def __init__(self, rows: RowBytes) -> None:
-        self._first = rows[0].copy()
-        in_all = _reduced(np.bitwise_and, rows)
-        in_any = _reduced(np.bitwise_or, rows)
-        self._varying = np.flatnonzero(in_all != in_any)
-        self.width = len(self._varying)
+        self._first = rows[0].tobytes()
+        varies = _reduced(np.bitwise_and, rows) != _reduced(np.bitwise_or, rows)
+        self._stretches = _stretches(len(varies), tuple(np.flatnonzero(varies).tolist()))
+        self.width = int(varies.sum())
 
     def narrowed(self, rows: RowBytes) -> bytes:
         """The varying bytes of some of these rows."""
-        return rows.take(self._varying, axis=1).tobytes()
+        wide, narrow = self._stretches
+        return rows.reshape(-1).view(wide).astype(narrow).tobytes()
 
     def widened(self, narrowed: bytes, size: int) -> RowBytes:
         """The ``size`` rows with these varying bytes."""
-        rows = np.tile(self._first, (size, 1))
-        rows[:, self._varying] = np.frombuffer(narrowed, np.uint8).reshape(size, self.width)
-        return rows
+        wide, narrow = self._stretches
+        rows = np.frombuffer(bytearray(self._first) * size, np.uint8)
+        if self.width:
+            rows.view(wide)[:] = np.frombuffer(narrowed, narrow)
+        return rows.reshape(size, -1)
+
+
+@lru_cache(maxsize=256)
+def _stretches(width: int, varying: tuple[int, ...]) -> tuple[np.dtype[np.void], np.dtype[np.void]]:
+    """Two types with a field for each stretch of varying bytes: that of a whole row, and one without gaps."""
+    begins = [at for at in varying if at - 1 not in varying]
+    ends = [at + 1 for at in varying if at + 1 not in varying]
+    fields = {
+        "names": [*map(str, begins)],
+        "formats": [f"V{end - begin}" for begin, end in zip(begins, ends, strict=True)],
+    }
+    return np.dtype({**fields, "offsets": begins, "itemsize": width}), np.dtype(fields)  # type: ignore[call-overload]
 
 
 def _reduced(operation: np.ufunc, rows: RowBytes) -> RowBytes:

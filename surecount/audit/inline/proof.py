@@ -38,7 +38,7 @@ from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.spill import Rows, Spill, joined_rows, rows_of
 from surecount.audit.subtotals.count import Detail
-from surecount.audit.subtotals.id_rows import ACCEPTED, INVALID
+from surecount.audit.subtotals.id_rows import ACCEPTED, INVALID, IdRows
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.upstream import Earlier
 from surecount.history.cuts.consistent_cut import Cut
@@ -53,6 +53,8 @@ if TYPE_CHECKING:
 
 _TOO_OLD = np.dtype([("id", "<u8"), ("origin", "<u8"), ("needed", "<i8"), ("watermark", "<i8")])
 """A record is too old once the watermark is later than ``needed``."""
+_LEAST_SCALE = 4
+"""That of the spill. A month of 1,000 events a second is then divided twice, and not three times."""
 _NO_ROWS = np.zeros(0, WITH_CONTENT)
 
 
@@ -72,7 +74,7 @@ class ListProof:
         self._sources = [version.pipeline.source for version in versions]
         self._kept_ms: list[int] = [source.remember or source.horizon for source in self._sources]
         self._numbers, self._differences = self._earlier.pathway_partitions, Differences()
-        self._by_id = Spill("id", scale=self._earlier.scale)
+        self._by_id = Spill("id", scale=max(self._earlier.scale, _LEAST_SCALE))
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))
@@ -94,15 +96,17 @@ class ListProof:
     def take(self, subtotal: Subtotal) -> None:
         """Add the records of a subtotal."""
         self._newest_ms = max(self._newest_ms, subtotal.newest_ms)
-        if subtotal.ids is None or not len(rows := subtotal.ids.rows):
-            return
-        replayed = self._own_replays.among(subtotal.ids)
-        events = events_of(subtotal.ids, self._numbers, replayed, self._kept_ms[subtotal.version])
+        for ids in subtotal.ids.slices() if subtotal.ids else ():
+            self._take_ids(ids, subtotal.version)
+
+    def _take_ids(self, ids: IdRows, version: int) -> None:
+        rows = ids.rows
+        events = events_of(ids, self._numbers, self._own_replays.among(ids), self._kept_ms[version])
         origins, codes = events["origin"], rows["fate"]
         accepted = rows["verdict"] == ACCEPTED
         is_invalid = rows["verdict"] == INVALID
         if (is_void := self._markers.are_void(rows["id"])).any():
-            self._markers.note_places(subtotal.ids.only(is_void).places(), origins[is_void], rows["id"][is_void])
+            self._markers.note_places(ids.only(is_void).places(), origins[is_void], rows["id"][is_void])
         listed, reached = (self._pipeline.dropped_topic, 0), self._earlier.reached
         reached[listed] = max(reached.get(listed, NEVER), int(rows["watermark"].max()))
 
@@ -122,13 +126,13 @@ class ListProof:
             self._accounts.add(account, origins[chosen])
 
         if is_too_old.any():
-            needed = np.where(events["replayed"], FOREVER, self._needed_watermarks(subtotal.version, rows["time"]))
+            needed = np.where(events["replayed"], FOREVER, self._needed_watermarks(version, rows["time"]))
             old = rows_of(
                 _TOO_OLD, len(origins), id=origins, origin=origins, needed=needed, watermark=rows["watermark"]
             )
             self._by_id.add("too_old", old[is_too_old])
         if self._copies is not None:
-            events["content"] = self._copies.contents(subtotal.version, rows)
+            events["content"] = self._copies.contents(version, rows)
         self._by_id.add("events", events if accepted.all() else events.compress(accepted))
 
     def _needed_watermarks(self, version: int, times: Ints) -> Ints:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import marshal
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import Any, NamedTuple
 
@@ -40,6 +40,7 @@ ID_ROW = np.dtype(
 same to the same aggregates. ``value`` is a digest of the record's value, or 0 if more than that has decided. Ids, times
 and digests of records that are not accepted are 0."""
 
+_CACHED_ROWS = 16_384
 _CONTENT_MASK = np.uint64((1 << 24) - 1)
 _OFFSET_MASK = np.uint64((1 << OFFSET_BITS) - 1)
 _BITS = np.uint64(OFFSET_BITS)
@@ -76,6 +77,11 @@ class IdRows(NamedTuple):
     def only(self, chosen: Mask) -> IdRows:
         """The chosen rows."""
         return IdRows(self.rows.compress(chosen), self.partitions)
+
+    def slices(self) -> Iterator[IdRows]:
+        """The rows, as many at a time as fit into a processor's cache."""
+        for begin in range(0, len(self.rows), _CACHED_ROWS):
+            yield IdRows(self.rows[begin : begin + _CACHED_ROWS], self.partitions)
 
     @property
     def _indexes(self) -> Ints:
