@@ -30,6 +30,8 @@ PART_BYTES = 512 << 10
 """The size of a part before compression."""
 _TIMEOUT_S = 60
 _IN_FLIGHT = 16
+_GZIP_LEVEL = 3
+"""The usual 6 takes twice the time, and saves an eighth."""
 
 
 class ByteRange(NamedTuple):
@@ -68,7 +70,8 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
     try:
         producer = clients.producer({**clients.properties(Admin(pipeline.kafka).current()), **settings})
         while not errors and (part := text.read(PART_BYTES)):
-            producer.produce(topic, gzip.compress(part, 6, mtime=0), _key(digest, count), 0, on_delivery=delivered)
+            compressed = gzip.compress(part, _GZIP_LEVEL, mtime=0)
+            producer.produce(topic, compressed, _key(digest, count), 0, on_delivery=delivered)
             count, size = count + 1, size + len(part)
             if count % _IN_FLIGHT == 0:
                 producer.flush(2 * _TIMEOUT_S)

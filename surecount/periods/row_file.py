@@ -23,6 +23,7 @@ class RowFile:
 
     def __init__(self) -> None:
         self._database = sqlite3.connect("")  # SQLite unlinks this file at once
+        self._database.execute("PRAGMA page_size = 65536")  # each page of a block is a system call
         self._database.execute("CREATE TABLE blocks (aggregate, start, end, text)")
         self._database.execute("CREATE INDEX ordered ON blocks (aggregate, start, end)")
 
