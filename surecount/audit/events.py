@@ -32,6 +32,8 @@ NOWHERE, CLEAN, REJECTS, DUPLICATES, MARKED = range(5)
 
 ID = np.dtype([("id", "<u8"), ("check", "<u4")])
 """A digest of an event id. Among the ids of a month, 64 bits alone would repeat."""
+CHECK_MASK = np.uint32((1 << 24) - 1)
+"""The bits of ``check`` that are used. At 100,000 events a second, two ids are confused in one month of 9,000."""
 
 EVENTS = np.dtype(
     [*ID.descr, ("time", "<i8"), ("watermark", "<i8"), ("origin", "<u8"), ("found", "u1"), ("replayed", "?"),
@@ -52,7 +54,8 @@ def id_digests(ids: Sequence[object]) -> Rows:
 
 
 def _digests(spelled: Iterable[bytes]) -> Rows:
-    return np.frombuffer(b"".join(map(xxh3_128_digest, spelled)), _DIGEST)[["id", "check"]].astype(ID)
+    digests = np.frombuffer(b"".join(map(xxh3_128_digest, spelled)), _DIGEST)
+    return rows_of(ID, len(digests), id=digests["id"], check=digests["check"] & CHECK_MASK)
 
 
 def _digests_of_columns(columns: Sequence[list[Any]]) -> Rows:

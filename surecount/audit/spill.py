@@ -23,6 +23,7 @@ _CACHED_ROWS = 8_192
 _BITS = 7
 _PARTS = 1 << _BITS
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
+_INVERSE = np.uint64(pow(int(_FACTOR), -1, 1 << 64))
 
 
 @contextmanager
@@ -57,6 +58,11 @@ def joined_rows(several: Sequence[Rows]) -> Rows:
 def hashed(keys: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
     """The hashes by which a spill divides keys. No two keys have the same."""
     return keys * _FACTOR
+
+
+def unhashed(hashes: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
+    """Undo :func:`hashed`."""
+    return hashes * _INVERSE
 
 
 def leading_bits(keys: npt.NDArray[np.uint64], bits: int) -> npt.NDArray[np.int64]:

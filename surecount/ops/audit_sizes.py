@@ -8,8 +8,8 @@ from typing import NamedTuple
 from surecount.config import Pipeline
 
 _ROW_BYTES = 4
-_INLINE_ID_BYTES = 22
-_INGEST_ID_BYTES = 20
+_INLINE_ID_BYTES = 19
+_INGEST_ID_BYTES = 14
 _WRITES = 3
 _FOLLOWER_BYTES = 1 << 30
 _VALUE_BYTES = 24

@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 
-from surecount.audit.events import EVENTS
+from surecount.audit.events import CHECK_MASK, EVENTS
 from surecount.audit.follow.durable import unusable
 from surecount.audit.follow.window_digests import Digest, Window
 from surecount.audit.spill import Rows
@@ -42,7 +42,9 @@ class FormerFile:
         """The records with ids, many at a time, and roughly in the order of their event times."""
         cursor = self._connection.execute("SELECT row FROM ids ORDER BY slice")
         while some := cursor.fetchmany(_ROWS_AT_ONCE):
-            yield np.frombuffer(b"".join(row for (row,) in some), EVENTS)
+            events = np.frombuffer(bytearray().join(row for (row,) in some), EVENTS)
+            events["check"] &= CHECK_MASK
+            yield events
 
     def digests(self, begin: int, end: int) -> Iterator[dict[Window, Digest]]:
         """The digests of the windows that start from ``begin`` to before ``end`` (ms), many at a time."""

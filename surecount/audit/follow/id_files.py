@@ -13,8 +13,8 @@ from surecount.audit.follow import former
 from surecount.audit.follow.shelf import Shelf, Shelved
 from surecount.audit.records.times import NEVER
 from surecount.audit.spill import Rows
-from surecount.audit.subtotals.archive import id_members
 from surecount.audit.subtotals.id_search import IdSearch
+from surecount.audit.subtotals.id_table import IdTable, id_members
 from surecount.audit.subtotals.times import times_of
 
 SUFFIX = "event-ids"
@@ -44,7 +44,7 @@ class OwnIds:
         for file in self._searched:
             if ids := search.ids_for(file.times):
                 with self._shelf.opened(file) as archive:
-                    found.append(archive.with_ids(ids, EVENTS, file.rows))
+                    found.append(IdTable(archive, EVENTS, file.rows).with_ids(ids))
         return found
 
     def add(self, events: Rows) -> None:
@@ -86,8 +86,8 @@ class OwnIds:
         self._waiting = []
 
     def _write(self, events: Rows, level: int) -> None:
-        self._shelf.add(id_members(events, "origin"), len(events), times_of(events["time"]), level)
+        self._shelf.add(id_members(events), len(events), times_of(events["time"]), level)
 
     def _all_of(self, file: Shelved) -> Rows:
         with self._shelf.opened(file) as archive:
-            return archive.id_rows(EVENTS, file.rows)
+            return IdTable(archive, EVENTS, file.rows).all()

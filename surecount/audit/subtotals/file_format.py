@@ -15,10 +15,12 @@ from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.spill import Rows
-from surecount.audit.subtotals.archive import Archive, id_members, packed, parquet
+from surecount.audit.subtotals.archive import Archive, packed, parquet
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
 from surecount.audit.subtotals.id_set import IdSet
+from surecount.audit.subtotals.id_table import IdTable, id_members
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
+from surecount.audit.subtotals.subtotal import Rows as WindowRows
 from surecount.audit.subtotals.subtotal import Subtotal, rows_in, table_of
 from surecount.audit.subtotals.times import Times, as_times
 from surecount.kafka.reader import Ranges
@@ -82,7 +84,7 @@ def encode(file: File, subtotal: Subtotal) -> bytes:
     head |= {"file": file.to_json(), "records": subtotal.records, "rejects": len(subtotal.rejects)}
     members = {}
     for number, rows in enumerate(subtotal.windows):
-        members[f"windows-{number}.parquet"] = parquet(table_of(rows))
+        members[f"windows-{number}.parquet"] = _windows_member(rows)
     if subtotal.rejects:
         columns = zip(*((*reject, timestamp) for reject, timestamp in subtotal.rejects), strict=True)
         members[_REJECTS] = parquet(pa.table([*map(list, columns)], schema=pa.schema(_REJECT_TYPES)))
@@ -92,8 +94,16 @@ def encode(file: File, subtotal: Subtotal) -> bytes:
         members[_SPOOLED] = parquet(table, use_dictionary=False, column_encoding="DELTA_BINARY_PACKED")
     if subtotal.ids is not None:
         head |= {"partitions": subtotal.ids.partitions, "ids": len(subtotal.ids.rows)}
-        members |= id_members(subtotal.ids.rows, "position")
+        members |= id_members(subtotal.ids.rows)
     return packed({_HEAD: json.dumps(head).encode(), **members})
+
+
+def _windows_member(rows: WindowRows) -> bytes:
+    """Keys are in order within a window, so texts share their beginnings."""
+    table = table_of(rows)
+    texts = [field.name for field in table.schema if field.type == pa.binary()]
+    others = [name for name in table.column_names if name not in texts]
+    return parquet(table, use_dictionary=others, column_encoding=dict.fromkeys(texts, "DELTA_BYTE_ARRAY"))
 
 
 class Opened:
@@ -115,7 +125,7 @@ class Opened:
             rejects = [(Reject(*reject), timestamp) for *reject, timestamp in zip(*columns, strict=True)]
         ids = None
         if with_ids and "ids" in head:
-            ids = self._numbered(self._archive.id_rows(ID_ROW, head["ids"]))
+            ids = self._numbered(self._id_table().all())
         return Subtotal(
             version=version,
             records=Counter(head["records"]),
@@ -142,7 +152,10 @@ class Opened:
         """The rows with some ids."""
         if "ids" not in self._head:
             return IdRows(np.zeros(0, ID_ROW), ())
-        return self._numbered(self._archive.with_ids(ids, ID_ROW, self._head["ids"]))
+        return self._numbered(self._id_table().with_ids(ids))
+
+    def _id_table(self) -> IdTable:
+        return IdTable(self._archive, ID_ROW, self._head["ids"])
 
     def _numbered(self, rows: Rows) -> IdRows:
         return IdRows(rows, [(pathway, topic, number) for pathway, topic, number in self._head["partitions"]])

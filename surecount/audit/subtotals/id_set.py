@@ -11,6 +11,8 @@ from surecount.audit.spill import hashed
 _SPARE_BITS = 5
 """The table has about 2^5 places for each id, unless it would get too large."""
 _MOST_BITS = 26
+_UNSURE_BITS = 8
+"""The last bits of a hash, which the table ignores."""
 
 
 class IdSet:
@@ -23,8 +25,8 @@ class IdSet:
         self._hashes = np.sort(hashed(ids))
         first, last = self._hashes[[0, -1]].tolist() if len(ids) else (0, 0)
         bits = min(len(ids).bit_length() + _SPARE_BITS, _MOST_BITS)
-        self._first = np.uint64(first)
-        self._shift = np.uint64(max(1, (last - first).bit_length() - bits))
+        self._first = np.uint64(first >> _UNSURE_BITS << _UNSURE_BITS)
+        self._shift = np.uint64(max(_UNSURE_BITS, (last - first).bit_length() - bits))
         places = self._places(self._hashes)
         self._is_taken = np.zeros(places.max(initial=0) + 2, bool)  # the last place is for all beyond
         self._is_taken[places] = True
@@ -45,6 +47,14 @@ class IdSet:
         likely = np.flatnonzero(found)
         found[likely] = among(hashes[likely], self._hashes)
         return found
+
+    def likely(self, hashes: U64) -> Ints:
+        """Which of some hashes are those of its ids, if their last byte is ignored."""
+        passed = np.flatnonzero(self._is_taken.take(self._places(hashes), mode="clip"))
+        unsure = np.uint64((1 << _UNSURE_BITS) - 1)
+        highest = hashes[passed] | unsure
+        before = self._hashes.searchsorted(highest & ~unsure)
+        return passed[before < self._hashes.searchsorted(highest, "right")]
 
     def _places(self, hashes: U64) -> Ints:
         return ((hashes - self._first) >> self._shift).view(np.int64)

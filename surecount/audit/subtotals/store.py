@@ -19,7 +19,7 @@ from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
-from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.subtotal import Subtotal, with_totals_once
 from surecount.audit.subtotals.volumes import Series, index_of, volume_of
 from surecount.errors import SurecountError
 from surecount.history.versions import ConfigVersion, Past
@@ -184,7 +184,8 @@ class Subtotals:
                 has_untimed=subtotal.has_untimed,
                 accepted=subtotal.accepted,
             )
-            self.manifest.add(file, encode(file, subtotal))
+            windows = [*map(with_totals_once, subtotal.windows, self.rules.plans(subtotal.version))]
+            self.manifest.add(file, encode(file, replace(subtotal, windows=windows)))
         except SurecountError as error:
             self.problem = error.message
             return False

@@ -25,6 +25,7 @@ from surecount.kafka.reader import Ranges
 _START = "start"
 _COUNT = "count"
 _KEY = "key"
+_NUMBER = "number"
 _SHORT_OFFSET_BYTES = 1 << 30
 
 
@@ -152,20 +153,53 @@ def merged_rows(several: Sequence[Rows], plan: AggregatePlan) -> Rows:
     if not tables:
         return several[0]
     table = pa.concat_tables(tables, promote_options="default")
-    measures = own_measures(plan)
-    groups = [_START, *(f"{_KEY}{index}" for index in range(len(plan.keys)))]
-    merges = {_COUNT: "sum"}
-    for full_name in table.column_names:
-        index, _, name = full_name.partition(":")
-        if name and measures[int(index)].needs_sets:
-            groups.append(full_name)
-        elif name:
-            merges[full_name] = measures[int(index)].merge(name)
+    merges = {_COUNT: "sum"} | _merges(table, plan)
+    values = [name for name in table.column_names if ":" in name and name not in merges]
+    groups = [*_window_columns(plan), *values]
     grouped = _with_short_offsets(table, groups).group_by(groups, use_threads=False).aggregate([*merges.items()])
     columns = {name: grouped[name].cast(table[name].type) for name in groups}
     columns |= {name: grouped[f"{name}_{merge}"] for name, merge in merges.items()}
-    rows = rows_in(pa.table(columns).sort_by([(name, "ascending") for name in groups]), plan)
-    pairs = zip(measures, rows.measures, strict=True)
+    return _tidy_rows(pa.table(columns).sort_by([(name, "ascending") for name in groups]), plan)
+
+
+def with_totals_once(rows: Rows, plan: AggregatePlan) -> Rows:
+    """Let the first row of each window and key have all its measures, but for distinct values.
+
+    The rows of its other values then take much less room. They keep their numbers of records.
+    """
+    table = table_of(rows)
+    merges = _merges(table, plan)
+    if not (merges and len(table) and any(measure.needs_sets for measure in own_measures(plan))):
+        return rows
+    groups = _window_columns(plan)
+    numbered = table.append_column(_NUMBER, pa.array(np.arange(len(table))))
+    grouped = numbered.group_by(groups, use_threads=False).aggregate([*merges.items(), (_NUMBER, "min")])
+    sources = np.full(len(table), -1)
+    sources[ints(grouped[f"{_NUMBER}_min"])] = np.arange(len(grouped))
+    chosen = pa.array(sources, mask=sources < 0)
+    columns = {name: table[name] for name in table.column_names}
+    columns |= {name: grouped[f"{name}_{merge}"].take(chosen) for name, merge in merges.items()}
+    return _tidy_rows(pa.table(columns), plan)
+
+
+def _window_columns(plan: AggregatePlan) -> list[str]:
+    return [_START, *(f"{_KEY}{index}" for index in range(len(plan.keys)))]
+
+
+def _merges(table: pa.Table, plan: AggregatePlan) -> dict[str, str]:
+    """Arrow's function for each column of a measure, except for distinct values."""
+    measures = own_measures(plan)
+    merges = {}
+    for full_name in table.column_names:
+        index, _, name = full_name.partition(":")
+        if name and not measures[int(index)].needs_sets:
+            merges[full_name] = measures[int(index)].merge(name)
+    return merges
+
+
+def _tidy_rows(table: pa.Table, plan: AggregatePlan) -> Rows:
+    rows = rows_in(table, plan)
+    pairs = zip(own_measures(plan), rows.measures, strict=True)
     return rows._replace(measures=[its if one.needs_sets else one.tidy(its) for one, its in pairs])
 
 

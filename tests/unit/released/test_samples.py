@@ -335,6 +335,8 @@ def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
     assert IdsHead(**own.head).positions
     assert len(np.unique(events)) == len(events)
     assert {*zip(ids.tolist(), (event["ts"] for event in BEFORE), strict=True)} <= {*events[["id", "time"]].tolist()}
+    # A copy that comes now must have all bits of the stored digest.
+    assert {*id_digests([event["id"] for event in BEFORE]).tolist()} <= {*events[["id", "check"]].tolist()}
 
 
 @with_running

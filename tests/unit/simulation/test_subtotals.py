@@ -1,7 +1,9 @@
 """The audit keeps what it has counted. Commands read only what is missing, and a stored count hides no fault."""
 
+import io
 import json
 import shutil
+import zipfile
 from collections import Counter
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -193,12 +195,13 @@ def test_the_proof_of_a_recount_reads_its_range_once(simulate, monkeypatch, sour
     assert meter.ask("audit", "--fresh")["books"][1]["adjusted"] == 1
 
 
-@pytest.mark.parametrize("member", ["head.json", "windows-1.parquet", "rejects.parquet", "ids-0.parquet"])
+@pytest.mark.parametrize("member", ["head.json", "windows-1.parquet", "rejects.parquet", "ids-0", "rows-0"])
 def test_a_file_with_a_changed_byte_is_counted_again(meter, member):
     first = meter.ask("audit")
     (file,) = files(meter)
     right = file.read_bytes()
-    at = right.index(member.encode()) + 60
+    content = zipfile.ZipFile(io.BytesIO(right)).read(member)
+    at = right.index(content) + len(content) // 2
     file.write_bytes(right[:at] + bytes([right[at] ^ 1]) + right[at + 1 :])
 
     again = meter.ask("audit")
@@ -226,7 +229,7 @@ def test_records_before_and_after_an_upgrade_keep_their_rules(meter):
 
 def test_a_wrong_stored_count_is_no_difference_and_is_replaced(meter, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("surecount.audit.subtotals.subtotal.ints", lambda column: column.to_numpy() * 2)
+        patch.setattr("surecount.audit.subtotals.subtotal.ints", lambda column: column.fill_null(0).to_numpy() * 2)
         meter.ask("audit")
     meter.live_until("2025-01-03")
 

@@ -13,7 +13,7 @@ from surecount.audit.follow.id_files import OwnIds
 from surecount.audit.follow.window_digests import add_digest, add_output, add_outputs
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.spill import rows_of
-from surecount.audit.subtotals import archive
+from surecount.audit.subtotals import id_table
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.errors import SurecountError
 
@@ -23,7 +23,8 @@ HOUR = 3_600_000
 @pytest.fixture(autouse=True)
 def small_files(monkeypatch):
     monkeypatch.setattr(shelf, "AT_ONCE", 3)
-    monkeypatch.setattr(archive, "_PART_ROWS", 16)
+    monkeypatch.setattr(id_table, "_PART_ROWS", 16)
+    monkeypatch.setattr(id_table, "_BLOCK_ROWS", 24)
     monkeypatch.setattr(id_files, "MOST_ROWS", 200)
 
 
@@ -85,6 +86,17 @@ def test_a_changed_byte_is_named(tmp_path, name):
     file.write_bytes(content)
     with pytest.raises(SurecountError, match=f"{name} is missing or damaged"):
         OwnIds(file.parent).near(IdSearch.everywhere(rows["id"].copy()))
+
+
+def test_an_archive_with_other_rows_is_named_when_it_is_merged(tmp_path):
+    chance, own = np.random.default_rng(0), OwnIds(folder := tmp_path / "shop.event-ids")
+    for size in (5, 12):
+        own.add(events(chance, size))
+        own.commit({}, NEVER)
+    (folder / "1.zip").write_bytes((folder / "2.zip").read_bytes())
+    own.add(events(chance, 1))
+    with pytest.raises(SurecountError, match=r"1\.zip is missing or damaged"):
+        own.commit({}, NEVER)
 
 
 def test_digests_add_up_over_commits_and_merges(tmp_path):
