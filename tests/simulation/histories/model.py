@@ -198,6 +198,9 @@ class Model:
                 self.beyond_sets |= {self.window(aggregate, event) for aggregate in rules.aggregates}
             if name not in self.void and name not in rejected and rules.passes(event):
                 self._count(name, event["ts"])
+        # A record is voided again, also in an aggregate that the first void did not know.
+        voided = {self.window(aggregate, self.events[name]) for aggregate in rules.aggregates for name in self.void}
+        self.amended |= {(one, start) for one, start in voided if self.rules.window(one, start)[1] > now_ms}
         self.too_old = [(now_ms, name) for name in too_old.elements()]
         self.were_too_old = too_old
         for aggregate in rules.aggregates:
