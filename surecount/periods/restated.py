@@ -14,6 +14,7 @@ from surecount.config import Pipeline
 from surecount.engine.times import to_rfc3339
 from surecount.journal.entries import Rebuild, Restated, Span
 from surecount.journal.parts import read_statement
+from surecount.outputs.parsing import parse
 from surecount.outputs.totals import Total
 from surecount.periods import rows
 
@@ -50,7 +51,7 @@ def adjustments(pipeline: Pipeline, switch: Rebuild, period: str, span: Span) ->
     """The stored rows of some windows, as the corrections topic would have them. Raises SurecountError."""
     restated = _of_period(switch, period)
     for number, line in enumerate(read_statement(pipeline, restated) if restated.digest else ()):
-        row = rows.read(line)
+        row = parse(line)
         if span.has(row["aggregate"], rows.ms_of(row["start"])):
             about = {"id": switch.id, "reason": switch.reason, "total": row.pop("total")}
             yield row | {"late_by_ms": 0, "adjustment": about, "partition": _NO_PARTITION, "offset": number}

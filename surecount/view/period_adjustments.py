@@ -148,7 +148,7 @@ def _has_key(query: Query, key: Mapping[str, Any]) -> bool:
 def _place(after: str | None) -> Place | None:
     if after is None:
         return None
-    if (match := re.fullmatch(r"(-?\d{1,18})_(\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
+    if (match := re.fullmatch(r"(-?\d{1,18})_(-?\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
         raise BadQueryError("after: not a position in these rows", "copy `next` from the page before")
     return int(match[1]), int(match[2]), int(match[3])
 
