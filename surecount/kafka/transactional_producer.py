@@ -160,11 +160,12 @@ class TransactionalProducer:
 
     def _servers(self) -> str:
         """The cluster's members, if they are known soon. A client would wait forever for a former coordinator."""
-        found = [self._kafka.bootstrap_servers]
+        kafka = self._kafka  # by self, an abandoned thread would keep the client
+        found = [kafka.bootstrap_servers]
 
         def ask(_timeout_s: float) -> None:
             with suppress(SurecountError):
-                found.append(Admin(self._kafka).current().bootstrap_servers)
+                found.append(Admin(kafka).current().bootstrap_servers)
 
         with suppress(KafkaException):
             self._call_in_thread(ask)
@@ -250,7 +251,8 @@ class TransactionalProducer:
             try:
                 step(_STEP_S)
             except Exception as error:  # noqa: BLE001 - raised below
-                errors.append(error)
+                # With this frame, it would keep the client of an abandoned call in a cycle of references.
+                errors.append(error.with_traceback(None))
 
         thread = Thread(target=call, daemon=True)
         thread.start()

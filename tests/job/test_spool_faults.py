@@ -8,17 +8,22 @@ from __future__ import annotations
 import gc
 import os
 import random
+import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import psutil
 import pytest
+from confluent_kafka import Producer
 
 from surecount.audit.spools import audit_spools
+from surecount.kafka import clients as kafka
+from surecount.kafka.positioned_producer import PositionedProducer
 from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support import planted_spools as planted
@@ -125,9 +130,29 @@ def kafka_clients(pid: int) -> int:
     return names.count("rdk:main")
 
 
-def test_no_client_stays_from_an_outage_with_records_under_way(spools: Spools) -> None:
+def delay_aborts() -> None:
+    """An abort returns only after the spool has abandoned it, and has sent by a new producer."""
+    has_sent = threading.Event()
+    send = PositionedProducer.send
+
+    class Delayed(Producer):
+        def abort_transaction(self, timeout_s):
+            has_sent.clear()
+            has_sent.wait()
+            super().abort_transaction(timeout_s)
+
+    def send_and_tell(*arguments):
+        send(*arguments)
+        has_sent.set()
+
+    PositionedProducer.send = send_and_tell
+    kafka.in_use = replace(kafka.in_use, producer=Delayed)
+
+
+@pytest.mark.parametrize("plants", [(), (delay_aborts,)], ids=["plain", "with an abandoned call"])
+def test_no_client_stays_from_an_outage_with_records_under_way(plants: tuple[Act, ...], spools: Spools) -> None:
     with clients(spools.client, rate=200) as senders:
-        process = psutil.Process(spools.start(gc.disable, at=At("sending", 2, freeze)).pid)
+        process = psutil.Process(spools.start(gc.disable, *plants, at=At("sending", 2, freeze)).pid)
         wait_until(lambda: process.status() == psutil.STATUS_STOPPED, TIMEOUT_S, "the spool to freeze")
         with frozen_broker(spools.stack):
             process.resume()
