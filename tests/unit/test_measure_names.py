@@ -36,6 +36,7 @@ OTHER_MEANINGS = {
     "minutes": ({"min"}, "config/units doctor/formatting draft/guess"),
     "the bounds of a condition": ({"min", "max"}, "config/conditions"),
     "functions of Flink, Prometheus and Arrow": ({"min", "max"}, "flink/rest monitor/dashboards engine/partials"),
+    "Arrow's function, for the number of a group's first row": ({"min"}, "audit/subtotals/subtotal"),
     "a word in the names of a user's columns": ({"avg"}, "draft/measures"),
 }
 HOMONYMS = {f"surecount/{file}.py": words for words, files in OTHER_MEANINGS.values() for file in files.split()}
