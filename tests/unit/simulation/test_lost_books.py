@@ -1,0 +1,48 @@
+"""Outputs whose ledger or journal is lost are an alarm, and nothing is added to them."""
+
+import pytest
+
+from surecount import Client
+from tests.simulation.meter import JANUARY
+from tests.simulation.owner import INLINE, NO_IDS, REBUILD, Owner
+
+
+def test_outputs_without_a_ledger_are_an_alarm(simulate):
+    owner = Owner(simulate)
+    assert (owner.failed_checks(), owner.status().code) == (set(), 0)
+    owner.lose_state()
+    assert "run_ledger" in owner.failed_checks()
+    assert (status := owner.status()).code == 1 and "surecount rebuild" in " ".join(status.err.split())
+    amendments = [("void", "--id", "e0", "--reason", "x", "--yes"), ("recount", *JANUARY, "--reason", "x", "--yes")]
+    for command in (*amendments, ("close", *JANUARY, "--name", "again"), ("submit",), ("start",)):
+        assert "surecount rebuild" in owner.refusal(*command), command
+    assert "`generation = 2`" in owner.refusal(*REBUILD)
+    owner.set_generation(2)
+    assert "surecount rebuild" in owner.refusal("submit")
+    assert Client(owner.run.file).rebuild(reason="lost").id == "rebuild-5"
+    assert (owner.failed_checks(), owner.status().code) == (set(), 0)
+
+
+@pytest.mark.parametrize("ids", [INLINE, NO_IDS], ids=["inline", "no ids"])
+def test_markers_and_adjustments_without_a_journal_are_an_alarm(simulate, ids):
+    owner = Owner(simulate, ids)
+    owner.world.kafka.delete_topic("shop.journal")
+    assert "journal" in owner.failed_checks() and owner.status().code == 1
+    for command in (
+        ("void", "--settle"),
+        ("recount", *JANUARY, "--reason", "x", "--yes"),
+        ("close", *JANUARY, "--name", "jan"),
+    ):
+        assert "shop.journal has no entries" in owner.refusal(*command), command
+    owner.set_generation(2)
+    assert "--accept records_gone" in owner.refusal(*REBUILD)
+    owner.rebuild(2, "--accept", "records_gone")
+    assert owner.close_february()[0] == (30 if ids else 9_030)  # only markers tell what was void
+
+
+def test_a_view_does_not_add_other_topics(simulate):
+    owner = Owner(simulate)
+    owner.command("view", "--once")
+    owner.edit("[topics]\n", '[topics]\nresults = "shop.results2"\n')
+    owner.command("topics", "--apply")
+    assert "other topics would be added" in owner.refusal("view", "--once")
