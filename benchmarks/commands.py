@@ -381,9 +381,12 @@ def subtotals_command(
     events: Annotated[
         list[int] | None, typer.Option(min=1_000, help="Send this many events. Repeatable. Default: 3 and 30 million.")
     ] = None,
+    thin: Annotated[
+        bool, typer.Option("--thin", help="Spread the events over the month. Default: they come at the meter's rate.")
+    ] = False,
 ) -> None:
     """Measure `audit --follow`, `close` and `void` on a month of the reference meter."""
-    subtotals.run(context.obj, events or [3_000_000, 30_000_000])
+    subtotals.run(context.obj, events or [3_000_000, 30_000_000], is_thin=thin)
 
 
 @app.command("shards")

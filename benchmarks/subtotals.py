@@ -23,14 +23,20 @@ from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.history.stores import SUBTOTALS
 
+_EVENTS_PER_MS = 1
+"""The rate of the reference meter."""
 
-def run(session: Session, sizes: Sequence[int]) -> None:
-    """Print the cost of each command at each size. Raises SurecountError if one fails, or the statement is wrong."""
+
+def run(session: Session, sizes: Sequence[int], *, is_thin: bool) -> None:
+    """Print the cost of each command at each size. Raises SurecountError if one fails, or the statement is wrong.
+
+    The events are the last of their month, at the meter's rate. In a month that ``is_thin``, they are spread over all.
+    """
     on = session.stage(1)
     rows: list[list[str]] = []
     before: tuple[int, dict[str, Cost]] = 0, {}
     for events in sizes:
-        costs, stored = _measure(on, events, counts_each_way=not rows)
+        costs, stored = _measure(on, events, is_thin=is_thin, counts_each_way=not rows)
         for name, cost in costs.items():
             further_s = cost.cpu_s - before[1][name].cpu_s if name in before[1] else None
             further = "" if further_s is None else f"{further_s / (events - before[0]) * 1e6:.1f}"
@@ -44,7 +50,7 @@ def run(session: Session, sizes: Sequence[int]) -> None:
     out.print(markdown(heads, rows), highlight=False, soft_wrap=True, markup=False)
 
 
-def _measure(on: Stage, events: int, *, counts_each_way: bool) -> tuple[dict[str, Cost], int]:
+def _measure(on: Stage, events: int, *, is_thin: bool, counts_each_way: bool) -> tuple[dict[str, Cost], int]:
     """Returns the cost of the job and of each command, and the size of the store.
 
     One follower always counts all records. With ``counts_each_way``, two audits and two shards do so before it.
@@ -53,7 +59,8 @@ def _measure(on: Stage, events: int, *, counts_each_way: bool) -> tuple[dict[str
     end = datetime.now(UTC).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
     begin = (end - timedelta(days=1)).replace(day=1)
     records = Records(events, has_old_copies=True)
-    event_id, tokens = fill(on, name, records, *(round(one.timestamp() * 1000) for one in (begin, end)))
+    first = begin if is_thin else max(begin, end - timedelta(milliseconds=events // _EVENTS_PER_MS))
+    event_id, tokens = fill(on, name, records, *(round(one.timestamp() * 1000) for one in (first, end)))
     file = pipeline_file(on, name)
     month = "--from", f"{begin:%Y-%m-%d}", "--to", f"{end:%Y-%m-%d}"
     costs = {}
