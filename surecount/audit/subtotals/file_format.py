@@ -29,6 +29,9 @@ _HEAD = "head.json"
 _REJECTS = "rejects.parquet"
 _SPOOLED = "spooled.parquet"
 _AMOUNTS = ("filtered", "more_events", "newest_ms", "duplicates", "forgotten", "forgotten_ms")
+_ENCODINGS = {pa.binary(): "DELTA_BYTE_ARRAY", pa.int64(): "BYTE_STREAM_SPLIT"}
+_WINDOWS_LEVEL = 6
+"""That of zstd. It saves a twentieth."""
 _REJECT_TYPES = {
     "topic": pa.string(),
     "partition": pa.int64(),
@@ -99,11 +102,11 @@ def encode(file: File, subtotal: Subtotal) -> bytes:
 
 
 def _windows_member(rows: WindowRows) -> bytes:
-    """Keys are in order within a window, so texts share their beginnings."""
+    """Keys are in order within a window, so texts share their beginnings. The upper bytes of most numbers are 0."""
     table = table_of(rows)
-    texts = [field.name for field in table.schema if field.type == pa.binary()]
-    others = [name for name in table.column_names if name not in texts]
-    return parquet(table, use_dictionary=others, column_encoding=dict.fromkeys(texts, "DELTA_BYTE_ARRAY"))
+    encodings = {field.name: _ENCODINGS[field.type] for field in table.schema if field.type in _ENCODINGS}
+    others = [name for name in table.column_names if name not in encodings]
+    return parquet(table, use_dictionary=others, column_encoding=encodings, compression_level=_WINDOWS_LEVEL)
 
 
 class Opened:
