@@ -268,9 +268,8 @@ class _Rebuild:
                 pipeline, self._journal(), [*aggregates.values()], begin, MAX_EVENT_TIME_MS, only_too_old=True
             )
             too_old = [*rejects.too_old.values()]
-        if too_old:  # a recount takes only closed windows, and the job has seen events a horizon later than these
-            source = pipeline.source
-            self._cut_after(rejects.newest_too_old_ms + source.horizon - source.out_of_orderness, too_old)
+        if too_old:  # a recount takes only closed windows
+            self._cut_after(max(_last_past_end(pipeline, span) for span in too_old), too_old)
         by_range: dict[tuple[int, int], list[str]] = {}
         for name, begin, end in too_old:
             by_range.setdefault((begin, window_bounds.end(aggregates[name].window, end - 1)), []).append(name)
@@ -362,6 +361,13 @@ class _Rebuild:
 
     def _finish(self, rebuilt: Rebuilt) -> Rebuilt:
         return rebuilt if rebuilt.dry_run else replace(rebuilt, stopped=self._jobs.stop_earlier())
+
+
+def _last_past_end(pipeline: Pipeline, span: Span) -> int:
+    """The end of the last window of a span that is over by the clock."""
+    window = pipeline.spec().by_name[span.aggregate].window
+    open_from = window_bounds.start(window, clock.now_ms() - pipeline.source.out_of_orderness)
+    return min(span.end, open_from)
 
 
 def _of_others(journal: Journal) -> list[Entry]:

@@ -47,7 +47,6 @@ class Outstanding:
 
     reasons: Counter[str] = field(default_factory=Counter)
     too_old: dict[str, Span] = field(default_factory=dict)
-    newest_too_old_ms: int = 0
 
     def note(self, window: Span) -> None:
         """Add a window that lacks an event for its age."""
@@ -101,7 +100,6 @@ def outstanding(
             continue
         found.reasons[reject.reason] += 1
         if reject.reason == reasons.BEYOND_HORIZON:
-            found.newest_too_old_ms = max(found.newest_too_old_ms, *times)
             for window in lacking:
                 found.note(window)
     return found

@@ -34,10 +34,10 @@ class Simulated(Running):
         assert done.code == expect, f"{command}: {done.out}{done.err}"
         return done.out + done.err
 
-    def produce(self, topic: str, value: bytes | str, **options: Any) -> None:
-        """Write a record to partition 0."""
+    def produce(self, topic: str, value: bytes | str, partition: int = 0, **options: Any) -> None:
+        """Write a record."""
         producer = clients.producer(clients.properties(self.pipeline.kafka))
-        producer.produce(topic, value, partition=0, **options)
+        producer.produce(topic, value, partition=partition, **options)
         assert producer.flush() == 0
 
     def delete_before(self, topic: str, offset: int) -> None:

@@ -1,11 +1,14 @@
 """There is always a way back: after one `rebuild`, the numbers are exact, and void events stay out."""
 
+import json
 import sqlite3
 from contextlib import closing
+from functools import partial
 from itertools import count
 
 import pytest
 
+from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, NO_IDS, REBUILD, Owner
 
@@ -118,6 +121,25 @@ def test_events_that_a_recount_had_taken_in_count_again(simulate):
     owner.rebuild()
     assert owner.close_february() == (1_230, 800)
     assert [row["sum"]["amount"] for row in owner.rows()] == [703, 1_230]
+
+
+def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(simulate):
+    owner = Owner(partial(simulate, partitions=2), f'{INLINE}\nidle_after = "5 min"', has_past=False)
+    owner.skip_to("2025-01-12")
+    last = {"id": "last", "ts": owner.world.now_ms, "customer": "ada", "env": "live", "amount": 1}
+    owner.run.produce("shop.in", json.dumps(last), partition=1)
+    owner.world.advance(22 * DAY)
+    owner.set_generation(2)
+    assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
+    assert owner.cluster.settle()
+    owner.send(700, at="2025-01-02")
+    assert len(owner.world.kafka.records("shop.g2.rejects")) == 1
+    owner.send(0, customer="clock")
+
+    owner.rebuild()
+
+    owner.skip_to("2025-02-04")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [701]
 
 
 @pytest.mark.parametrize("how", ["deleted", "mirrored without them"])
