@@ -26,6 +26,7 @@ from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.generations import runs_of
 from surecount.history.ledger import history
 from surecount.history.other_rules import other_rules
+from surecount.journal import advice
 from surecount.journal.entries import Cut, Entry, Origin, Rebuild, Restated, Span
 from surecount.journal.generations import check_not_outdated
 from surecount.journal.log import Journal
@@ -284,13 +285,19 @@ class _Rebuild:
                 is_rebuilding=True,
             )
             try:
-                recount.recount(
+                done = recount.recount(
                     pipeline, jobs.file, self._flink, jobs.environment, options, recount.Observer(self._to.note)
                 )
             except OvertakenError:
                 raise
             except SurecountError as error:
                 self._to.note(f"events of {', '.join(names)} were too old, and are not recounted: {error.message}")
+                continue
+            for span in done.plan.left_open:
+                self._to.note(
+                    f"{advice.named(span)} is still open, and lacks events that were too old; "
+                    f"once it is closed, run `{advice.recount_command(span)}`"
+                )
 
     def _cut(self, journal: Journal) -> Cut:
         """A cut at which the windows of all closed periods are closed."""

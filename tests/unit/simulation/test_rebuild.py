@@ -1,6 +1,7 @@
 """There is always a way back: after one `rebuild`, the numbers are exact, and void events stay out."""
 
 import json
+import re
 import sqlite3
 from contextlib import closing
 from functools import partial
@@ -139,6 +140,25 @@ def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(
     owner.rebuild()
 
     owner.skip_to("2025-02-04")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [701]
+
+
+def test_an_open_month_that_lacks_old_events_is_named_with_its_recount(simulate):
+    owner = Owner(simulate, has_past=False)
+    owner.skip_to("2025-01-20")
+    owner.send(1)
+    owner.set_generation(2)
+    assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
+    assert owner.cluster.settle()
+    owner.send(700, at="2025-01-02")
+    assert len(owner.world.kafka.records("shop.g2.rejects")) == 1
+
+    said = " ".join(owner.command(*REBUILD).split())
+
+    [advised] = re.findall(r"is still open, .*? run `surecount recount PIPELINE ([^`]* monthly [^`]*)`", said)
+    owner.skip_to("2025-02-04")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [1]
+    owner.command("recount", *advised.split(), "--yes")
     assert [row["sum"]["amount"] for row in owner.rows()] == [701]
 
 
