@@ -28,7 +28,7 @@ from surecount.history.deletions.retention import Reach
 from surecount.kafka.partition import TopicPartition
 from surecount.versions import version_of
 
-VERSION = 7
+VERSION = 8
 _STATUS_VERSION = 1
 _HEADER = b"surecount"
 _BEGIN_AGAIN = "choose another --state: the audit then begins again"

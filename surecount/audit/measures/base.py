@@ -215,4 +215,4 @@ def counts(columns: Columns, rows: int, *names: str) -> list[Ints]:
 
 def mask(column: Any) -> Mask:
     """An Arrow column of booleans as a numpy array. A null becomes false."""
-    return np.asarray(column.fill_null(False))
+    return np.asarray(column.fill_null(False) if column.null_count else column)

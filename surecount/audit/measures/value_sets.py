@@ -1,31 +1,31 @@
 """The sets of values that distinct counts need: one for each field, key and window of an aggregate.
 
-A value is kept as a digest of 128 bits (BLAKE2b) of its field, key, window and code, and the end of its window: 24
-bytes. The job uses another hash function, so a collision in either shows as a difference.
+A value is kept as a digest of 128 bits of its field, key, window and code, and the end of its window: 24 bytes.
+The job uses another hash function, so a collision in either shows as a difference.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from hashlib import blake2b
-from typing import TYPE_CHECKING, Any
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 import numpy as np
 import pyarrow as pa
 
+from surecount.audit.measures import former_digests
 from surecount.audit.measures.base import mask
-from surecount.audit.measures.codes import CODE, joined, of_times
+from surecount.audit.measures.row_digests import Words, cell_digests
 from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 
 if TYPE_CHECKING:
     from surecount.audit.windows import Windows
 
-PARTS = ("values", "doubted")
-"""The names of the tables in which sets are stored."""
+PARTS = ("members", "doubts", "values", "doubted")
+"""The names of the tables in which sets are stored. The last two have :mod:`.former_digests`."""
 _SCHEMA = pa.schema({"high": pa.int64(), "low": pa.int64(), "end": pa.int64()})
 _GROWTH = 4
-_SEPARATOR, _NULL = b"\xff", b"\xfe"  # UTF-8 has neither
 _Run = list[Ints]
 
 
@@ -73,8 +73,8 @@ class Digests:
         return found
 
     def add(self, high: Ints, low: Ints, ends: Ints) -> Mask:
-        """Add digests that differ from each other. Returns whether each was new."""
-        order = np.argsort(high)
+        """Add digests. Returns whether each was new. Of equal ones, only the first is."""
+        order = _first_of_each(high, low)
         order = order[~self.has(high[order], low[order])]
         if len(order):
             _push(self._new, [high[order], low[order], ends[order]])
@@ -95,6 +95,17 @@ class Digests:
                     run[index] = run[index][is_kept]
         self._saved = [run for run in self._saved if len(run[0])]
         self._new = [run for run in self._new if len(run[0])]
+
+
+def _first_of_each(high: Ints, low: Ints) -> Ints:
+    """The first row of each digest, in the order of the high words."""
+    order = np.argsort(high)
+    is_first = np.diff(high[order], prepend=high[order[:1]] ^ 1) != 0
+    if np.diff(low[order])[~is_first[1:]].any():  # several digests have the same high word
+        order = np.lexsort((low, high))
+        is_first[1:] |= np.diff(low[order]) != 0
+    firsts: Ints = np.minimum.reduceat(order, np.flatnonzero(is_first))
+    return firsts
 
 
 def _push(runs: list[_Run], new: _Run) -> None:
@@ -123,12 +134,13 @@ class ValueSets:
 
     def __init__(self, windows: Windows, tables: Mapping[str, pa.Table] = {}, forgotten: int = NEVER) -> None:
         self.windows, self.forgotten = windows, NEVER
-        self.values, self.doubted = (Digests(tables.get(part)) for part in PARTS)
+        self._parts = {part: Digests(tables.get(part)) for part in PARTS}
+        self.values, self.doubted, self.former_values, self.former_doubted = self._parts.values()
         self.forget(forgotten)
 
     @property
     def _filled(self) -> dict[str, Digests]:
-        return {part: its for part, its in zip(PARTS, (self.values, self.doubted), strict=True) if len(its)}
+        return {part: its for part, its in self._parts.items() if len(its)}
 
     @property
     def tables(self) -> dict[str, pa.Table]:
@@ -142,15 +154,15 @@ class ValueSets:
 
     def note_saved(self) -> None:
         """Note that the present :attr:`tables` are saved."""
-        self.values.note_saved()
-        self.doubted.note_saved()
+        for digests in self._parts.values():
+            digests.note_saved()
 
     def forget(self, through: int) -> None:
         """Drop the sets of windows that end at ``through`` (ms) or before. Later values of these are unsure."""
         if through > self.forgotten:
             self.forgotten = through
-            self.values.forget(through)
-            self.doubted.forget(through)
+            for digests in self._parts.values():
+                digests.forget(through)
 
 
 class WindowSets:
@@ -161,50 +173,49 @@ class WindowSets:
 
     def add(self, name: str, codes: pa.Array) -> tuple[Mask, Mask]:
         """Add a value of a field, or null, for each row. Returns whether each is new, and whether that is unsure."""
-        sets, ends, windows = self._sets, self._sets.windows.end_of(self._starts), self._windows()
+        sets, members = self._sets, self._members(name, codes)
         has_value = mask(codes.is_valid())
-        is_unsure = has_value & (ends <= sets.forgotten)
-        members = _members(windows, name, codes)
+        was_there, was_doubted = self._in_former_sets(name, codes)
+        is_unsure = (self._ends <= sets.forgotten) | was_doubted
         if len(sets.doubted):
-            for texts in (windows, members):
-                rows, _, of_rows, high, low = _digests(texts, has_value & ~is_unsure)
-                is_unsure[rows] = sets.doubted.has(high, low)[of_rows]
-        _, firsts, _, high, low = _digests(members, has_value & ~is_unsure)
-        is_new = np.zeros(len(codes), bool)
-        is_new[firsts] = sets.values.add(high, low, ends[firsts])
-        return is_new, is_unsure
+            is_unsure |= sets.doubted.has(*self._windows.T) | sets.doubted.has(*members.T)
+        return self._put(sets.values, members, has_value & ~is_unsure & ~was_there), has_value & is_unsure
 
     def doubt_values(self, name: str, codes: pa.Array) -> None:
         """Note that the job may lack these values, which were added."""
-        self._doubt(_members(self._windows(), name, codes))
+        is_kept = mask(codes.is_valid()) & (self._ends > self._sets.forgotten)
+        self._put(self._sets.doubted, self._members(name, codes), is_kept)
 
     def doubt_windows(self) -> None:
         """Note that the job may have other values in the windows of these keys."""
-        self._doubt(self._windows())
+        self._put(self._sets.doubted, self._windows, self._ends > self._sets.forgotten)
 
-    def _doubt(self, texts: pa.Array) -> None:
-        ends = self._sets.windows.end_of(self._starts)
-        _, firsts, _, high, low = _digests(texts, mask(texts.is_valid()) & (ends > self._sets.forgotten))
-        self._sets.doubted.add(high, low, ends[firsts])
+    def _put(self, digests: Digests, words: Words, chosen: Mask) -> Mask:
+        """Add the chosen rows. Returns whether each row was new."""
+        is_new = np.zeros(len(chosen), bool)
+        is_new[chosen] = digests.add(words[:, 0][chosen], words[:, 1][chosen], self._ends[chosen])
+        return is_new
 
-    def _windows(self) -> pa.Array:
-        """Bytes that identify the key and window of each row."""
-        keys = [key if key.type == pa.binary() else key.cast(pa.string()) for key in self._keys]
-        return joined(of_times(self._starts), *(key.cast(CODE).fill_null(_NULL) for key in keys), separator=_SEPARATOR)
+    def _in_former_sets(self, name: str, codes: pa.Array) -> tuple[Mask, Mask]:
+        """Whether a state of an earlier version had each value, and whether it was in doubt."""
+        values, doubted = self._sets.former_values, self._sets.former_doubted
+        if not len(values) and not len(doubted):
+            return np.zeros(len(codes), bool), np.zeros(len(codes), bool)
+        windows = former_digests.of_windows(self._starts, self._keys)
+        members = former_digests.of_values(self._starts, self._keys, name, codes)
+        return values.has(*members.T), doubted.has(*windows.T) | doubted.has(*members.T)
 
+    @cached_property
+    def _ends(self) -> Ints:
+        return self._sets.windows.end_of(self._starts)
 
-def _members(windows: pa.Array, name: str, codes: pa.Array) -> pa.Array:
-    return joined(windows, pa.scalar(name.encode(), CODE), codes, separator=_SEPARATOR)
+    @cached_property
+    def _windows(self) -> Words:
+        """The digest of each row's key and window."""
+        digests = cell_digests("start", pa.array(self._starts))
+        for number, key in enumerate(self._keys):
+            digests ^= cell_digests(f"key {number}", key)
+        return digests
 
-
-def _digests(texts: pa.Array, chosen: Mask) -> tuple[Any, Any, Any, Ints, Ints]:
-    """Digest the chosen texts, each once.
-
-    Returns the chosen rows, a row for each digest, the number of each chosen row's digest, and the two words of each.
-    """
-    rows, encoded = np.flatnonzero(chosen), texts.filter(pa.array(chosen)).dictionary_encode()
-    unique, numbers = encoded.dictionary.to_numpy(zero_copy_only=False), encoded.indices.to_numpy()
-    words = np.frombuffer(b"".join([blake2b(text, digest_size=16).digest() for text in unique]), "<i8")
-    firsts = np.empty(len(unique), np.int64)
-    firsts[numbers[::-1]] = rows[::-1]
-    return rows, firsts, numbers, words[::2], words[1::2]
+    def _members(self, name: str, codes: pa.Array) -> Words:
+        return self._windows ^ cell_digests(f"value {name}", codes)

@@ -48,7 +48,7 @@ def found_by_both(job: MeteredJob, cuts: list[Cut]) -> tuple[list[Difference], l
 def values_kept(audit: Audit) -> int:
     state = audit._store.load()
     assert state is not None
-    return sum(len(table) for name, table in state.tables.items() if name.endswith((" values", " doubted")))
+    return sum(len(table) for name, table in state.tables.items() if name.endswith((" members", " doubts")))
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -42,9 +42,11 @@ def test_codes_have_the_order_of_their_values(name, kind) -> None:
 def test_digests_behave_like_a_set_even_if_their_high_words_collide() -> None:
     chance, digests, model = random.Random(1), Digests(), dict[tuple[int, int], int]()
     for step in range(200):
-        batch = [*{(chance.randint(-20, 20), chance.randint(0, 40)) for _ in range(chance.randint(1, 30))}]
-        high, low = np.array(batch).T
-        assert digests.add(high, low, np.full(len(batch), step)).tolist() == [one not in model for one in batch]
+        batch = [(chance.randint(-20, 20), chance.randint(0, 40)) for _ in range(chance.randint(0, 20))]
+        batch += chance.choices(batch, k=len(batch) // 2)
+        high, low = np.array(batch, np.int64).reshape(-1, 2).T
+        are_new = [one not in model and batch.index(one) == row for row, one in enumerate(batch)]
+        assert digests.add(high, low, np.full(len(batch), step)).tolist() == are_new
         model = dict.fromkeys(batch, step) | model
         if step % 9 == 0:
             digests.forget(step - 30)
@@ -59,6 +61,39 @@ def test_each_field_key_and_window_has_its_own_set() -> None:
     for name, start, is_first in [("f", 0, True), ("g", 0, True), ("f", 10, True), ("f", 0, False)]:
         is_new, _ = WindowSets(sets, np.full(len(keys), start), columns).add(name, codes)
         assert is_new.tolist() == [is_first] * 5 + [False]
+
+
+def test_cells_that_change_places_make_another_value() -> None:
+    chance, sets, seen = random.Random(2), ValueSets(Windows(1)), set()
+    texts = [b"", b"0", b"1", b"\xfe", b"\xff", None]
+    cells = [0, 1], texts, texts, [0, 1, None], [True, False, None], texts
+    types = pa.int64(), pa.binary(), pa.binary(), pa.int64(), pa.bool_(), pa.large_binary()
+    for size in range(120):
+        rows, name = [tuple(map(chance.choice, cells)) for _ in range(size)], chance.choice(["f", "start", "key 0"])
+        starts, *keys, codes = (pa.array([row[at] for row in rows], kind) for at, kind in enumerate(types))
+        is_new, is_unsure = WindowSets(sets, starts.to_numpy(), keys).add(name, codes)
+        for row, found in zip(rows, is_new.tolist(), strict=True):
+            assert found == (row[-1] is not None and (name, row) not in seen)
+            seen.add((name, row))
+        assert not is_unsure.any()
+
+
+def test_the_sets_of_0_3_0_count_until_their_window_is_forgotten() -> None:
+    # It had the users x of ada and y of a null key, and doubted ada's z, and all of bob.
+    values = [4278497443868154445, 6297491329288845641], [4839077110198795016, -156277865338144733]
+    doubted = [-8832882839942232071, -2457224367193826164], [-3152485819764389918, 4958562572704319269]
+    stored = {"values": values, "doubted": doubted}
+    tables = {part: pa.table([*words, [10, 10]], ["high", "low", "end"]) for part, words in stored.items()}
+    keys = [pa.array([b"ada", None, b"ada", b"bob", b"ada", b"ada"]), pa.array([7] * 6)]
+    codes = pa.array([b"x", b"y", b"z", b"x", b"y", None], pa.large_binary())
+    for is_first in (True, False):
+        sets = ValueSets(Windows(10), tables)
+        is_new, is_unsure = WindowSets(sets, np.zeros(6, np.int64), keys).add("user", codes)
+        assert is_new.tolist() == [False, False, False, False, is_first, False]
+        assert is_unsure.tolist() == [False, False, True, True, False, False]
+        tables = sets.tables
+    sets.forget(10)
+    assert sets.tables == {}
 
 
 def test_usual_outputs_are_read_by_columns_like_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
