@@ -28,7 +28,8 @@ OpenReader = Callable[[Ranges], Reader]
 
 _BATCH = 5_000
 """Records are judged in batches of this size at least. Their columns fit into a processor's cache."""
-_AGGREGATES_PER_BATCH = 8
+_AGGREGATES_PER_BATCH = 3
+_LARGE_RECORDS = 130_000
 _LARGE_BYTES = 16 << 20
 """Each aggregate costs a fixed time in each batch. So batches grow with the aggregates, until they are so large."""
 
@@ -178,7 +179,7 @@ def _not_empty(ranges: Ranges) -> Ranges:
 
 def batch_for(reader: Reader, aggregates: int) -> list[Run]:
     """Read a batch that is worth judging for so many aggregates."""
-    return _batch(reader, _BATCH * (1 + aggregates // _AGGREGATES_PER_BATCH))
+    return _batch(reader, min(_BATCH * (1 + aggregates // _AGGREGATES_PER_BATCH), _LARGE_RECORDS))
 
 
 def read_given_up(given_up: Mapping[RecordId, Reject], open_reader: OpenReader, *recounts: RunningRecount) -> None:

@@ -17,6 +17,8 @@ from surecount.audit.records.values import MISTYPED
 from surecount.audit.records.wide_ints import Mask
 
 _NOTHING = b"{}"
+_CACHED_RECORDS = 256
+"""So many parsed records fit into a processor's cache, until their columns are taken."""
 
 
 class JsonPaths:
@@ -65,14 +67,25 @@ class JsonPaths:
         doubtful, may_repeat = screen.unparsable(self._max_value_bytes), screen.may_repeat(self._names)
         for row in np.flatnonzero(doubtful).tolist():
             texts[row] = _NOTHING
-        columns: dict[Parts, list[Any]] = {(): self._parse(texts, doubtful)}
+        columns: dict[Parts, list[Any]] = {path: [] for path in self._paths}
+        for begin in range(0, len(texts), _CACHED_RECORDS):
+            rows = slice(begin, begin + _CACHED_RECORDS)
+            some = texts[rows]
+            at_path = self._columns(self._parse(some, doubtful[rows]))
+            texts[rows] = some  # without byte order marks
+            for path, column in columns.items():
+                column += at_path[path]
         suspects = np.flatnonzero(may_repeat & ~doubtful)
         doubtful[suspects] = [not has_unique_names(texts[row]) for row in suspects.tolist()]
+        return columns, doubtful
+
+    def _columns(self, records: list[Any]) -> dict[Parts, list[Any]]:
+        columns: dict[Parts, list[Any]] = {(): records}
         for path in self._paths:
             for length in range(1, len(path) + 1):
                 if path[:length] not in columns:
                     columns[path[:length]] = self._children(columns[path[: length - 1]], path[:length])
-        return columns, doubtful
+        return columns
 
     def _parse(self, texts: list[bytes], doubtful: Mask) -> list[Any]:
         records: list[Any] = []

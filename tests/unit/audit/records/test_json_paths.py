@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from surecount.audit.records import rules, screening
+from surecount.audit.records import json_paths, rules, screening
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.strict_json import Number
@@ -97,6 +97,7 @@ def as_parsed(value):
 @pytest.mark.parametrize("case", PATHS)
 def test_a_record_that_is_not_doubted_is_valid_and_has_the_same_values(case, monkeypatch):
     monkeypatch.setattr(screening, "_SLICE", 101)
+    monkeypatch.setattr(json_paths, "_CACHED_RECORDS", 7)
     paths, draw, taken = PATHS[case], random.Random(case), 0
     names = ["other", *(part for path in paths for part in path if isinstance(part, str))]
     parser, batches = JsonPaths(paths, MAX_BYTES), examples(80)
