@@ -142,11 +142,11 @@ class EventJudge:
     def judge(self, events: Rows) -> None:
         """Judge all records of some events."""
         # Leave out the events that have one record, which is clean. That is most of them.
-        events = events[are_repeated(np.ascontiguousarray(events["id"])) | (events["found"] != CLEAN)]
+        events = events.compress(are_repeated(np.ascontiguousarray(events["id"])) | (events["found"] != CLEAN))
         ids = events["id"] ^ events["check"].astype(np.uint64) * _FACTOR
         order = np.lexsort((events["replayed"], events["time"], events["watermark"], _RANKS[events["found"]], ids))
         # Records of an event are adjacent now: clean ones in their order, then all others.
-        events, ids = events[order], ids[order]
+        events, ids = events.take(order), ids[order]
         found, times, is_first = events["found"], events["time"], np.append(True, ids[1:] != ids[:-1])[: len(ids)]
         is_clean, needs_clean = found == CLEAN, (found == NOWHERE) | (found == DUPLICATES)
 

@@ -73,7 +73,7 @@ class CopyScreen:
         rows = rows.compress(are_repeated(np.ascontiguousarray(rows["id"])) & ~np.isin(rows["id"], void))
         if not len(rows):
             return
-        rows = rows[np.lexsort((rows["check"], rows["id"]))]
+        rows = rows.take(np.lexsort((rows["check"], rows["id"])))
         is_first = np.append(True, (rows["id"][1:] != rows["id"][:-1]) | (rows["check"][1:] != rows["check"][:-1]))
         firsts = np.flatnonzero(is_first)
         groups = np.cumsum(is_first) - 1

@@ -39,6 +39,8 @@ class Rows(NamedTuple):
 
     def only(self, chosen: Mask) -> Rows:
         """The chosen rows."""
+        if chosen.all():
+            return self
         wanted = pa.array(chosen)
         keys = [key.filter(wanted) for key in self.keys]
         measures = [
