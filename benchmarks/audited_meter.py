@@ -6,6 +6,7 @@ import json
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -68,8 +69,8 @@ def fill(on: Stage, topic: str, records: Records, begin_ms: int, end_ms: int) ->
     return json.dumps(["api-gateway", uuids(drawn.ids[[row]])[0].as_py()]), int(drawn.tokens.sum())
 
 
-def follow(on: Stage, file: Path, *arguments: str) -> Cost:
-    """Follow until all is judged, and the ids are proven."""
+def follow(on: Stage, file: Path, *arguments: str, is_done: Callable[[int], bool] | None = None) -> Cost:
+    """Follow until it ``is_done`` after a verdict at some time, in ms. By default, prove a job that has stopped."""
     line = _line(on, "audit", file, "--follow", "--json", *arguments)
     with subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
@@ -79,7 +80,8 @@ def follow(on: Stage, file: Path, *arguments: str) -> Cost:
                 process.kill()
                 raise SurecountError(f"{file.stem} differs: {progress}", exit_code=1)
             verdicts.add(progress["verdict_ms"])
-            if len(verdicts - {0}) > 1:  # a step begins after the turn before it
+            has_had_turn = len(verdicts - {0}) > 1  # a step begins after the turn before it
+            if is_done(progress["verdict_ms"]) if is_done else has_had_turn:
                 break
         process.send_signal(signal.SIGINT)
         return _cost_in(process.communicate(timeout=_LIMIT_S)[1])

@@ -19,9 +19,13 @@ from benchmarks.session import Session
 from benchmarks.stage import Stage
 from benchmarks.tables import markdown
 from surecount import config
+from surecount.audit.follow import digest_files
+from surecount.audit.follow.shelf import Shelf
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.history.stores import SUBTOTALS
+from surecount.journal.entries import offsets
+from surecount.kafka import topics
 
 _EVENTS_PER_MS = 1
 """The rate of the reference meter."""
@@ -53,7 +57,7 @@ def run(session: Session, sizes: Sequence[int], *, is_thin: bool) -> None:
 def _measure(on: Stage, events: int, *, is_thin: bool, counts_each_way: bool) -> tuple[dict[str, Cost], int]:
     """Returns the cost of the job and of each command, and the size of the store.
 
-    One follower always counts all records. With ``counts_each_way``, two audits and two shards do so before it.
+    One follower always counts all records. With ``counts_each_way``, two audits and two shards do so again.
     """
     name = f"kept{uuid.uuid4().hex[:8]}"
     end = datetime.now(UTC).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
@@ -63,23 +67,17 @@ def _measure(on: Stage, events: int, *, is_thin: bool, counts_each_way: bool) ->
     event_id, tokens = fill(on, name, records, *(round(one.timestamp() * 1000) for one in (first, end)))
     file = pipeline_file(on, name)
     month = "--from", f"{begin:%Y-%m-%d}", "--to", f"{end:%Y-%m-%d}"
-    costs = {}
-    with Usage(lambda: on.processes("jobmanager", "taskmanager")) as usage:
-        began = time.time()
-        command(on, "submit", file)
-        catch_up(config.load(file))
-        ended = time.time()
-    costs["the job"] = Cost(usage.cpu_between(began, ended))
-    command(on, "stop", file)
+    costs = _count_and_follow(on, file)
     store = on.stack.savepoints_dir / SUBTOTALS / f"{name}.aggregate"
+    stored = sum(one.stat().st_size for one in store.glob("*.*"))
     if counts_each_way:
+        followed = store.rename(on.folder / f"{name}.followed")
         _, costs["audit --fresh"] = command(on, "audit", file, "--fresh", "--json")
         _, costs["the first audit"] = command(on, "audit", file, "--json")
         shutil.rmtree(store)
         costs |= _follow_in_shards(on, file)
         shutil.rmtree(store)
-    costs["audit --follow"] = follow(on, file)
-    stored = sum(one.stat().st_size for one in store.glob("*.*"))
+        followed.rename(store)
     _, costs["audit --from --to"] = command(on, "audit", file, *month, "--json")
     said, costs["close"] = command(on, "close", file, *month, "--name", "month", "--json")
     closed = json.loads(said)
@@ -100,6 +98,31 @@ def _measure(on: Stage, events: int, *, is_thin: bool, counts_each_way: bool) ->
     _, costs["void --id"] = command(on, "void", file, *void)
     err.print(f"{events:,}: {costs}", highlight=False, soft_wrap=True, markup=False)
     return costs, stored
+
+
+def _count_and_follow(on: Stage, file: Path) -> dict[str, Cost]:
+    """The job and its follower at the same time, so that a change of the machine's speed concerns both."""
+    pipeline = config.load(file)
+    ends = {at: end for at, (_, end) in topics.offsets(pipeline.kafka, pipeline.source.topics).items()}
+    proofs = on.stack.directory / "audit" / f"{pipeline.name}.{digest_files.SUFFIX}"
+
+    def count() -> tuple[Cost, float]:
+        catch_up(pipeline)
+        cost = Cost(usage.cpu_between(began, time.time()))
+        command(on, "stop", file)
+        return cost, time.time() * 1000
+
+    def is_proven(verdict_ms: int) -> bool:
+        if not job.done() or verdict_ms < job.result()[1]:
+            return False
+        return ends.items() <= offsets(Shelf(proofs).head["inputs"]).items()
+
+    with Usage(lambda: on.processes("jobmanager", "taskmanager")) as usage, ThreadPoolExecutor(1) as thread:
+        began = time.time()
+        command(on, "submit", file)
+        job = thread.submit(count)
+        of_follower = follow(on, file, is_done=is_proven)
+    return {"the job": job.result()[0], "audit --follow": of_follower}
 
 
 def _follow_in_shards(on: Stage, file: Path) -> dict[str, Cost]:
