@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from itertools import repeat
-from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -32,7 +31,8 @@ class JsonPaths:
     ) -> None:
         self._paths, self._max_value_bytes, self._lenient = paths, max_value_bytes, lenient
         self._names = {part for parts in paths for part in parts if isinstance(part, str)} | {*members}
-        self._attributes: dict[Parts, str] = {}
+        self._attributes: dict[Parts, dict[Parts, str]] = {}
+        """For each object that has a class, the attribute of each member, in their order."""
         self._decode = msgspec.json.Decoder(self._struct(()) or dict, float_hook=str.encode).decode
         self._empty = self._decode(_NOTHING)
 
@@ -43,7 +43,7 @@ class JsonPaths:
             return None
         fields, names = [], {}
         for number, part in enumerate(parts):
-            attribute = self._attributes[*parent, part] = f"member_{number}"
+            attribute = self._attributes.setdefault(parent, {})[*parent, part] = f"member_{number}"
             names[attribute] = str(part)
             inner: Any = self._struct((*parent, part))
             kind = Any if inner is None else inner | list | str | int | float | bool | None
@@ -79,12 +79,12 @@ class JsonPaths:
         doubtful[suspects] = [not has_unique_names(texts[row]) for row in suspects.tolist()]
         return columns, doubtful
 
-    def _columns(self, records: list[Any]) -> dict[Parts, list[Any]]:
-        columns: dict[Parts, list[Any]] = {(): records}
+    def _columns(self, records: list[Any]) -> dict[Parts, Sequence[Any]]:
+        columns: dict[Parts, Sequence[Any]] = {(): records}
         for path in self._paths:
             for length in range(1, len(path) + 1):
                 if path[:length] not in columns:
-                    columns[path[:length]] = self._children(columns[path[: length - 1]], path[:length])
+                    columns |= self._children(columns[path[: length - 1]], path[:length])
         return columns
 
     def _parse(self, texts: list[bytes], doubtful: Mask) -> list[Any]:
@@ -107,13 +107,17 @@ class JsonPaths:
         except msgspec.DecodeError:
             return None
 
-    def _children(self, parents: list[Any], path: Parts) -> list[Any]:
-        if (attribute := self._attributes.get(path)) is None:
-            return [None if item is MISSING else item for item in map(rules.child, parents, repeat(path[-1]))]
+    def _children(self, parents: Sequence[Any], path: Parts) -> dict[Parts, Sequence[Any]]:
+        """The column of a path. If the parents have a class, those of all its members."""
+        if (attributes := self._attributes.get(path[:-1])) is None:
+            return {path: [None if item is MISSING else item for item in map(rules.child, parents, repeat(path[-1]))]}
         try:
-            return list(map(attrgetter(attribute), parents))
-        except AttributeError:
-            return [None if parent is None else getattr(parent, attribute, MISTYPED) for parent in parents]
+            return dict(zip(attributes, zip(*map(msgspec.structs.astuple, parents), strict=True), strict=True))
+        except TypeError:  # a parent is no object
+            return {
+                member: [None if parent is None else getattr(parent, attribute, MISTYPED) for parent in parents]
+                for member, attribute in attributes.items()
+            }
 
 
 def _is_plain_name(part: str | int) -> bool:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import marshal
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import Any, NamedTuple
 
+import msgspec
 import numpy as np
 from xxhash import xxh3_64_intdigest
 
@@ -44,8 +44,8 @@ _CACHED_ROWS = 16_384
 _CONTENT_MASK = np.uint64((1 << 24) - 1)
 _OFFSET_MASK = np.uint64((1 << OFFSET_BITS) - 1)
 _BITS = np.uint64(OFFSET_BITS)
-_WITHOUT_REFERENCES = 2
-"""The last version of ``marshal`` whose bytes do not depend on which objects are shared."""
+_ENCODER = msgspec.json.Encoder(enc_hook=repr)
+"""A user's function may make a type of its own."""
 
 
 class IdRows(NamedTuple):
@@ -146,10 +146,6 @@ def _contents(judged: Judged, plans: Sequence[AggregatePlan]) -> U64:
 
 
 def _row_digests(columns: Sequence[Iterable[Any]], size: int) -> U64:
-    """Digest bytes that are equal only for equal rows. ``marshal`` is five times as fast as ``repr``."""
-    try:
-        marshalled = map(marshal.dumps, zip(*columns, strict=False), repeat(_WITHOUT_REFERENCES))
-        return np.fromiter(map(xxh3_64_intdigest, marshalled), np.uint64, size)
-    except ValueError:  # a user's function has made a type of its own
-        spelled = (repr(row).encode() for row in zip(*columns, strict=False))
-        return np.fromiter(map(xxh3_64_intdigest, spelled), np.uint64, size)
+    """Digest the JSON of each row. The values of a column have one type, so it is equal only for equal rows."""
+    spelled = map(_ENCODER.encode, zip(*columns, strict=False))
+    return np.fromiter(map(xxh3_64_intdigest, spelled), np.uint64, size)

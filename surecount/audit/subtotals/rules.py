@@ -14,7 +14,7 @@ from surecount.audit.records.times import FOREVER
 from surecount.history.versions import ConfigVersion
 from surecount.kafka.reader import Ranges
 
-COUNT_VERSION = 5
+COUNT_VERSION = 6
 """Raise it with each change to the format of the files, or to the verdict on a record. All is then counted again."""
 
 
