@@ -60,7 +60,7 @@ def test_more_aggregates_get_larger_batches_while_these_take_little_memory(monke
         return taken.call_count
 
     monkeypatch.setattr(reading, "_BATCH", 250)
-    assert (batches(2), batches(16)) == (6, 2)
+    assert (batches(2), batches(6)) == (6, 2)
     monkeypatch.setattr(reading, "_LARGE_BYTES", 1_000)
     assert batches(16) == 6
 
