@@ -17,7 +17,7 @@ from surecount.kafka.reader import Ranges, offset_of
 
 MOST_RECORDS = 1_000_000
 """A file has about so many records at most, and half as many rows of windows. Both are in memory at once."""
-_LOOSE_ROWS = 200_000
+_LOOSE_ROWS = 550_000
 """So many new rows of windows wait before they are merged, or as many as are merged already."""
 
 
