@@ -30,8 +30,7 @@ from surecount.kafka.security import for_librdkafka
 if TYPE_CHECKING:
     from surecount.config import Kafka
 
-_QUEUE_KIB = 5 * 1024
-"""About one batch. The queue takes several times the size of its records, and a longer one costs CPU."""
+_QUEUE_KIB = 16 * 1024
 _FETCH_BYTES = 1 << 20
 _MAX_BATCH = 10_000
 _MAX_HELD_BYTES = 16 << 20
