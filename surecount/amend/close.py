@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from surecount import clock
 from surecount.amend import close_doubts, recount_plan
@@ -17,7 +17,7 @@ from surecount.amend.period_rows import FromView, from_view
 from surecount.amend.recount_range import kept_from
 from surecount.amend.void import settle
 from surecount.amend.weights import Weights
-from surecount.audit import audit
+from surecount.audit import Report, audit
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
@@ -28,6 +28,7 @@ from surecount.flink.rest import Flink
 from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.evidence.doubts import Doubt, check_accepted
 from surecount.history.generations import own_folder
 from surecount.history.ledger import finished_run
 from surecount.history.other_rules import other_rules
@@ -42,7 +43,7 @@ from surecount.kafka.reader import DeletedError
 from surecount.periods.bounds import Period, RefusedError, check_closed, check_fits, check_same, shown
 from surecount.periods.shapes import shape_of
 from surecount.periods.statement import Draft, summary
-from surecount.rejects.of_period import lost_rejects, outstanding
+from surecount.rejects.of_period import Outstanding, lost_rejects, outstanding
 from surecount.view.contents import read_contents
 
 __all__ = ["CODES", "LEFT_OPEN", "OTHER_WINDOWS", "UNSETTLED", "VIEW_GAPS", "Closed", "Closer"]
@@ -63,6 +64,21 @@ class Closed:
         """The JSON object of ``surecount close --json``."""
         written = {} if self.entry.digest else dict.fromkeys(("closed_at", "entry", "digest"))
         return summary(self.entry) | written | {"changed": self.is_new and not written}
+
+
+class Candidate(NamedTuple):
+    """A period that is being closed, and what was read of it up to the ``cut``.
+
+    ``draft`` has its rows, which are from the ``view`` if there is one. ``obstacle`` says why a recount cannot help.
+    """
+
+    period: Period
+    cut: Cut
+    journal: Journal
+    draft: Draft
+    view: FromView | None
+    rejects: Outstanding
+    obstacle: Obstacle
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,56 +112,75 @@ class Closer:
         return retried(lambda: self._attempt(period, are_chosen=are_chosen), self.on_note)
 
     def _attempt(self, period: Period, *, are_chosen: bool) -> Closed:
-        pipeline, journal = self.pipeline, read_journal(self.pipeline)
+        journal = read_journal(self.pipeline)
         if period.name not in journal.periods:
-            check_may_amend(pipeline, self.flink, journal)
-            check_fits(period)
-            if journal.voids and not self.dry_run:
-                self.on_step("settling voids")
-                settle(pipeline, flink=self.flink, history=self.history, timeout_s=self.timeout_s, on_note=self.on_note)
-                journal = read_journal(pipeline)
+            journal = self._prepare(period, journal)
         if (known := journal.periods.get(period.name)) is not None:
             check_same(period, known, are_chosen=are_chosen)
             return Closed(known, False)
+        # 1. Take the cut, and read the period up to it.
+        cut = self._take_cut(period)
+        with self._rows(period, cut, journal) as (draft, view):
+            obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
+            candidate = Candidate(period, cut, journal, draft, view, self._rejects(period, journal), obstacle)
+            # 2. Ask for the evidence.
+            accepted = self._accepted([*self._input(candidate), *self._rules(candidate), *self._exact(candidate)])
+            # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
+            entry = self._audited(_entry_of(candidate, accepted), candidate)
+            # 4. Write.
+            entry = replace(entry, at=clock.now_ms())
+            return Closed(entry if self.dry_run else self._write(journal, entry, draft), True)
+
+    def _prepare(self, period: Period, journal: Journal) -> Journal:
+        """Refuse what needs no cut, and settle voids. Returns the journal after that."""
+        check_may_amend(self.pipeline, self.flink, journal)
+        check_fits(period)
+        if self.dry_run or not journal.voids:
+            return journal
+        self.on_step("settling voids")
+        settle(self.pipeline, flink=self.flink, history=self.history, timeout_s=self.timeout_s, on_note=self.on_note)
+        return read_journal(self.pipeline)
+
+    def _take_cut(self, period: Period) -> Cut:
+        """The offsets of a checkpoint at which all windows of the period are closed."""
         self.on_step("waiting for the jobs")
         cut = take_cut(
-            pipeline, Weights, flink=self.flink, history=self.history, spans=period.spans, timeout_s=self.timeout_s,
-            on_note=self.on_note, on_wait=self.on_step,
+            self.pipeline, Weights, flink=self.flink, history=self.history, spans=period.spans,
+            timeout_s=self.timeout_s, on_note=self.on_note, on_wait=self.on_step,
         )  # fmt: skip
-        check_closed(pipeline, period, cut.closed_until)
-        with self._rows(period, cut, journal) as (draft, view):
-            obstacle = partial(recount_plan.obstacle, pipeline, cut, self.flink, journal, self.history)
-            self.on_step("reading rejects")
-            rejects = outstanding(
-                pipeline,
-                journal,
-                period.aggregates,
-                period.begin,
-                period.end,
-                on_progress=self.on_progress,
-                history=self.history,
-            )
-            has_rejects = any(reason != close_doubts.TOO_OLD for reason in rejects.reasons)
-            changed = other_rules(pipeline, self.history, journal, period.spans, has_rejects=has_rejects)
-            others = [*changed] if self.flink else None
-            doubts = (
-                *close_doubts.of_journal(period, journal, draft, obstacle), *close_doubts.of_view(view),
-                *close_doubts.of_rejects(rejects, obstacle), *close_doubts.of_rules(period, others, draft, obstacle),
-            )  # fmt: skip
-            doubts += tuple(close_doubts.of_rebuild(period, journal))
-            entry = Close(
-                **journal.next_head(), cut=cut, name=period.name, begin=period.begin, end=period.end, zone=period.zone,
-                totals={name: totals.to_dict() for name, totals in draft.totals.items()}, audit={},
-                digest="", parts={}, positions=view.positions if view else cut.outputs,
-                source="view" if view else "kafka", aggregates={one.name: shape_of(one) for one in period.aggregates},
-                accepted=tuple(self._accepted(dict(doubts))),
-            )  # fmt: skip
-            # The audit takes its cut after these positions were committed, so its verdict covers them.
-            entry = self._audited(entry, period, draft, view, journal, obstacle)
-            entry = replace(
-                entry, at=clock.now_ms(), audit=entry.audit | {"rejects": dict(sorted(rejects.reasons.items()))}
-            )
-            return Closed(entry if self.dry_run else self._write(journal, entry, draft), True)
+        check_closed(self.pipeline, period, cut.closed_until)
+        return cut
+
+    def _rejects(self, period: Period, journal: Journal) -> Outstanding:
+        self.on_step("reading rejects")
+        return outstanding(
+            self.pipeline,
+            journal,
+            period.aggregates,
+            period.begin,
+            period.end,
+            on_progress=self.on_progress,
+            history=self.history,
+        )
+
+    def _input(self, candidate: Candidate) -> Iterator[Doubt]:
+        """Whether the records that were counted are all that Kafka ever had for the period."""
+        yield from close_doubts.of_view(candidate.view)
+        yield from close_doubts.of_rejects(candidate.rejects, candidate.obstacle)
+        yield from close_doubts.of_rebuild(candidate.period, candidate.journal)
+
+    def _rules(self, candidate: Candidate) -> Iterator[Doubt]:
+        """Whether one set of rules has counted the period."""
+        period, journal = candidate.period, candidate.journal
+        yield from close_doubts.of_recounts(period, journal, candidate.obstacle)
+        has_rejects = any(reason != close_doubts.TOO_OLD for reason in candidate.rejects.reasons)
+        changed = other_rules(self.pipeline, self.history, journal, period.spans, has_rejects=has_rejects)
+        others = [*changed] if self.flink else None
+        yield from close_doubts.of_rules(period, others, candidate.draft, candidate.obstacle)
+
+    def _exact(self, candidate: Candidate) -> Iterator[Doubt]:
+        """Whether no row is an estimate."""
+        yield from close_doubts.of_marks(candidate.period, candidate.journal, candidate.draft, candidate.obstacle)
 
     @contextmanager
     def _rows(self, period: Period, cut: Cut, journal: Journal) -> Iterator[tuple[Draft, FromView | None]]:
@@ -172,22 +207,22 @@ class Closer:
         windows = zip(period.spans, period.aggregates, strict=True)
         return [one.name for span, one in windows if kept_from(deleted, span, one.window) > span.begin]
 
-    def _accepted(self, doubts: dict[str, tuple[str, str]]) -> list[str]:
-        """Refuse unless all doubts are accepted. Each has its problem and its fix, by code."""
-        if refused := {code: doubt for code, doubt in doubts.items() if code not in self.accept}:
-            options = " ".join(f"--accept {code}" for code in refused)
-            problems, fixes = zip(*refused.values(), strict=True)
-            raise RefusedError(
-                "; ".join(problems), f"{'; '.join(dict.fromkeys(fixes))}; or close it as it is with {options}"
-            )
-        for problem, _ in doubts.values():
-            self.on_note(f"accepted: {problem}")
-        return [*doubts]
+    def _accepted(self, doubts: Sequence[Doubt]) -> tuple[str, ...]:
+        """Refuse unless all doubts are accepted. Returns their codes."""
+        check_accepted(doubts, self.accept, anyway="close it as it is", error=RefusedError)
+        for doubt in doubts:
+            self.on_note(f"accepted: {doubt.problem}")
+        return tuple(dict.fromkeys(doubt.code for doubt in doubts))
 
-    def _audited(
-        self, entry: Close, period: Period, draft: Draft, view: FromView | None, journal: Journal, obstacle: Obstacle
-    ) -> Close:
+    def _audited(self, entry: Close, candidate: Candidate) -> Close:
         """Add the verdict, and the codes of the audit's doubts if there are any."""
+        report = self._audit(candidate.period, candidate.view)
+        accepted = self._accepted([*_of_audit(report, candidate)])
+        verdict = self._verdict(entry, candidate, report)
+        verdict["rejects"] = dict(sorted(candidate.rejects.reasons.items()))
+        return replace(entry, audit=verdict, accepted=tuple(dict.fromkeys([*entry.accepted, *accepted])))
+
+    def _audit(self, period: Period, view: FromView | None) -> Report:
         self.on_step("auditing")
         pipeline, between = self.pipeline, (period.begin, period.end)
         views = [_without_gaps(pipeline, view, Scope(*between))] if view else []
@@ -195,18 +230,15 @@ class Closer:
         job, flink = pipeline.aggregate_job, self.flink
         bounded = flink is not None and flink.running(job.name) is None and finished_run(job, flink) is not None
         question = CopyQuestion(tuple(one.name for one in period.aggregates), *between)
-        report = audit(
+        return audit(
             pipeline, history=self.history, bounded=bounded, timeout_s=self.timeout_s, on_progress=self.on_progress,
             views=views, between=between, copies=question if pipeline.source.id_fields else None,
         )  # fmt: skip
-        if not report.balanced and report.differences_in(*between):
-            is_of_view = any(books.differences for books in report.views)
-            fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
-            raise RefusedError(f"the audit finds a difference: {report.summary()}", f"see `surecount audit`; {fix}")
-        outside = f"the audit finds a difference outside the period: {report.summary()}", "see `surecount audit`"
-        doubts = {} if report.balanced else {OTHER_WINDOWS: outside}
-        accepted = self._accepted(doubts | dict(close_doubts.of_copies(period, report.copies, obstacle)))
 
+    def _verdict(self, entry: Close, candidate: Candidate, report: Report) -> dict[str, Any]:
+        """The member ``audit`` of the statement. It says what neither the audit nor a continuous one has proven."""
+        pipeline, period, journal = self.pipeline, candidate.period, candidate.journal
+        draft, view, between = candidate.draft, candidate.view, (period.begin, period.end)
         proven = self._followed(entry, draft) if view or report.unproven_in(*between) else Proven()
         if proven.differences:
             differences = "; ".join(map(str, proven.differences[:3]))
@@ -234,7 +266,7 @@ class Closer:
         if report.copies is not None:
             notes += close_doubts.notes_of_copies(report.copies)
             verdict["copies"] = report.copies.to_dict()
-        return replace(entry, audit=verdict, accepted=(*entry.accepted, *accepted))
+        return verdict
 
     def _followed(self, entry: Close, draft: Draft) -> Proven:
         """Ask the files of a continuous audit."""
@@ -266,6 +298,40 @@ class Closer:
         if draft.last_end > entry.end:
             self.on_note(f"a window of an earlier length ends after the period, at {shown(draft.last_end, entry.zone)}")
         return entry
+
+
+def _entry_of(candidate: Candidate, accepted: tuple[str, ...]) -> Close:
+    """The period's entry, still without the audit's verdict and the statement."""
+    period, cut, view = candidate.period, candidate.cut, candidate.view
+    return Close(
+        **candidate.journal.next_head(),
+        cut=cut,
+        name=period.name,
+        begin=period.begin,
+        end=period.end,
+        zone=period.zone,
+        totals={name: totals.to_dict() for name, totals in candidate.draft.totals.items()},
+        audit={},
+        digest="",
+        parts={},
+        positions=view.positions if view else cut.outputs,
+        source="view" if view else "kafka",
+        aggregates={aggregate.name: shape_of(aggregate) for aggregate in period.aggregates},
+        accepted=accepted,
+    )
+
+
+def _of_audit(report: Report, candidate: Candidate) -> Iterator[Doubt]:
+    """The audit's doubts. Raises RefusedError for a difference in the period, which no code overrides."""
+    period, obstacle = candidate.period, candidate.obstacle
+    if not report.balanced and report.differences_in(period.begin, period.end):
+        is_of_view = any(books.differences for books in report.views)
+        fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
+        raise RefusedError(f"the audit finds a difference: {report.summary()}", f"see `surecount audit`; {fix}")
+    if not report.balanced:
+        problem = f"the audit finds a difference outside the period: {report.summary()}"
+        yield Doubt(OTHER_WINDOWS, problem, "see `surecount audit`")
+    yield from close_doubts.of_copies(period, report.copies, obstacle)
 
 
 def _without_gaps(pipeline: Pipeline, view: FromView, scope: Scope) -> Open:

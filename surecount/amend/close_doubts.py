@@ -9,6 +9,7 @@ from surecount.audit.books.copy_books import Cases, CopyBooks
 from surecount.config.generations import REBUILD
 from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
+from surecount.history.evidence.doubts import Doubt
 from surecount.history.other_rules import OtherRules
 from surecount.journal.advice import SETTLE, recount_command
 from surecount.journal.entries import Span
@@ -21,8 +22,6 @@ CODES = UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_
     "unsettled", "left_open", "view_gaps", "other_windows", BEYOND_HORIZON, "partial", "mixed_rules", "copies",
 )  # fmt: skip
 
-Doubt = tuple[str, tuple[str, str]]
-"""A code, with its problem and its fix."""
 Obstacle = Callable[[Sequence[Span]], str | None]
 """Why a recount of some windows would be refused."""
 
@@ -36,17 +35,23 @@ def recount_fix(spans: Sequence[Span], obstacle: Obstacle) -> str:
     return f"run `{recount_command(Span(' --aggregate '.join(names), begin, end))}`"
 
 
-def of_journal(period: Period, journal: Journal, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
-    """What voids and recounts have left undone."""
+def of_marks(period: Period, journal: Journal, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
+    """The rows that are not exact."""
     marked = [span for span in period.spans if draft.totals[span.aggregate].marked[UNSETTLED]]
     if spans := [*marked, *(_within(span, period) for _, span in journal.unsettled() if period.overlaps(span))]:
         names = ", ".join(sorted({span.aggregate for span in spans}))
         problem = f"a min, max, latest or distinct of {names} is unsettled, and may be wrong"
-        yield UNSETTLED, (problem, f"`{SETTLE}` says why, and queries mark the rows; {recount_fix(spans, obstacle)}")
+        yield Doubt(
+            UNSETTLED, problem, f"`{SETTLE}` says why, and queries mark the rows; {recount_fix(spans, obstacle)}"
+        )
+
+
+def of_recounts(period: Period, journal: Journal, obstacle: Obstacle) -> Iterator[Doubt]:
+    """The windows that a recount has left out, which so have the rules from before it."""
     if left := [(recount, _within(span, period)) for recount, span in journal.left_open() if period.overlaps(span)]:
         (recount, span), *_ = left
         problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
-        yield LEFT_OPEN, (f"{problem}, which were open then", recount_fix([span for _, span in left], obstacle))
+        yield Doubt(LEFT_OPEN, f"{problem}, which were open then", recount_fix([span for _, span in left], obstacle))
 
 
 def of_rebuild(period: Period, journal: Journal) -> Iterator[Doubt]:
@@ -54,7 +59,7 @@ def of_rebuild(period: Period, journal: Journal) -> Iterator[Doubt]:
     switch = journal.switch
     if switch is not None and switch.lacks_until is not None and period.begin <= switch.lacks_until:
         problem = f"{switch.id} lacked raw records until {shown(switch.lacks_until // 1000 * 1000, period.zone)}"
-        yield PARTIAL, (problem, f"restore these records, {REBUILD}")
+        yield Doubt(PARTIAL, problem, f"restore these records, {REBUILD}")
 
 
 def of_view(view: FromView | None) -> Iterator[Doubt]:
@@ -64,7 +69,7 @@ def of_view(view: FromView | None) -> Iterator[Doubt]:
             f"Kafka may have deleted outputs of the period, and the view lacks the offsets {gap.first_offset:,} to "
             f"{gap.last_offset:,} of {gap.topic}-{gap.partition} ({gap.reason})"
         )
-        yield VIEW_GAPS, (problem, "make sure that they are older than the period")
+        yield Doubt(VIEW_GAPS, problem, "make sure that they are older than the period")
 
 
 def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
@@ -72,7 +77,7 @@ def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
     if spans := [*rejects.too_old.values()]:
         problem = f"{rejects.reasons[TOO_OLD]:,} events of the period were rejected as {TOO_OLD}, and are in no number"
         replay = f"run `surecount rejects replay PIPELINE --reason {TOO_OLD}`, which leaves out copies"
-        yield TOO_OLD, (problem, replay if obstacle(spans) else f"{recount_fix(spans, obstacle)}, or {replay}")
+        yield Doubt(TOO_OLD, problem, replay if obstacle(spans) else f"{recount_fix(spans, obstacle)}, or {replay}")
 
 
 def of_rules(period: Period, others: Sequence[OtherRules] | None, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
@@ -81,7 +86,7 @@ def of_rules(period: Period, others: Sequence[OtherRules] | None, draft: Draft, 
         marked = [span for span in period.spans if draft.totals[span.aggregate].marked[PARTIAL]]
         if marked:
             names = ", ".join(span.aggregate for span in marked)
-            yield PARTIAL, (f"rows of {names} are marked as partial", recount_fix(marked, obstacle))
+            yield Doubt(PARTIAL, f"rows of {names} are marked as partial", recount_fix(marked, obstacle))
         return
     windows = {aggregate.name: aggregate.window for aggregate in period.aggregates}
     for code, what in ((PARTIAL, "or one of its measures did not exist"), (MIXED_RULES, "was counted by other rules")):
@@ -92,10 +97,10 @@ def of_rules(period: Period, others: Sequence[OtherRules] | None, draft: Draft, 
         ]
         names = ", ".join(sorted({span.aggregate for span in spans}))
         if any(one.until_ms is None for one in found):
-            yield code, (f"in the newest run, {names} {what}", "run `surecount upgrade` first")
+            yield Doubt(code, f"in the newest run, {names} {what}", "run `surecount upgrade` first")
         else:
             until = shown(max(one.until_ms or 0 for one in found) // 1000 * 1000, period.zone)
-            yield code, (f"until the upgrade at {until}, {names} {what}", recount_fix(spans, obstacle))
+            yield Doubt(code, f"until the upgrade at {until}, {names} {what}", recount_fix(spans, obstacle))
 
 
 def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> Iterator[Doubt]:
@@ -111,7 +116,7 @@ def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> I
             f"ID`, and send the right ones with new ids; if source.event_id is not unique, correct it, {REBUILD}"
         )
     told = (f"{problem}: {'; '.join(cases.examples)}" for problem, cases in problems)
-    yield COPIES, ("; ".join(told), "; ".join(fixes))
+    yield Doubt(COPIES, "; ".join(told), "; ".join(fixes))
 
 
 def notes_of_copies(copies: CopyBooks) -> list[str]:

@@ -72,7 +72,9 @@ def test_unsettled_and_left_out_windows_concern_only_their_period() -> None:
         spans = (Span("hourly", start, start + 3_600_000),)
         void = Void(number=1, unsettled=spans, **head)
         recount = Recount(number=2, spans=(), left_open=spans, begins={}, config={}, **head)
-        doubts = dict(close_doubts.of_journal(period, Journal((void, recount)), draft, lambda _: None))
+        journal = Journal((void, recount))
+        doubts = [*close_doubts.of_marks(period, journal, draft, lambda _: None)]
+        doubts += close_doubts.of_recounts(period, journal, lambda _: None)
         assert {*Closer(pipeline=shop, flink=None, history={}, accept=CODES)._accepted(doubts)} == codes
         if codes:
             with pytest.raises(bounds.RefusedError, match=r"recount-2 has left out[^\0]*with --accept left_open$"):
@@ -88,7 +90,7 @@ def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatc
     monkeypatch.setattr("surecount.amend.close.audit", audit)
     closer = Closer(pipeline=shop, flink=Mock(running=lambda _: None), history={})
     with pytest.raises(SurecountError, match="asked"):
-        closer._audited(Mock(), bounds.parse(shop, "p", "2026-01-01", "2026-02-01"), Mock(), None, Journal(), Mock())
+        closer._audited(Mock(), Mock(period=bounds.parse(shop, "p", "2026-01-01", "2026-02-01"), view=None))
     assert audit.call_args.kwargs["bounded"] is has_finished
 
 
@@ -97,7 +99,7 @@ def test_a_difference_outside_the_period_needs_its_code(monkeypatch: pytest.Monk
     monkeypatch.setattr("surecount.amend.close.audit", lambda *_, **__: report)
     period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
     with pytest.raises(bounds.RefusedError, match=r"--accept other_windows$"):
-        Closer(pipeline=shop, flink=None, history={})._audited(Mock(), period, Mock(), None, Journal(), Mock())
+        Closer(pipeline=shop, flink=None, history={})._audited(Mock(), Mock(period=period, view=None))
 
 
 @pytest.mark.parametrize(
