@@ -39,7 +39,12 @@ class Release:
         return json.loads((self.folder / name).read_text())
 
 
-RELEASES = (Release("0.1.0", "3c7054a"), Release("0.2.0", "f40a30e9"), Release("0.3.0", "dbc5c7a5"))
+RELEASES = (
+    Release("0.1.0", "3c7054a"),
+    Release("0.2.0", "f40a30e9"),
+    Release("0.3.0", "dbc5c7a5"),
+    Release("0.4.0", "3928fc48"),
+)
 FIRST = RELEASES[0]
 
 

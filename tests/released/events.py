@@ -84,6 +84,11 @@ class Scenario:
         return self.release not in RELEASES[:2]
 
     @property
+    def has_subtotals(self) -> bool:
+        """Whether the release stores subtotals, and places buckets evenly."""
+        return self.release not in RELEASES[:3]
+
+    @property
     def parallelism(self) -> int:
         """That of the jobs which the release runs."""
         return 2 if self.has_running else 1
@@ -221,4 +226,4 @@ def _fates(pipeline: Pipeline) -> list[tuple[bytes, int]]:
     return [(message.value(), code) for message, code in zip(raw, codes.tolist(), strict=True)]
 
 
-SCENARIOS = [*map(Scenario, RELEASES), *(Scenario(release, is_inline=True) for release in RELEASES[2:])]
+SCENARIOS = [*map(Scenario, RELEASES[:3]), Scenario(RELEASES[2], is_inline=True)]

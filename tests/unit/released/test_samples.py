@@ -348,7 +348,7 @@ def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
         Shelf(folder)
 
 
-@pytest.mark.parametrize("release", RELEASES[2:], ids=str)
+@pytest.mark.parametrize("release", RELEASES[2:3], ids=str)
 def test_the_id_log_knows_sealed_recent_remembered_and_void_ids(release: Release) -> None:
     with zipfile.ZipFile(release.folder / "id_log.zip") as archive:
         bucket = id_log.Bucket({name: archive.read(name) for name in archive.namelist()})
