@@ -10,7 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from surecount.cli.console import Trimmed
-from surecount.config import Pipeline, format_duration
+from surecount.config import Pipeline, dates, format_duration
 from surecount.config.describe import condition_text, field_text, place_text, time_text, window_text
 from surecount.config.source import Source
 from surecount.engine.spec import DAY_MS, MEASURE_KINDS, Aggregate, Transform
@@ -145,7 +145,7 @@ def _long_horizon(pipeline: Pipeline) -> dict[str, str]:
 
 
 def warnings(pipeline: Pipeline) -> list[str]:
-    """Warn if ingest rejects records whose window is still open, or if ``source.remember`` may miss copies."""
+    """Warn of rejects in open windows, of copies that ``source.remember`` may miss, and of dates read as UTC."""
     source, found = pipeline.source, []
     longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
     if pipeline.deduplicates and (accepted_ms := source.remember or source.horizon) < longest:
@@ -160,6 +160,8 @@ def warnings(pipeline: Pipeline) -> list[str]:
             "source.remember finds copies by id and event time, which is Kafka's timestamp here: a copy that is sent "
             "beyond the horizon with a new timestamp counts again; set source.event_time to a field"
         )
+    if of_dates := dates.of_settings(pipeline.spec()):
+        found.append(of_dates)
     return found
 
 

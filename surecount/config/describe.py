@@ -37,7 +37,10 @@ def time_text(time: EventTime) -> str:
     if time.field is None:
         return "Kafka's timestamp"
     form = f"as {time.format!r}" if time.format else f"in {time.unit}"
-    return f"{place_text(time.field.place)} {form}" + (f", in {time.zone} if it has no offset" if time.zone else "")
+    text = f"{place_text(time.field.place)} {form}"
+    if time.zone is None:
+        return text
+    return f"{text}, in {time.zone} if it has no offset" if time.is_text else f"{text}, on the clock of {time.zone}"
 
 
 def window_text(window: Window) -> str:

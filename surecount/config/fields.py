@@ -206,7 +206,7 @@ class EventTimeField(Placed):
     format: str | None = Field(None, min_length=1, max_length=200)
     """The layout of any other text, by `strptime` codes, such as `%d/%b/%Y:%H:%M:%S %z`. It replaces `unit`."""
     zone: str | None = None
-    """The time zone of texts without an offset, such as `Europe/Berlin`. Without it they are rejected."""
+    """The time zone of texts without an offset, which are else rejected, or of numbers that are local times."""
     zone_name: bool = False
     """Whether to ignore the name of a zone after a text's offset, as Go, Java and JavaScript print it."""
 
@@ -217,7 +217,7 @@ class EventTimeField(Placed):
                 raise ValueError(f"format and unit = {self.unit!r} both say how to read the time; remove unit")
             _check_format(self.format, has_zone=self.zone is not None)
         if self.zone is not None:
-            if self.format is None and self.unit != "iso8601":
+            if self.format is None and self.unit == "rfc3339":
                 raise ValueError('zone is for times without an offset: set unit = "iso8601", or a format')
             try:
                 ZoneInfo(self.zone)

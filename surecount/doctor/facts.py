@@ -240,12 +240,14 @@ class Sampled:
     - ``unit``: a better unit for event times that count in 1970.
     - ``key_schemas``: the schema ids of one Kafka key that keeps its framing in results.
     - ``misfits``: the fields and symbols that their schemas lack, if no topic has the subject TOPIC-value.
+    - ``doubts``: warnings about dates that are read as UTC, and about keys that are binary numbers.
     """
 
     unit: LikelyUnit | None = None
     key_schemas: tuple[int, ...] = ()
     records: int = 0
     misfits: tuple[str, ...] = ()
+    doubts: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 
 from surecount import clock
-from surecount.config import Pipeline
+from surecount.config import Pipeline, dates
 from surecount.doctor.facts import Facts, Sampled, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.doctor.job_rules import check_waits
 from surecount.engine import samples
+from surecount.engine.spec import Spec
 from surecount.errors import SurecountError
 from surecount.flink.accepted import TIMES_IN_1970
 from surecount.history.log import KafkaLog
@@ -58,16 +59,27 @@ def ask_records(pipeline: Pipeline) -> Sampled | Unknown:
     spec = pipeline.spec()
     names = [topic for pathway in pipeline.pathways if not pipeline.is_relayed(pathway) for topic in pathway.topics]
     registry = spec.format.registry if spec.format.kind in ("avro", "protobuf") else None
-    if not names or not (registry or samples.has_unit(spec) or samples.groups_by_key(spec)):
+    if not names or not (registry or samples.has_unit(spec) or samples.envelope_places(spec)):
         return Sampled()
     try:
         first, last = _ends(pipeline, names)
         # Not the last ones alone: a trace that starts at 0 passes through the range of each unit.
         unit = samples.likely_unit(spec, first, names[0], clock.now_ms())
         lacking = _misfits_of_records(pipeline, registry, first + last) if registry else ()
+        doubts = tuple(_doubts(spec, first + last, names[0]))
     except SurecountError as error:
         return Unknown(error.message)
-    return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}), lacking)
+    return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}), lacking, doubts)
+
+
+def _doubts(spec: Spec, sampled: list[samples.Sample], first_topic: str) -> Iterator[str]:
+    if of_keys := samples.binary_number(spec, sampled):
+        yield of_keys
+    # The check of time zones reports a date that the settings show. With any zone, the user has decided.
+    if spec.event_time.zone is None and not dates.is_date(spec.event_time):
+        of_dates = dates.read_as_utc(spec, "at midnight in all sampled records, like a date")
+        if of_dates and samples.are_dates(spec, sampled, first_topic, clock.now_ms()):
+            yield of_dates
 
 
 def _misfits_of_records(pipeline: Pipeline, registry: Registry, sampled: list[samples.Sample]) -> tuple[str, ...]:
@@ -105,7 +117,7 @@ def _ends(pipeline: Pipeline, names: list[str]) -> list[list[samples.Sample]]:
 
 
 def records(facts: Facts) -> Iterator[Finding]:
-    """The sampled records show no wrong unit and no split key."""
+    """The sampled records show no wrong unit, no date in the wrong zone, and no split or binary key."""
     sampled = require(facts.sampled)
     yield Finding(
         "ok", f"times and keys of {sampled.records:,} records are plausible" if sampled.records else "no records to try"
@@ -116,6 +128,7 @@ def records(facts: Facts) -> Iterator[Finding]:
             "records count in 1970, and another unit makes them recent",
             f"{sampled.unit.fix}; if 1970 is right, start with --accept {TIMES_IN_1970}",
         )
+    yield from (Finding("warn", doubt) for doubt in sampled.doubts)
     fix = "group by a field of the value, and recount"
     if len(ids := sampled.key_schemas) > 1:
         yield Finding("fail", f"one Kafka key counts as several, by its schema ids {', '.join(map(str, ids))}", fix)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from surecount.config import dates
 from surecount.config.describe import window_text
 from surecount.config.zones import tzdata_version
 from surecount.doctor.facts import Facts, Unknown, require
@@ -52,11 +53,13 @@ def _deletes_by_age(topic: Topic) -> bool:
 
 
 def time_zones(facts: Facts) -> Iterator[Finding]:
-    """The aggregate job follows the newest rules of its zones that this machine knows."""
+    """Dates are read in the zone of the windows, and the job follows the newest rules that this machine knows."""
     pipeline = facts.pipeline
     if not any(aggregate.windows.zone for aggregate in pipeline.aggregate):
         yield Finding("ok", "all windows are in UTC")
         return
+    if of_dates := dates.of_settings(pipeline.spec()):
+        yield Finding("warn", of_dates, "correct the pipeline file, upgrade, and recount")
     runs = require(facts.runs).get(pipeline.aggregate_job.short_name, ())
     try:
         kept, newest = (zone_rules.for_run(pipeline, runs, now_ms) for now_ms in (None, facts.now_ms))

@@ -103,6 +103,11 @@ class Column:
         return self.declared_kind == "time" and not any(one.is_local or one.unit == "day" for one in types)
 
     @property
+    def is_local_time(self) -> bool:
+        """Whether the schemas declare a date, or a time without a zone."""
+        return self.declared_kind == "time" and not self.is_instant
+
+    @property
     def declared_scale(self) -> int | None:
         """The most decimals that the schemas allow, if each has a limit."""
         scales = [0 if one.type.kind == "int" else one.type.scale for one in self.declared if one is not None]

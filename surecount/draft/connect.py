@@ -7,17 +7,26 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
-from surecount.draft.columns import Column, text_of
+from surecount.draft.columns import Column, Value, text_of
 from surecount.encoders.types import Declared, Type
 from surecount.engine.decimals import from_base64
+from surecount.engine.encodings.avro_schema import CONNECT_TIMES
 
-_DATES = ("io.debezium.time.Date", "org.apache.kafka.connect.data.Date")
+_LOCAL_TIMES = {
+    name: Type("time", unit="day" if unit == "d" else unit, is_local=True)
+    for (_, name), (unit, style) in CONNECT_TIMES.items()
+    if style != "utc"
+}
+"""The types whose numbers are dates, or times without a zone."""
+_DAYS = range(10_957, 47_482)
+"""From 2000 to 2100."""
 
 
 def with_declared(columns: list[Column], records: Sequence[bytes]) -> list[Column]:
-    """If records bring their schema, return the columns of the payload, with its decimals and dates declared."""
+    """If records bring their schema, return the columns of the payload, with its decimals and times declared."""
     columns = _with_free_decimals(columns)
     if not any(column.parts == ("schema", "fields") for column in columns):
+        _declare_dates(columns)
         return columns
     payload = {column.parts: column for column in columns if column.parts[0] == "payload"}
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
@@ -27,9 +36,23 @@ def with_declared(columns: list[Column], records: Sequence[bytes]) -> list[Colum
             if field.get("name") == "org.apache.kafka.connect.data.Decimal":
                 number = Type("decimal", scale=int(field["parameters"]["scale"]))
                 column.declared, column.is_base64 = [Declared(number, bool(field.get("optional")))], True
-            elif field.get("name") in _DATES:
-                column.declared = [Declared(Type("time", unit="day"), bool(field.get("optional")))]
+            elif field.get("name") in _LOCAL_TIMES:
+                column.declared = [Declared(_LOCAL_TIMES[field["name"]], bool(field.get("optional")))]
     return [*payload.values()] or columns
+
+
+def _declare_dates(columns: list[Column]) -> None:
+    """Without a schema, only its name and its size show that a number in a row of Debezium counts days."""
+    op = operation(columns)
+    for column in columns:
+        if op is None or not is_of_row(column, op) or column.words[-1:] not in (["date"], ["day"], ["on"]):
+            continue
+        if column.values and all(_is_a_day(value) for value in column.counts):
+            column.declared = [Declared(Type("time", unit="day", is_local=True))]
+
+
+def _is_a_day(value: Value) -> bool:
+    return isinstance(value, bytes) and value.isdigit() and len(value) == 5 and int(value) in _DAYS
 
 
 def _with_free_decimals(columns: list[Column]) -> list[Column]:

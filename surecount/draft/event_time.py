@@ -64,6 +64,11 @@ class Times:
         return sum(self.column.counts[value] for value in self.ms)
 
     @property
+    def are_midnights(self) -> bool:
+        """Whether there are times on several days, and all are at midnight in UTC."""
+        return len(self.ms) > 1 and not any(ms % DAY_MS for ms in self.ms.values())
+
+    @property
     def needs_lenient(self) -> bool:
         """Whether an epoch time is a text, or has a fraction."""
         return not self.style.is_text and not all(isinstance(value, bytes) and value.isdigit() for value in self.ms)
@@ -75,12 +80,14 @@ def _ms(column: Column, value: Value, style: EventTime) -> int | None:
             return time_texts.to_ms(value, style) if isinstance(value, str) else None
         except RejectedError:
             return None
-    if style.unit == "d":
-        return int(column.numbers[value]) * DAY_MS if value in column.numbers else None
-    number, per_second = column.numbers.get(value), _PER_SECOND[style.unit]
-    if number is None or not _EPOCH_S[0] * per_second <= number < _EPOCH_S[1] * per_second:
+    if (number := column.numbers.get(value)) is None:
         return None
-    return int(number * 1000 / per_second)
+    if style.unit == "d":
+        return time_texts.from_local(int(number) * DAY_MS, style)
+    per_second = _PER_SECOND[style.unit]
+    if not _EPOCH_S[0] * per_second <= number < _EPOCH_S[1] * per_second:
+        return None
+    return time_texts.from_local(int(number * 1000 / per_second), style)
 
 
 def has_serial_dates(column: Column) -> bool:
@@ -109,8 +116,9 @@ def readings(column: Column, zone: str, time_format: str | None = None) -> list[
     distinct = list(column.counts)
     probes = distinct[:: max(1, len(distinct) // _PROBES)]
     plain = [EventTime("", "rfc3339"), EventTime("", "iso8601"), EventTime("", "iso8601", zone)]
-    plain += [EventTime("", unit) for unit in _PER_SECOND] if column.is_numeric else []
-    plain += [EventTime("", "d")] if column.declared_kind == "time" and column.is_numeric else []
+    zone_of_numbers = zone if column.is_local_time else None
+    plain += [EventTime("", unit, zone_of_numbers) for unit in _PER_SECOND] if column.is_numeric else []
+    plain += [EventTime("", "d", zone_of_numbers)] if column.declared_kind == "time" and column.is_numeric else []
     has_zone_name = any(re.fullmatch(time_texts.ZONE_NAME, text_of(value)[:200]) for value in probes)
     is_date = any(_MAY_BE_A_DATE.match(text_of(value)) for value in probes)
     formats = [time_format] if time_format else _FORMATS if is_date else ()

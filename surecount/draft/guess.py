@@ -16,7 +16,7 @@ from surecount.config import format_duration
 from surecount.config.aggregate import Aggregate
 from surecount.config.fields import EventTimeField
 from surecount.config.names import FieldPath
-from surecount.draft import connect, event_time, measures, sum_checks, table_options, units
+from surecount.draft import changes, event_time, measures, row_checks, sum_checks, table_options, units
 from surecount.draft.columns import Column, Value, text_of
 from surecount.draft.event_time import Times
 from surecount.draft.sample import Sample
@@ -92,6 +92,7 @@ class _Guess:
             self._source.settings["format"] = sample.format
         if sample.is_table or sample.has_marks:
             self._be_lenient("the cells of a table are texts" if sample.is_table else "records have a byte order mark")
+        self._changes = changes.recognized(sample.columns)
         self._columns = self._of_new_rows()
         times = self._event_time()
         behind_ms = self._order(times) if times else 0
@@ -109,16 +110,20 @@ class _Guess:
             self._source.remark("max_value", f"The largest record has {largest:,} bytes.")
 
     def _of_new_rows(self) -> list[Column]:
-        """Return the fields to choose from. Of Debezium's changes, only those that add a row count."""
-        if (op := connect.operation(self._sample.columns)) is None:
+        """Return the fields to choose from. Of the changes of a table, only those that add a row count."""
+        if self._changes is None:
             return self._sample.columns
-        self._source.settings["where"] = [self._use(op, "filter", {"one_of": ["c", "r"]}, False)]
+        tool, operation, adding, row, table = self._changes
+        self._source.settings["where"] = [self._use(operation, "filter", {"one_of": [*adding]}, False)]
         self._source.remark(
             "where",
-            "These are changes of Debezium. Assumed: a row counts as it was inserted, or read by a snapshot. Updates "
-            f"and deletes are filtered: {op.total - op.counts['c'] - op.counts['r']:,} of {op.total:,}.",
+            f"These are changes of {tool}. Assumed: a row counts as it was inserted, or read by a snapshot. Updates "
+            f"and deletes are filtered: {self._changes.others:,} of {operation.total:,}.",
         )
-        return [column for column in self._sample.columns if connect.is_of_row(column, op)]
+        if table is not None and len(table.counts) > 1:
+            names = ", ".join(text_of(name)[:40] for name in [*table.counts][:5])
+            self._source.warn("where", f"Rows of the tables {names} are added up. Add a condition on {table.name}.")
+        return row
 
     def _column(self, option: str, name: str) -> Column:
         if name not in self._by_name:
@@ -206,9 +211,29 @@ class _Guess:
             source.remark("event_time", f"Assumed: times are written as {style.format}. If not, give --time-format.")
         if not style.is_text:
             source.remark("event_time", f"Assumed: {column.name} counts {style.unit} since 1970.")
+            self._check_local_numbers(times)
+        if self._changes is not None and column not in self._changes.row:
+            source.warn(
+                "event_time",
+                f"{column.name} is the time of a change, not of its row: a new snapshot counts all rows again. If the "
+                "table has a time that never changes, give it with --time.",
+            )
         if lacking := column.total - times.valid:
             source.remark("event_time", f"Records without such a time are rejected: {lacking:,} of {column.total:,}.")
         return times
+
+    def _check_local_numbers(self, times: Times) -> None:
+        """Warn of numbers that may be dates or local times, if no schema tells, and the windows have a zone."""
+        column, zone = times.column, self._wishes.zone
+        if zone in (None, "UTC") or times.style.zone or column.is_instant:
+            return
+        is_of_debezium = self._changes is not None and self._changes.tool == "Debezium" and column in self._changes.row
+        if is_of_debezium or times.are_midnights:
+            self._source.warn(
+                "event_time",
+                f"{column.name} is read as UTC. If it is a date, or a time without a zone such as a DATETIME, add "
+                f'zone = "{zone}" to event_time.',
+            )
 
     def _without_time(self) -> None:
         wishes = self._wishes
@@ -286,6 +311,13 @@ class _Guess:
             self._source.remark("topics", text)
         if not (ids or repeated):
             self._note_equal_records()
+        for text in row_checks.taking_back(sums, keys, self._unused()):
+            self._aggregate.warn("sum", text)
+        # The updates of a table are filtered, and records with an event id are told apart by it.
+        may_be_versions = not ids and self._changes is None
+        if times and may_be_versions and (versions := row_checks.versions(times.column, sums, keys, self._unused())):
+            say = self._aggregate.warn if versions.are_likely else self._aggregate.remark
+            say("sum", versions.text)
 
     def _note_equal_records(self) -> None:
         records = [record if self._sample.format else record.strip() for record in self._sample.records if record]

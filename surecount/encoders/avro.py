@@ -12,6 +12,7 @@ from uuid import UUID
 
 from surecount.encoders.types import INT32, INT64, NO_DEFAULT, NS, Kind, Member, Parts, Type, declared
 from surecount.encoders.values import Leaves, MisfitError, Nanoseconds, items_of, members_of, twos_complement, zigzag
+from surecount.engine.encodings.avro_schema import CONNECT_TIMES
 from surecount.registry.schemas import InvalidSchemaError, Schema
 
 _PLAIN: dict[str, Kind] = {"null": "null", "boolean": "bool", "string": "string"}
@@ -69,10 +70,10 @@ def _type(node: Any, namespace: str, names: dict[str, Type]) -> Type:
         case "array" | "map":
             return Type(kind, inner=[_type(node["items" if kind == "array" else "values"], namespace, names)])
         case "int":
-            return Type("time" if logical == "date" else "int", bounds=INT32, unit="day")
+            return Type("time" if logical == "date" else "int", bounds=INT32, unit="day", is_local=_is_local(node))
         case "long":
             unit = _UNITS.get(logical.removeprefix("local-"))
-            return Type("time" if unit else "int", bounds=INT64, unit=unit or "", is_local=logical.startswith("local-"))
+            return Type("time" if unit else "int", bounds=INT64, unit=unit or "", is_local=_is_local(node))
         case "float" | "double":
             return Type("float", size=4 if kind == "float" else 8)
         case "bytes":
@@ -82,6 +83,14 @@ def _type(node: Any, namespace: str, names: dict[str, Type]) -> Type:
     if (named := names.get(f"{namespace}.{kind}") or names.get(kind)) is None:
         raise ValueError(f"there is no type {kind!r}")
     return named
+
+
+def _is_local(node: dict[str, Any]) -> bool:
+    """Whether an int or a long is a date or a time without a zone, by Avro's name or by that of Kafka Connect."""
+    if "logicalType" in node:
+        return str(node["logicalType"]).startswith("local-")
+    _, style = CONNECT_TIMES.get((node["type"], str(node.get("connect.name"))), ("", "utc"))
+    return style != "utc"
 
 
 def _named(node: dict[str, Any], namespace: str, names: dict[str, Type]) -> Type:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Collection, Iterator, Sequence
 
+from surecount.config import dates
 from surecount.encoders import avro
 from surecount.encoders.protobuf import Messages
 from surecount.encoders.types import Declared, Type
@@ -14,7 +15,10 @@ from surecount.registry.schemas import InvalidSchemaError, Schema
 
 
 def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
-    """Yield a text for each name that none of the schemas has. Raises SurecountError if one does not compile."""
+    """Yield a text for each name that none of the schemas has, and for a local event time that is read as UTC.
+
+    Raises SurecountError if a schema does not compile.
+    """
     roots = [Declared(root) for schema in schemas for root in _roots(schema, spec)]
     if not roots:
         return
@@ -35,6 +39,13 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
         if not types(field):
             paths = {".".join(path) for root in roots for path, _ in root.fields()}
             yield f"{name} has no field {field.place.name!r}{_similar(field.place.name, paths)}"
+    time = spec.event_time
+    if time.field is not None and not (spec.transform or dates.is_date(time)):
+        is_date = any(one.kind == "time" and one.unit == "day" for one in types(time.field))
+        # Protobuf's DateTime says in each value whether it has a zone.
+        is_local = spec.format.kind == "avro" and any(one.is_local for one in types(time.field))
+        if (is_date or is_local) and (warning := dates.read_as_utc(spec, f"a date or a local time in {name}")):
+            yield warning
     for condition in () if spec.transform else (*spec.filters, *spec.checks):
         place = condition.field.place
         # The other types of a topic may be in other subjects.

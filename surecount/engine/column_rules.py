@@ -131,4 +131,5 @@ class ColumnRules:
             column = self.column(time.field).narrowed()
         numbers = column.values.fill_null(0).to_numpy()
         time_ms, whole = (numbers, numbers // 1000) if scale else (times.all_to_ms(numbers, time.unit), numbers)
+        time_ms = time_columns.from_local(time_ms, time)
         return time_ms, column.is_valid & times.are_valid(whole, time.unit, time_ms, kafka_ms, self._spec.max_ahead_ms)

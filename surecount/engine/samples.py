@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import pyarrow as pa
 
+from surecount.engine.binary_numbers import binary_number_text
 from surecount.engine.decode import Batch, Decoder
 from surecount.engine.envelopes import Envelopes, is_framed, text_of_key
 from surecount.engine.headers import PREFIX
@@ -86,6 +87,40 @@ def likely_unit(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms:
             is_declared = _CONNECT_DATE.search(samples[0].value or b"")
             is_as_sent = (np.abs(batch.kafka_ms[columns.rows] - other_ms) < 2 * DAY_MS).all()
             return LikelyUnit(unit, bool(is_declared or is_as_sent))
+    return None
+
+
+def are_dates(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms: int) -> bool:
+    """Whether the accepted samples have event times on several days, and all at midnight in UTC.
+
+    Raises Retry while a registry is down.
+    """
+    if not has_unit(spec) or not samples:
+        return False
+    columns, _ = Decoder(spec)(batch_of(samples, first_topic, now_ms))
+    return len(np.unique(columns.time_ms)) > 1 and not (columns.time_ms % DAY_MS).any()
+
+
+def envelope_places(spec: Spec) -> list[Place]:
+    """The Kafka key and the headers that a pipeline reads."""
+    return [*dict.fromkeys(field.place for field in spec.used if field.place.kind in ("key", "header"))]
+
+
+def binary_number(spec: Spec, samples: Sequence[Sample]) -> str | None:
+    """A warning if a key or header that the pipeline reads is a binary number in most samples that have it.
+
+    Such bytes are valid text only by chance, so some records count under unreadable keys, and others are rejected.
+    """
+    for place in envelope_places(spec):
+        if place.kind == "key":
+            label, contents = "the Kafka key", [sample.key for sample in samples]
+        else:
+            label, contents = f"the header {place.name}", [dict(sample.headers).get(place.name) for sample in samples]
+        present = [*filter(None, contents)]
+        unframed = [content for content in present if not (spec.format.registry and is_framed(content))]
+        problems = [*filter(None, map(binary_number_text, unframed))]
+        if 2 * len(problems) > len(present):
+            return f"{label}: {problems[0]}"
     return None
 
 

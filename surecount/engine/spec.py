@@ -123,7 +123,8 @@ class EventTime:
     """The field that holds a record's event time. Without a ``path``, it is Kafka's timestamp.
 
     ``format`` has ``strptime`` codes, and replaces ``unit``. ``zone`` is the IANA zone of times without an offset.
-    It follows ``rules``, those of windows in the same zone; without any, the machine's.
+    With it, a number is a local time that is written as if it were UTC.
+    The zone follows ``rules``, those of windows in the same zone; without any, the machine's.
     With ``zone_name``, the name of a zone may follow an offset.
     """
 

@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine.spec import EventTime
+from surecount.engine.spec import MAX_EVENT_TIME_MS, EventTime
 from surecount.engine.text_cursor import Bools, Cursor, Int32s
 from surecount.engine.time_texts import DAY_S, WORDS, steps_of, zone_offset_s
 
@@ -40,6 +40,18 @@ def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]
     if "z" in parts:
         seconds -= parts["z"]
     return seconds * 1000 + parts.get("f", 0), ok
+
+
+def from_local(local_ms: Int64s, time: EventTime) -> Int64s:
+    """Apply :func:`surecount.engine.time_texts.from_local` to an array."""
+    if time.zone is None:
+        return local_ms
+    instants = local_ms.copy()
+    in_range = (local_ms >= 0) & (local_ms <= MAX_EVENT_TIME_MS)
+    if in_range.any():
+        offset_at = partial(zone_offset_s, zone=time.zone, rules=time.rules)
+        instants[in_range] -= 1000 * _zone_offsets_s(local_ms[in_range] // 1000, offset_at)
+    return instants
 
 
 def _iso8601(cursor: Cursor, *, is_rfc3339: bool) -> tuple[Parts, Bools]:

@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 
 from surecount.engine import reasons, times
 from surecount.engine.reasons import RejectedError
-from surecount.engine.spec import EventTime, ZoneRules
+from surecount.engine.spec import MAX_EVENT_TIME_MS, EventTime, ZoneRules
 
 DAY_S = 86_400
 _EPOCH = datetime(1970, 1, 1)
@@ -155,6 +155,16 @@ def _stated_offset_s(text: str) -> int:
     if hours > 23 or minutes > 59:
         raise ValueError("its UTC offset is out of range")
     return (hours * 3600 + minutes * 60) * (-1 if text[0] == "-" else 1)
+
+
+def from_local(local_ms: int, time: EventTime) -> int:
+    """Return the instant of a number in ms that stands for a local time in ``time.zone``.
+
+    Without a zone it stays as it is, and so does a number outside the years 1970 to 9998.
+    """
+    if time.zone is None or not 0 <= local_ms <= MAX_EVENT_TIME_MS:
+        return local_ms
+    return local_ms - 1000 * zone_offset_s(local_ms // 1000, time.zone, time.rules)
 
 
 def zone_offset_s(local_s: int, zone: str, rules: tuple[ZoneRules, ...] = ()) -> int:

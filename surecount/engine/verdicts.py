@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Any
 
 from surecount.engine import checks, reasons, time_texts, times, values
+from surecount.engine.binary_numbers import binary_number_text
 from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Aggregate, Condition, Field, Place, Spec
 
@@ -108,6 +109,8 @@ class FieldReader:
         try:
             value = values.convert(found, field, lenient=self._is_lenient(field))
         except RejectedError as error:
+            if field.place.kind != "value" and (problem := binary_number_text(found.encode())):
+                raise RejectedError(error.reason, f"{values.label(field)}: {problem}") from None
             raise _with_hint(error, self._setting_for(found, field, error)) from None
         if field.column in self._spec.narrow and field.type == "int" and value not in _INT64:
             detail = f"{values.label(field)}, a key or an id, has more than 64 bits"
@@ -133,7 +136,8 @@ class FieldReader:
         try:
             return content.decode()
         except UnicodeDecodeError as error:
-            raise RejectedError(reasons.INVALID_UTF8, f"{values.label(field)}: {error}") from error
+            problem = binary_number_text(content) or error
+            raise RejectedError(reasons.INVALID_UTF8, f"{values.label(field)}: {problem}") from error
 
     def _setting_for(self, found: Any, field: Field, error: RejectedError) -> str | None:
         """Return the setting with which a mistyped value would be read."""
@@ -178,6 +182,7 @@ class FieldReader:
             times.check(value, "rfc3339", time_ms, kafka_ms, self._spec.max_ahead_ms)
         else:
             time_ms, whole = (value, value // 1000) if time.unit == "s" else (times.to_ms(value, time.unit), value)
+            time_ms = time_texts.from_local(time_ms, time)
             times.check(whole, time.unit, time_ms, kafka_ms, self._spec.max_ahead_ms)
         return time_ms
 

@@ -54,6 +54,9 @@ def in_unit(ms: Times, unit: spec.TimeUnit) -> Times:
 def time_texts(time: spec.EventTime, times: Ints, turns: Ints) -> list[str]:
     """Return times in ms since 1970 as JSON. ``turns`` chooses among the offsets and forms that are allowed."""
     if not time.is_text:
+        if time.zone is not None:
+            zone = _own_zone(time)
+            times = times + np.array([_offset_ms(ms, zone) for ms in times.tolist()], np.int64)
         return [str(number) for number in in_unit(times, time.unit).tolist()]
     if time.unit == "rfc3339":
         return [f'"{text}Z"' for text in np.datetime_as_string(times.astype("datetime64[ms]"))]
@@ -88,7 +91,7 @@ def check_windows(
     ``bounds`` are those of the aggregate's windows, unless they are the multiples of their length.
     """
     step = precision_ms(time)
-    zone = _forms(time)[0][1] if time.format else UTC
+    zone = _forms(time)[0][1] if time.format else UTC if time.is_text else _own_zone(time)
     days = [*range(start_ms - DAY_MS, end_ms + 2 * DAY_MS, DAY_MS)] if zone is not UTC else []
     is_cut = aggregate.window_ms % step if bounds is None else (bounds % step).any()
     if is_cut or any(_offset_ms(ms, zone) % step for ms in days):
@@ -100,7 +103,7 @@ def check_windows(
     for at, back in _set_back(zone, days):
         if start_ms < at + back and at < end_ms and window_bounds.start(aggregate.window, at + back - 1) > at - back:
             raise SurecountError(
-                f"clocks in {time.zone} are set back at {_local(at, UTC):%Y-%m-%dT%H:%MZ}, and the format has no "
+                f"clocks in {time.zone} are set back at {_local(at, UTC):%Y-%m-%dT%H:%MZ}, and the event time has no "
                 "offset: some generated times would be read as earlier ones",
                 "give another --start",
             )
@@ -115,9 +118,13 @@ def _set_back(zone: tzinfo, days: list[int]) -> Iterator[tuple[int, int]]:
             yield next(ms for ms in minutes if _offset_ms(ms, zone) != _offset_ms(day, zone)), back
 
 
-def _forms(time: spec.EventTime) -> tuple[tuple[str, tzinfo], ...]:
+def _own_zone(time: spec.EventTime) -> tzinfo:
     # Like the jobs: the zone of windows has the rules of the tzdata package, any other those of the machine.
-    own = (zone_info if time.rules else ZoneInfo)(time.zone) if time.zone else UTC
+    return (zone_info if time.rules else ZoneInfo)(time.zone) if time.zone else UTC
+
+
+def _forms(time: spec.EventTime) -> tuple[tuple[str, tzinfo], ...]:
+    own = _own_zone(time)
     if time.format is None:
         return (*_ISO_FORMS, (_ISO_LOCAL, own)) if time.zone else _ISO_FORMS
     if "z" in codes(time) and precision_ms(time) <= 60_000:

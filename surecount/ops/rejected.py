@@ -11,7 +11,7 @@ from pathlib import Path
 from surecount import clock
 from surecount.config import Pipeline
 from surecount.engine.reasons import DECODE_FAILED
-from surecount.engine.samples import likely_unit, sample_of
+from surecount.engine.samples import binary_number, likely_unit, sample_of
 from surecount.errors import SurecountError
 from surecount.flink.accepted import TIMES_IN_1970
 from surecount.flink.code import check_decode
@@ -88,6 +88,8 @@ def warning(pipeline: Pipeline, samples: Sequence[Sample], accepted: Collection[
     except UnavailableError as error:
         return f"the first records were not tried: {error}"
     warnings = [str(rejected)] if rejected.are_most else []
+    if not rejected.are_most and (of_keys := binary_number(pipeline.spec(), samples)):
+        warnings.append(of_keys)
     if likely is not None and TIMES_IN_1970 not in accepted:
         problem = "the first records would count in 1970, and another unit makes them recent"
         if likely.is_evident:

@@ -10,6 +10,7 @@ import numpy as np
 
 from surecount.audit.records import reasons
 from surecount.audit.records.exact import Thousandths
+from surecount.audit.records.local_times import zone_of
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.text_times import TextTimes
 from surecount.audit.records.times import DAY_MS, FOREVER, NEVER
@@ -44,6 +45,7 @@ class EventTimes:
         self._is_kafka = spec.event_time.field is None
         self._unit = spec.event_time.unit
         self._texts = TextTimes(spec.event_time) if spec.event_time.is_text else None
+        self._zone_of_numbers = None if self._texts else zone_of(spec.event_time)
         self._has_zone_names = spec.event_time.zone_name and spec.event_time.is_text
         self._lenient = spec.lenient
         self._max_ahead_ms = spec.max_ahead_ms
@@ -56,7 +58,7 @@ class EventTimes:
                 raise RejectedError(reasons.KAFKA_TIMESTAMP)
             return timestamp_ms
         written = _without_zone_name(written) if self._has_zone_names else written
-        time = self._texts.read(written) if self._texts else _to_ms(written, self._unit)
+        time = self._texts.read(written) if self._texts else self._instant(written)
         if self._texts and time == NEVER:
             raise RejectedError(reasons.EVENT_TIME_OUT_OF_RANGE)
         if time < 0:
@@ -69,9 +71,16 @@ class EventTimes:
             raise RejectedError(reasons.EVENT_TIME_AHEAD)
         return time
 
+    def _instant(self, written: int) -> int:
+        """Convert a number to ms since 1970. One that is out of range as it is written stays so."""
+        time = _to_ms(written, self._unit)
+        if self._zone_of_numbers is not None and 0 <= time <= MAX_EVENT_TIME_MS:
+            time -= self._zone_of_numbers.ahead_s(time // 1_000) * 1_000
+        return time
+
     def _has_another_unit(self, written: int, timestamp_ms: int) -> bool:
         whole = written // 1_000 if isinstance(written, Thousandths) else written
-        time, others = _to_ms(whole, self._unit), (_to_ms(whole, unit) for unit in _PER_MS if unit != self._unit)
+        time, others = self._instant(whole), (_to_ms(whole, unit) for unit in _PER_MS if unit != self._unit)
         if is_kafka_time(timestamp_ms):
             return abs(time - timestamp_ms) > _FAR_MS and any(abs(other - timestamp_ms) <= _NEAR_MS for other in others)
         return not is_kafka_time(time) and any(map(is_kafka_time, others))
@@ -83,6 +92,9 @@ class EventTimes:
             return timestamps_ms.copy(), is_stamped
         written = [*map(_without_zone_name, written)] if self._has_zone_names else written
         column = self._texts.read_all(written) if self._texts else self._epoch_times(written)
+        if self._zone_of_numbers is not None:
+            in_range = (column >= 0) & (column <= MAX_EVENT_TIME_MS)
+            column[in_range] = self._zone_of_numbers.instants(column[in_range])
         ahead = column - np.where(is_stamped, timestamps_ms, column)
         valid = (column >= 0) & (column <= MAX_EVENT_TIME_MS) & (ahead <= self._max_ahead_ms)
         if not self._texts:

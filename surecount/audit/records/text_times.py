@@ -5,17 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
 from functools import lru_cache
-from io import BytesIO
 from typing import TYPE_CHECKING
-from zoneinfo import ZoneInfo
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.audit.records import times
+from surecount.audit.records.local_times import zone_of
 from surecount.audit.records.times import DAY_MS, NEVER, offset_s
 from surecount.audit.records.wide_ints import Ints
 
@@ -61,8 +59,6 @@ _USUAL = {
     "iso8601": f"^{_USUAL_DAY}[T ]{_USUAL_CLOCK}(?:Z|[+-](?:[01][0-9]|2[0-3])(?::?[0-5][0-9])?)$",
 }
 _USUAL_LOCAL = f"^{_USUAL_DAY}(?:[T ]{_USUAL_CLOCK})?$"
-_EPOCH = datetime(1970, 1, 1)
-_LAST_LOCAL_S = 253_402_300_799
 
 
 class TextTimes:
@@ -74,8 +70,7 @@ class TextTimes:
             _UNITS[setting.unit] if has_unit else _pattern(setting.format or ""), re.ASCII
         ).fullmatch
         self._usual = _USUAL[setting.unit] if has_unit else None
-        editions = [(rules.since_ms or NEVER, ZoneInfo.from_file(BytesIO(rules.tzif))) for rules in setting.rules]
-        self._zone = None if setting.zone is None else editions or [(NEVER, ZoneInfo(setting.zone))]
+        self._zone = zone_of(setting)
 
     def read(self, text: str) -> int:
         """Convert one text."""
@@ -91,7 +86,7 @@ class TextTimes:
         if days is None or hour > 23 or minute > 59 or second > 59:
             return NEVER
         local_s = days * (DAY_MS // 1_000) + hour * 3_600 + minute * 60 + second
-        ahead_s = offset_s(offset) if (offset := part("z")) else _ahead_s(self._zone, local_s) if self._zone else None
+        ahead_s = offset_s(offset) if (offset := part("z")) else self._zone and self._zone.ahead_s(local_s)
         if ahead_s is None:
             return NEVER
         return (local_s - ahead_s) * 1_000 + int((part("f") or "")[:3].ljust(3, "0"))
@@ -105,9 +100,7 @@ class TextTimes:
             column[rows] = instants
             if self._zone is not None and len(rows) < len(texts):
                 rows, local = _cast(strings, _USUAL_LOCAL, None)
-                seconds, which = np.unique(local // 1_000, return_inverse=True)
-                ahead_s = np.array([_ahead_s(self._zone, second) for second in seconds.tolist()], np.int64)
-                column[rows] = local - ahead_s[which] * 1_000
+                column[rows] = self._zone.instants(local)
         rest = np.flatnonzero(column == NEVER)
         others = [texts[row] for row in rest.tolist()]
         known = {text: NEVER if text is None else self.read(text) for text in set(others)}
@@ -168,17 +161,3 @@ def _days(
         return times.days_until(number, _MONTH_NUMBERS[name[:3].lower()] if name else int(month or 0), int(day or 0))
     days = times.days_before(number) + int(nth) - 1
     return days if times.days_before(number) <= days < times.days_before(number + 1) else None
-
-
-def _ahead_s(zone: Sequence[tuple[int, ZoneInfo]], local_s: int) -> int:
-    """How far a zone is ahead of UTC at a local time. Around a change of clocks, this is the offset before it.
-
-    The zone is a list of rules, each with the time in ms from which it applies.
-    """
-    # Earlier times are rejected whatever the offset is, and the year 0 is none for Python.
-    local, ahead_s = _EPOCH + timedelta(seconds=min(max(local_s, -(10**6)), _LAST_LOCAL_S)), 0
-    for since_ms, rules in zone:
-        by_these = int((rules.utcoffset(local) or timedelta()).total_seconds())
-        if since_ms <= (local_s - by_these) * 1_000:
-            ahead_s = by_these
-    return ahead_s

@@ -27,7 +27,7 @@ _TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {("int", "date"): ("d
 for _name, _unit in {"millis": "ms", "micros": "us", "nanos": "ns"}.items():
     _TIMES["long", f"timestamp-{_name}"] = (_unit, "utc")
     _TIMES["long", f"local-timestamp-{_name}"] = (_unit, "local")
-_CONNECT_TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {
+CONNECT_TIMES: dict[tuple[str, str], tuple[str, logical.Style]] = {
     ("int", "io.debezium.time.Date"): ("d", "date"),
     ("int", "org.apache.kafka.connect.data.Date"): ("d", "date"),
     ("long", "io.debezium.time.Timestamp"): ("ms", "local"),
@@ -182,7 +182,7 @@ def _fit(record: Type, of: Format) -> None:
 def _as_time(plain: Type) -> Type:
     if plain.kind == "union":
         return replace(plain, inner=tuple(map(_as_time, plain.inner)))
-    time = plain.time or _CONNECT_TIMES.get((plain.kind, plain.name))
+    time = plain.time or CONNECT_TIMES.get((plain.kind, plain.name))
     return replace(plain, time=time) if time else plain
 
 

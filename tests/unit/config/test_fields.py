@@ -75,7 +75,7 @@ def test_a_condition_takes_its_type_from_the_file_or_from_its_values(where, cond
         ({}, {"where": [{"field": "a", "min": "1.5"}]}, "the condition of 'a' needs a type"),
         ({}, {"where": [{"field": "a", "type": "int", "prefix": "1"}]}, "prefix of 'a' works for string"),
         ({"event_id": {"field": "id", "optional": True}}, {}, "every event needs an id"),
-        ({"event_time": {"field": "t", "zone": "UTC"}}, {}, 'set unit = "iso8601"'),
+        ({"event_time": {"field": "t", "unit": "rfc3339", "zone": "UTC"}}, {}, 'set unit = "iso8601"'),
         ({"event_time": {"field": "t", "unit": "iso8601", "zone": "Mars"}}, {}, "'Mars' is not a time zone"),
         ({"event_time": {"field": "t", "unit": "iso8601", "zone": "../x"}}, {}, "is not a time zone"),
         ({"event_time": {"field": "t", "format": "%Y-%m-%d"}}, {}, "format has no offset"),

@@ -114,3 +114,46 @@ def test_send_warns_of_a_doubtful_line_until_an_option_says_what_it_is(simulate,
     summary = json.loads(meter.attempt(*words, "--again", "--skip-lines", "3-").out)
     assert "warnings" not in summary
     assert (summary["records"], summary["lines"]["skipped"]) == (1, 2)
+
+
+DATED = """
+[source]
+topics = ["NAME.in"]
+event_time = { field = "on", unit = "UNIT" }
+
+[[aggregate]]
+name = "a"
+key = [{ kafka = "key" }]
+sum = ["n"]
+window = "1 month"
+zone = "America/New_York"
+"""
+
+
+@pytest.mark.parametrize(("unit", "per_day"), [("d", 1), ("ms", 86_400_000)])
+def test_the_doctor_finds_dates_that_are_read_as_utc_and_its_cure_moves_them(simulate, unit, per_day):
+    run = simulate(DATED.replace("UNIT", unit))
+    for day, amount in ((20_027, 5), (20_028, 700)):  # 31 October and 1 November 2024
+        run.produce("shop.in", json.dumps({"on": day * per_day, "n": amount}), key=b"ada")
+    cure = 'zone = "America/New_York"'
+    assert f"set {cure} in source.event_time" in " ".join(run.attempt("doctor").out.split())
+    run.file.write_text(run.file.read_text().replace('field = "on"', f'field = "on", {cure}'))
+    assert "read as UTC" not in run.attempt("doctor", "--json").out
+    run.command("submit")
+    run.produce("shop.in", json.dumps({"on": 20_080 * per_day, "n": 1}), key=b"ada")
+    assert run.cluster.settle()
+    results = first_records(run.pipeline.kafka, ["shop.results"], most_bytes=10_000, patience_s=1)
+    rows = [json.loads(result.value()) for result in results]
+    assert {row["start"][:7]: row["sum"]["n"] for row in rows} == {"2024-10": 5, "2024-11": 700}
+    run.command("audit")
+
+
+def test_a_key_that_is_a_binary_number_is_named_by_submit_the_doctor_and_its_reject(simulate):
+    run = simulate(DATED.replace("UNIT", "ms"))
+    for number in (42, 7, 200):
+        run.produce("shop.in", json.dumps({"on": run.world.now_ms, "n": 1}), key=number.to_bytes(8))
+    assert "the binary number 42 of Kafka's LongSerializer" in " ".join(run.command("submit").split())
+    assert state_of_records(run) == "warn"
+    assert run.cluster.settle()
+    [reject] = first_records(run.pipeline.kafka, ["shop.rejects"], most_bytes=10_000, patience_s=1)
+    assert b"the binary number 200" in dict(reject.headers())["surecount.detail"]
