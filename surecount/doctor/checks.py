@@ -136,8 +136,8 @@ CHECKS: tuple[Check, ...] = (
         "the ids of the topics that running jobs read and write, against those at their start",
         "if an input topic is deleted and recreated, the job fails, or it would skip the records before its old "
         "offset; if it is an output topic, its records are lost",
-        "cancel the job; restore the topic from a mirror (`surecount recover`), or rename the pipeline so that it "
-        "begins from nothing; `surecount audit` finds the missing records",
+        f"cancel the job; restore the topic from a mirror (`surecount recover`), or {REBUILD}; "
+        "`surecount audit` finds the missing records",
         topic_ids.same_topics,
     ),
     Check(

@@ -29,6 +29,7 @@ from surecount.audit.inline.listed import Listed
 from surecount.audit.subtotals import claims, shared_searches
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.times import united
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.garbage import give_back_memory
 from surecount.history.cuts.consistent_cut import Cut, find_cut
@@ -323,7 +324,7 @@ class Follower:
         if changed:
             raise SurecountError(
                 "; ".join(changed),
-                "let the pipeline begin from nothing, and the audit, too: choose another --state",
+                f"{REBUILD}; the audit then follows the new generation",
                 exit_code=1,
             )
         known.update(ids)
