@@ -49,6 +49,7 @@ from surecount.view.positions import Position, Positions, read_progress
 from surecount.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.view.running_reader import RunningReader
 from surecount.view.store import FencedError, Store, check_replaceable, drop_spare
+from surecount.view.switch_trial import check_keeps_rights
 from surecount.view.tables import moment_of
 from surecount.waiting import WaitTimeoutError
 
@@ -449,6 +450,7 @@ def check_rebuild(pipeline: Pipeline, database: Database) -> None:
 def rebuild(pipeline: Pipeline, database: Database) -> None:
     """Fill new tables from all that Kafka has, and replace the present ones with them."""
     check_replaceable(pipeline.name, database)
+    check_keeps_rights(pipeline, shapes(pipeline), database)
     drop_spare(pipeline.name, database)  # an earlier rebuild may have been killed
     with Session(pipeline, database, is_spare=True) as session:
         while not session.is_complete:

@@ -8,13 +8,14 @@ from dataclasses import replace
 from types import NoneType
 from typing import Any, NamedTuple
 
-from sqlalchemy import Column, Connection, Table, func, insert, inspect, select, text, update
+from sqlalchemy import Column, Connection, Table, func, insert, inspect, select, update
 from sqlalchemy.schema import CreateSchema, SetColumnComment
 
 from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.view.bulk import execute, identity, quoted
 from surecount.view.entries import home_of, shape_of
+from surecount.view.handover import Handover, TableSet
 from surecount.view.records import Shape, Wanted
 from surecount.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
 
@@ -26,18 +27,6 @@ the times of missing offsets.
 """
 _REBUILT_VERSION = 6
 """Adds ``_generation``, from the second one on. Earlier releases refuse it: they would add the first one's outputs."""
-
-_GRANTS = text("""
-    WITH objects (spare, rights) AS (
-        SELECT 'SCHEMA ' || quote_ident(:spare), nspacl FROM pg_namespace WHERE nspname = :main
-        UNION ALL
-        SELECT 'TABLE ' || to_regclass(quote_ident(:spare) || '.' || quote_ident(relname)), relacl
-        FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = :main
-    )
-    SELECT concat_ws(' ', 'GRANT', privilege_type, 'ON', spare, 'TO', coalesce(quote_ident(rolname), 'PUBLIC'))
-    FROM objects, aclexplode(rights) LEFT JOIN pg_roles r ON r.oid = grantee WHERE spare IS NOT NULL
-""")
-"""Selects the statements that grant the rights on one schema and its tables on another one."""
 
 
 class Generation(NamedTuple):
@@ -293,33 +282,65 @@ def _copy_to_nullable(connection: Connection, tables: Tables, entry: Entry) -> N
 
 
 def drop(connection: Connection, tables: Tables) -> None:
-    """Drop all tables of a view, if there are any. Fails if other objects of the database depend on them."""
-    names = set(inspect(connection).get_table_names(schema=tables.namespace.schema))
-    if tables.entries.name in names:
-        for name in _names(connection, tables):
-            execute(connection, f"DROP TABLE {quoted(tables.namespace.schema, name)}")
+    """Drop all tables of a view, if there are any, and their schema. Fails if other objects depend on them."""
+    drop_tables(connection, tables)
     if tables.namespace.schema is not None and inspect(connection).has_schema(tables.namespace.schema):
         execute(connection, f"DROP SCHEMA {quoted(tables.namespace.schema)}")
 
 
+def drop_tables(connection: Connection, tables: Tables) -> None:
+    """Like :func:`drop`, but the schema stays."""
+    if not inspect(connection).has_table(tables.entries.name, schema=tables.namespace.schema):
+        return
+    names = [quoted(tables.namespace.schema, name) for name in _names(connection, tables)]
+    if connection.dialect.name == POSTGRES:  # all at once, since the policy of one table may read another
+        names = [", ".join(names)]
+    for name in names:
+        execute(connection, f"DROP TABLE {name}")
+
+
 def replace_main(connection: Connection, spare: Tables, main: Namespace, aside: Namespace | None = None) -> None:
-    """Replace the main tables with the spare ones. Whoever could read those can read these.
+    """Replace the main tables with the spare ones, which get their rights. Raises RightsError if they cannot.
 
     The former ones are put ``aside``, or else dropped.
     """
-    if main.schema is not None:
-        for grant in connection.scalars(_GRANTS, {"main": main.schema, "spare": spare.namespace.schema}).all():
-            execute(connection, grant)
-    drop(connection, Tables(aside or main))
     if aside is not None:
-        _move(connection, Tables(main), aside)
-    _move(connection, spare, main)
-
-
-def _move(connection: Connection, tables: Tables, to: Namespace) -> None:
-    if tables.namespace.schema is not None:
-        execute(connection, f"ALTER SCHEMA {quoted(tables.namespace.schema)} RENAME TO {quoted(to.schema)}")
+        drop(connection, Tables(aside))
+    if main.schema is not None:
+        _replace_in_schema(connection, spare, Tables(main), aside and aside.schema)
         return
+    if aside is None:
+        drop(connection, Tables(main))
+    else:
+        _rename(connection, Tables(main), aside)
+    _rename(connection, spare, main)
+
+
+def table_set(connection: Connection, tables: Tables) -> TableSet:
+    """The tables that a view has in PostgreSQL; none if it has not begun."""
+    assert tables.namespace.schema is not None
+    if not exist(connection, tables):
+        return TableSet(tables.namespace.schema, (), {})
+    return TableSet(tables.namespace.schema, _names(connection, tables), read_entries(connection, tables))
+
+
+def _replace_in_schema(connection: Connection, spare: Tables, main: Tables, aside: str | None) -> None:
+    present, new = table_set(connection, main), table_set(connection, spare)
+    if not inspect(connection).has_schema(present.schema):
+        connection.execute(CreateSchema(present.schema))
+    rights = Handover(connection, present)
+    if aside is None:
+        drop_tables(connection, main)
+    else:
+        rights.retire(aside)
+    for name in new.names:
+        execute(connection, f"ALTER TABLE {quoted(new.schema, name)} SET SCHEMA {quoted(present.schema)}")
+    execute(connection, f"DROP SCHEMA {quoted(new.schema)}")
+    rights.give(new._replace(schema=present.schema))
+
+
+def _rename(connection: Connection, tables: Tables, to: Namespace) -> None:
+    """Give the tables in SQLite another prefix."""
     for name in _names(connection, tables):
         new = to.prefix + name.removeprefix(tables.namespace.prefix)
         execute(connection, f"ALTER TABLE {quoted(name)} RENAME TO {quoted(new)}")

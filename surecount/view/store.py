@@ -30,9 +30,9 @@ from surecount.engine.spec import Aggregate
 from surecount.errors import SurecountError
 from surecount.journal.generations import OtherGenerationError
 from surecount.kafka.partition import TopicPartition, named
-from surecount.view import layout
+from surecount.view import handover, layout
 from surecount.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
-from surecount.view.bulk import Staged, stage
+from surecount.view.bulk import Staged, execute, quoted, stage
 from surecount.view.database import Database, RefusedDataError
 from surecount.view.entries import home_of, shape_of
 from surecount.view.open_rows import OpenRows
@@ -110,6 +110,7 @@ class Store:
                     self.tables = self._tables(aside=generation.number)
                 self.id = layout.prepare(self._connection, self.tables, pipeline, generation)
                 self.entries = layout.read_entries(self._connection, self.tables)
+                self._seal()
             self._grow(shapes)
         except BaseException:
             self.close()
@@ -118,6 +119,12 @@ class Store:
     def _tables(self, *, is_spare: bool = False, aside: int | None = None) -> Tables:
         in_postgres = self._database.is_postgres
         return Tables(Namespace.of(self._pipeline, in_postgres=in_postgres, is_spare=is_spare, aside=aside))
+
+    def _seal(self) -> None:
+        """Hide tables that do not answer yet from other roles. Call it in the transaction that creates them."""
+        main = self._tables().namespace
+        if main.schema is not None and self.tables.namespace != main:
+            handover.seal(self._connection, layout.table_set(self._connection, self.tables), main.schema)
 
     def _main_generation(self) -> int:
         """The generation of the tables that answer. Raises OtherGenerationError if it is later than this one."""
@@ -133,15 +140,25 @@ class Store:
         return number
 
     def switch(self) -> None:
-        """Let these tables answer, and put the present ones aside. If another view was faster, drop these."""
+        """Let these tables answer, and put the present ones aside. If another view was faster, drop these.
+
+        Raises RightsError if they cannot get the rights of the present ones.
+        """
         connection, main = self._connection, self._tables()
         check_replaceable(self._pipeline, self._database)  # a user's own view would stay with the old tables
         with self._database.begin(connection, _REPLACE_S):
+            self._stop_other_writers()
             self._check_id(is_alone=True)
             if (former := self._main_generation()) < self._generation:
                 layout.replace_main(connection, self.tables, main.namespace, self._tables(aside=former).namespace)
             else:
                 layout.drop(connection, self.tables)
+
+    def _stop_other_writers(self) -> None:
+        """Lock these tables in the order in which another view uses them, since PostgreSQL locks them to move them."""
+        if self._database.is_postgres:
+            first = (self.tables.entries, self.tables.positions, self.tables.about)
+            execute(self._connection, f"LOCK TABLE {', '.join(quoted(table.schema, table.name) for table in first)}")
 
     def close(self) -> None:
         """Close the connection. An open transaction is rolled back."""
@@ -233,6 +250,7 @@ class Store:
         if lacking := [entry.shape for entry in homes if entry and not entry.running]:
             with self._database.begin(self._connection):
                 self.entries = layout.add_running(self._connection, self.tables, lacking)
+                self._seal()
 
     def running_positions(self) -> dict[TopicPartition, Position]:
         """How far running totals are read. Call :meth:`keep_running` first."""
@@ -337,6 +355,7 @@ class Store:
             if is_slow and self._database.is_postgres:
                 self._connection.exec_driver_sql(f"SET LOCAL statement_timeout = '{_REPLACE_S}s'")
             self.entries = layout.grow(self._connection, self.tables, missing, self._present)
+            self._seal()
 
     def _insert(self, table: Table) -> postgresql.Insert | sqlite.Insert:
         return postgresql.insert(table) if self._database.is_postgres else sqlite.insert(table)
@@ -456,7 +475,7 @@ def check_replaceable(pipeline: str, database: Database) -> None:
         return
     with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
         try:
-            layout.drop(connection, Tables(Namespace.of(pipeline, in_postgres=True)))
+            layout.drop_tables(connection, Tables(Namespace.of(pipeline, in_postgres=True)))
         except DependentObjectsStillExist as error:
             raise SurecountError(
                 f"the tables in {database} cannot be replaced: {error.diag.message_detail}",
