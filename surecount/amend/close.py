@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from surecount import clock
 from surecount.amend import close_doubts, recount_plan
 from surecount.amend.close_doubts import CODES, LEFT_OPEN, OTHER_WINDOWS, UNSETTLED, VIEW_GAPS, Obstacle
+from surecount.amend.close_rules import PeriodRules
 from surecount.amend.period_outputs import read_rows
 from surecount.amend.period_rows import FromView, from_view
 from surecount.amend.recount_range import kept_from
@@ -31,7 +32,6 @@ from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.evidence.doubts import Doubt, check_accepted
 from surecount.history.generations import own_folder
 from surecount.history.ledger import finished_run
-from surecount.history.other_rules import other_rules
 from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History
 from surecount.journal.entries import Close, Cut
@@ -79,6 +79,7 @@ class Candidate(NamedTuple):
     view: FromView | None
     rejects: Outstanding
     obstacle: Obstacle
+    rules: PeriodRules
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -122,7 +123,9 @@ class Closer:
         cut = self._take_cut(period)
         with self._rows(period, cut, journal) as (draft, view):
             obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
-            candidate = Candidate(period, cut, journal, draft, view, self._rejects(period, journal), obstacle)
+            rejects = self._rejects(period, journal)
+            rules = PeriodRules(self.pipeline, self.history, journal, period, rejects.reasons, obstacle)
+            candidate = Candidate(period, cut, journal, draft, view, rejects, obstacle, rules)
             # 2. Ask for the evidence.
             accepted = self._accepted([*self._input(candidate), *self._rules(candidate), *self._exact(candidate)])
             # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
@@ -173,10 +176,9 @@ class Closer:
         """Whether one set of rules has counted the period."""
         period, journal = candidate.period, candidate.journal
         yield from close_doubts.of_recounts(period, journal, candidate.obstacle)
-        has_rejects = any(reason != close_doubts.TOO_OLD for reason in candidate.rejects.reasons)
-        changed = other_rules(self.pipeline, self.history, journal, period.spans, has_rejects=has_rejects)
-        others = [*changed] if self.flink else None
-        yield from close_doubts.of_rules(period, others, candidate.draft, candidate.obstacle)
+        yield from candidate.rules.before_audit()
+        if self.flink is None:
+            yield from close_doubts.of_partial_rows(period, candidate.draft, candidate.obstacle)
 
     def _exact(self, candidate: Candidate) -> Iterator[Doubt]:
         """Whether no row is an estimate."""
@@ -318,6 +320,7 @@ def _entry_of(candidate: Candidate, accepted: tuple[str, ...]) -> Close:
         source="view" if view else "kafka",
         aggregates={aggregate.name: shape_of(aggregate) for aggregate in period.aggregates},
         accepted=accepted,
+        rules=candidate.rules.parts,
     )
 
 
@@ -327,10 +330,14 @@ def _of_audit(report: Report, candidate: Candidate) -> Iterator[Doubt]:
     if not report.balanced and report.differences_in(period.begin, period.end):
         is_of_view = any(books.differences for books in report.views)
         fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
-        raise RefusedError(f"the audit finds a difference: {report.summary()}", f"see `surecount audit`; {fix}")
+        cause, first_step = candidate.rules.explain_difference()
+        problems = filter(None, [f"the audit finds a difference: {report.summary()}", cause])
+        raise RefusedError("; ".join(problems), "; ".join(filter(None, ["see `surecount audit`", first_step, fix])))
     if not report.balanced:
         problem = f"the audit finds a difference outside the period: {report.summary()}"
         yield Doubt(OTHER_WINDOWS, problem, "see `surecount audit`")
+    is_unproven = candidate.view is not None or bool(report.unproven_in(period.begin, period.end))
+    yield from candidate.rules.after_audit(has_all_records=not is_unproven)
     yield from close_doubts.of_copies(period, report.copies, obstacle)
 
 

@@ -7,10 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from surecount.amend.period_rows import FromView
 from surecount.audit.books.copy_books import Cases, CopyBooks
 from surecount.config.generations import REBUILD
-from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.other_rules import OtherRules
 from surecount.journal.advice import SETTLE, recount_command
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal
@@ -80,27 +78,11 @@ def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
         yield Doubt(TOO_OLD, problem, replay if obstacle(spans) else f"{recount_fix(spans, obstacle)}, or {replay}")
 
 
-def of_rules(period: Period, others: Sequence[OtherRules] | None, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
-    """The windows that were counted by ``others`` than the present rules. Without a run ledger, only marks tell."""
-    if others is None:
-        marked = [span for span in period.spans if draft.totals[span.aggregate].marked[PARTIAL]]
-        if marked:
-            names = ", ".join(span.aggregate for span in marked)
-            yield Doubt(PARTIAL, f"rows of {names} are marked as partial", recount_fix(marked, obstacle))
-        return
-    windows = {aggregate.name: aggregate.window for aggregate in period.aggregates}
-    for code, what in ((PARTIAL, "or one of its measures did not exist"), (MIXED_RULES, "was counted by other rules")):
-        if not (found := [one for one in others if one.is_partial == (code == PARTIAL)]):
-            continue
-        spans = [
-            one.span._replace(end=window_bounds.end(windows[one.span.aggregate], one.span.end - 1)) for one in found
-        ]
-        names = ", ".join(sorted({span.aggregate for span in spans}))
-        if any(one.until_ms is None for one in found):
-            yield Doubt(code, f"in the newest run, {names} {what}", "run `surecount upgrade` first")
-        else:
-            until = shown(max(one.until_ms or 0 for one in found) // 1000 * 1000, period.zone)
-            yield Doubt(code, f"until the upgrade at {until}, {names} {what}", recount_fix(spans, obstacle))
+def of_partial_rows(period: Period, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
+    """Without a run ledger, only marks tell of other rules."""
+    if marked := [span for span in period.spans if draft.totals[span.aggregate].marked[PARTIAL]]:
+        names = ", ".join(span.aggregate for span in marked)
+        yield Doubt(PARTIAL, f"rows of {names} are marked as partial", recount_fix(marked, obstacle))
 
 
 def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> Iterator[Doubt]:

@@ -28,9 +28,9 @@ from surecount.explain.taken_in import taken_in
 from surecount.flink.rest import Flink
 from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.evidence.rules import other_rules
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
-from surecount.history.other_rules import other_rules
 from surecount.history.partitions import between
 from surecount.history.retired import with_retired
 from surecount.history.runs import read_runs
@@ -239,7 +239,7 @@ class _Attempt:
             entry = Recount(
                 **head, cut=plan.cut, reason=options.reason, spans=plan.spans, left_open=plan.left_open,
                 begins=positions(raw.begins.items()), replayed=replayed, config=config_of(pipeline), zones=self._zones,
-                adjustments=adjustments.digest, counts=adjustments.counts,
+                adjustments=adjustments.digest, counts=adjustments.counts, code=self._runs.aggregate[-1].code.digest,
             )  # fmt: skip
             if options.dry_run or not (
                 found.adjustments or tells_more(self._journal, entry, partial(self._is_asked_for, plan))
@@ -369,9 +369,9 @@ def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]
         return True
     if {span for _, span in after.left_open()} != {span for _, span in journal.left_open()}:
         return True
-    new, same = list(entry.spans), (entry.cut.raw, entry.cut.inputs, entry.cut.topic_ids, entry.config)
+    new, same = list(entry.spans), (entry.cut.raw, entry.cut.inputs, entry.cut.topic_ids, entry.config, entry.code)
     for earlier in journal.recounts:
-        if (earlier.cut.raw, earlier.cut.inputs, earlier.cut.topic_ids, earlier.config) == same:
+        if (earlier.cut.raw, earlier.cut.inputs, earlier.cut.topic_ids, earlier.config, earlier.code) == same:
             for done in earlier.spans:
                 new = [rest for span in new for rest in without(span, done)]
     return bool(new) and (bool(moved(journal, entry.cut)) or has_rejects())

@@ -10,6 +10,7 @@ from contextlib import nullcontext
 
 import numpy as np
 
+from surecount import loaded_code
 from surecount.audit.follow.reading import batch_for
 from surecount.audit.inline.listed import Listed
 from surecount.audit.offsets.version_plans import Plans, spread_ms
@@ -25,6 +26,7 @@ from surecount.history.versions import Past
 def count(task: Task) -> None:
     """Write the files of a task's ranges. Raises SurecountError."""
     pipeline = task.versions[-1].pipeline
+    loaded_code.take_up(task.code_folder, pipeline.source)
     store = Subtotals.of(pipeline, Past(versions=task.versions, store=task.folder))
     assert store is not None
     plans = Plans(task.versions)

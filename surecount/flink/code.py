@@ -14,7 +14,8 @@ from collections.abc import Mapping
 from importlib import machinery, util
 from pathlib import Path
 
-from surecount import _released, released_names, user_modules
+from surecount import _released, code_digests, loaded_code, released_names, user_modules
+from surecount.code_digests import NO_CODE, Code
 from surecount.config import JobKind, Pipeline
 from surecount.engine.own_decode import resolve
 from surecount.engine.spec import Format
@@ -40,6 +41,16 @@ def users_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
     """The user's modules and data files that workers need, by relative path. Raises SurecountError."""
     modules = map(_module, pipeline.source.functions.values())
     return user_modules.files_of(pipeline_file.resolve().parent, modules) | _data_files(pipeline_file, pipeline)
+
+
+def users_code(pipeline_file: Path, pipeline: Pipeline) -> Code:
+    """The digests of :func:`users_files`, as a run would record them. Raises SurecountError."""
+    if not pipeline.source.functions:
+        return NO_CODE
+    try:
+        return code_digests.of_files(users_files(pipeline_file, pipeline))
+    except OSError as error:
+        raise SurecountError(f"{error.filename} cannot be read: {error.strerror}") from error
 
 
 def kept_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
@@ -156,6 +167,7 @@ def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:
     """
     _check_schema(pipeline_file, pipeline.source.schemas)
     _data_files(pipeline_file, pipeline)
+    loaded_code.take_up(pipeline_file.resolve().parent, pipeline.source)
     for name, path in pipeline.source.functions.items():
         _check_function(f"{pipeline_file}: {name} = {path!r}", pipeline_file.resolve().parent, path)
 

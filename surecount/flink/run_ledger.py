@@ -14,6 +14,7 @@ Each event is a small JSON file. Files are created exclusively and never changed
 - ``recovery.json`` and ``recovered.json``: a recovery from a backup has begun, and has copied all files.
 - ``rebuild.json``: the void ids that ``surecount rebuild`` tells a generation before its first record.
 - ``code-HASH.zip``: the code of a run, so that an upgrade can be rolled back.
+- ``code-HASH.json``: the digests of the user's files in that archive. It only saves reading the archive.
 - ``code-jar-HASH.zip``: a jar that travelled with a run.
 
 Two commands that start the same run use the same file name and the same job id. So the ledger refuses one of them, or
@@ -25,14 +26,17 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import zipfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import asdict, dataclass, field, fields
+from contextlib import contextmanager, suppress
+from dataclasses import asdict, dataclass, field, fields, replace
 from functools import lru_cache
 from typing import Any
 from uuid import uuid4
 
+from surecount import code_digests
 from surecount.clock import now_ms as now_ms  # a released name
+from surecount.code_digests import NO_CODE, Code
 from surecount.config import Pipeline
 from surecount.config.kept_rules import KeptRules
 from surecount.config.stored import config_of as config_of  # a released name
@@ -54,6 +58,8 @@ _IDENTITY, _RECOVERY, _RECOVERED = "ledger.json", "recovery.json", "recovered.js
 _REBUILD = "rebuild.json"
 _RESTORE = "restore the file from a backup"
 _SEE_JOBS = "see `surecount jobs`, then run the command again"
+_known_code: dict[str, Code] = {}
+"""The user's code by the hash of a run's whole code. Services read the same runs again and again."""
 
 
 class TakenError(SurecountError):
@@ -114,6 +120,7 @@ class Run:
     - ``moved``: set if that savepoint was restored from a backup.
     - ``refused``: why Flink refused the run.
     - ``has_finished``: whether a command has seen a bounded run come to the end of its input.
+    - ``code``: the digests of the user's code and files, from the run's archive.
     """
 
     number: int
@@ -143,6 +150,7 @@ class Run:
     ends: tuple[tuple[str, int, int], ...] = ()
     has_finished: bool = False
     placement: str = HASHED
+    code: Code = field(default=NO_CODE, repr=False, compare=False)
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
         """The pipeline of this run, with the ``properties``, ``security`` and registry of the ``present`` pipeline.
@@ -179,7 +187,7 @@ class Ledger:
                 f"wait until it is; if it was killed, run `surecount recover {backup} PIPELINE` again",
                 exit_code=1,
             )
-        return self._runs(names)
+        return [self._with_code(run, names) for run in self._runs(names)]
 
     def _runs(self, names: Sequence[str]) -> list[Run]:
         found: dict[str, dict[str, dict[str, Any]]] = {
@@ -200,6 +208,32 @@ class Ledger:
                 f"use the version of surecount that started the last run, or {_RESTORE}",
             ) from error
         return sorted(runs, key=lambda run: (run.number, run.started_ms))
+
+    def _with_code(self, run: Run, names: Sequence[str]) -> Run:
+        if not _has_functions(run):
+            return run
+        if run.code_hash not in _known_code:
+            if (code := self._read_code(run.code_hash, names)) is None:
+                return replace(run, code=Code(lost_hash=run.code_hash))
+            _known_code[run.code_hash] = code
+        return replace(run, code=_known_code[run.code_hash])
+
+    def _read_code(self, code_hash: str, names: Sequence[str]) -> Code | None:
+        if f"code-{code_hash}.json" in names:
+            with suppress(SurecountError, KeyError, TypeError):
+                return Code(self._read(f"code-{code_hash}.json")["files"])
+        if f"code-{code_hash}.zip" in names:
+            with suppress(zipfile.BadZipFile):
+                return code_digests.of_archive(self.code(code_hash))
+        return None
+
+    def keep_code_digests(self, runs: Iterable[Run]) -> None:
+        """Store the digests of the user's code in these runs, so that no other process has to read their archives."""
+        names = self._folder.files()
+        lacking = {run.code_hash: run for run in runs if f"code-{run.code_hash}.json" not in names}
+        for code_hash, run in lacking.items():
+            if files := self._with_code(run, names).code.files:
+                self._create(f"code-{code_hash}.json", {"version": VERSION, "files": files})
 
     def job_id(self, number: int) -> str:
         """The Flink job id for a run number, as 32 hexadecimal digits. Every command gets the same one."""
@@ -226,7 +260,7 @@ class Ledger:
         content = asdict(run)
         content["generation"] = content.pop("recovery_number")
         ends = content.pop("ends")
-        del content["has_finished"]
+        del content["has_finished"], content["code"]
         for name in ("limits", "zones"):
             if not content[name]:
                 del content[name]
@@ -374,6 +408,11 @@ def job_ids_of_others(savepoints: Folder, ledger: Ledger) -> set[str]:
     """The job ids of all runs in the other ledgers of a savepoint folder."""
     others = (folder for folder in savepoints.folder(LEDGER).folders() if folder != ledger._folder)
     return {match[3] for folder in others for name in folder.files() if (match := _FILE.fullmatch(name))}
+
+
+def _has_functions(run: Run) -> bool:
+    source = run.config.get("source", {})
+    return bool(source.get("decode") or source.get("transform"))
 
 
 def _file(run: Run, kind: str) -> str:

@@ -15,6 +15,7 @@ from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
 from surecount.history import earlier_ids
+from surecount.history.evidence.rules import Rules
 from surecount.history.stores import store_of
 from surecount.history.versions import ConfigVersion, History, LostAtStart, Moment, Past
 from surecount.kafka import consumer_groups
@@ -102,14 +103,14 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         has_earlier_ids = bool(spec.event_id) and run.versions.get("surecount", "").startswith(earlier_ids.RELEASES)
         if has_earlier_ids:
             pipeline = earlier_ids.taking_empty_ids(pipeline)
-        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember, has_earlier_ids
+        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember, has_earlier_ids, run.code.digest
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.
             is_copied = run.recovery_number != runs[-1].recovery_number or runs[-1].moved is not None
             started_ms = None if is_copied else run.started_ms
             version = ConfigVersion(pipeline, begin, run.limits, started_ms=started_ms, began_ms=run.started_ms)
-            found.append(replace(version, has_earlier_ids=has_earlier_ids))
+            found.append(replace(version, has_earlier_ids=has_earlier_ids, code=run.code.digest))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules
@@ -121,13 +122,9 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
 
 
 def _is_mixed(runs: Sequence[Run]) -> bool:
-    """Whether two runs differ in more than their aggregates, or in the filter of one."""
-    for was, now in pairwise(run.pipeline().spec() for run in runs):
-        if replace(was, aggregates=(), horizon_ms=0) != replace(now, aggregates=(), horizon_ms=0):
-            return True
-        if any(one.where != now.by_name.get(one.name, one).where for one in was.aggregates):
-            return True
-    return False
+    """Whether the job may have marked open windows as partial for a change of rules."""
+    pipelines = (run.pipeline() for run in runs)
+    return any(Rules.of(now).chooses_other_records(Rules.of(was)) for was, now in pairwise(pipelines) if now is not was)
 
 
 def _exact_from(runs: Sequence[Run]) -> int | None:

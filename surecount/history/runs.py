@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
-import io
-import zipfile
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from surecount.config import Job, Pipeline
 from surecount.config.source import Source
 from surecount.config.topic_patterns import matches
-from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
+from surecount.engine.spec import Window
 from surecount.errors import SurecountError
-from surecount.flink.code import users_files
+from surecount.flink.code import users_code
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
-from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.evidence.rules import Rules, latest_event_ms
 from surecount.journal.entries import Span
-from surecount.kafka.topic_rules import AHEAD_MS
 
 
 @dataclass(frozen=True)
@@ -66,7 +63,7 @@ class Runs:
         """Whether a run that counted differently from ``pipeline`` may have read records of these windows."""
         since = min(span.begin for span in spans)
         return any(
-            since <= _newest(run, later) and any(differences(pipeline, job, run))
+            since <= _newest(run, later) and (run.code != runs[-1].code or any(differences(pipeline, job, run)))
             for job, runs in ((pipeline.reading_job, self.reading), (pipeline.aggregate_job, self.aggregate))
             for run, later in zip_longest(runs, runs[1:])
         )
@@ -95,10 +92,7 @@ class Runs:
 
 def _newest(run: Run, later: Run | None) -> int:
     """The latest event time that a run may have read."""
-    if later is None:
-        return MAX_EVENT_TIME_MS
-    newest: int = later.started_ms + run.pipeline().source.max_ahead + AHEAD_MS + MAX_CLOCK_SKEW_MS
-    return newest
+    return latest_event_ms(run.pipeline(), later.started_ms if later else None)
 
 
 def runs_of(pipeline: Pipeline, flink: Flink) -> Runs:
@@ -118,28 +112,34 @@ def runs_of(pipeline: Pipeline, flink: Flink) -> Runs:
 def read_runs(pipeline: Pipeline, file: Path, flink: Flink) -> tuple[Runs, list[str]]:
     """The runs, and how the file counts differently from the newest ones. Raises SurecountError if there are none."""
     runs, changes = runs_of(pipeline, flink), list[str]()
+    code = users_code(file, pipeline)
     for job in (job for job in pipeline.jobs if not job.is_relay):
         last = (runs.aggregate if job.kind == "aggregate" else runs.reading)[-1]
         changes += differences(pipeline, job, last)
-        if own := users_files(file, pipeline):
-            changes += _changed_files(job, own, Ledger(Folders.of(flink).savepoints, job.name).code(last.code_hash))
+        if code.files:
+            changes += (f"{job.name}: {name}" for name in code.files_unlike(last.code))
     return runs, changes
 
 
 def differences(pipeline: Pipeline, job: Job, run: Run) -> Iterator[str]:
-    """Say how a pipeline counts differently from a run of one of its jobs."""
+    """Say how a pipeline's settings count differently from a run of one of its jobs."""
     was = run.pipeline(pipeline)
-    theirs, ours = (one.aggregate_spec() if job.kind == "aggregate" else one.spec() for one in (was, pipeline))
-    for name in {**theirs.by_name, **ours.by_name}:
-        if theirs.by_name.get(name) != ours.by_name.get(name):
+    theirs, ours = (Rules.of(side, behind_ingest=job.kind == "aggregate") for side in (was, pipeline))
+    for name in {**theirs.parts, **ours.parts}:
+        if not ours.defines_alike(theirs, name):
             yield f"{job.name}: aggregate {name!r}"
-    if replace(theirs, aggregates=ours.aggregates, horizon_ms=ours.horizon_ms) != ours:
+    if ours.source_unlike(theirs) or ours.spec.format.kind != theirs.spec.format.kind:
         yield f"{job.name}: the rules of [source]"
     if _topics(was, job) != _topics(pipeline, job):
         yield f"{job.name}: its topics"
 
 
-def _topics(pipeline: Pipeline, job: Job) -> object:
+def reads_other_topics(pipeline: Pipeline, job: Job, was: Pipeline) -> bool:
+    """Whether a job's input differs from that of an earlier configuration."""
+    return _topics(was, job)[:2] != _topics(pipeline, job)[:2]
+
+
+def _topics(pipeline: Pipeline, job: Job) -> tuple[object, ...]:
     own = pipeline.ingest_job if job.kind == "ingest" else pipeline.aggregate_job
     listed = {topic for topic in own.inputs if not matches(own.pattern, topic)}
     return listed, own.pattern, {*own.outputs} - _outside_the_books(pipeline)
@@ -147,11 +147,3 @@ def _topics(pipeline: Pipeline, job: Job) -> object:
 
 def _outside_the_books(pipeline: Pipeline) -> set[str | None]:
     return {pipeline.topics.duplicates, pipeline.topics.running}
-
-
-def _changed_files(job: Job, files: Mapping[str, Path], archive: bytes) -> Iterator[str]:
-    with zipfile.ZipFile(io.BytesIO(archive)) as kept:
-        names = set(kept.namelist())
-        for name, path in sorted(files.items()):
-            if name not in names or kept.read(name) != path.read_bytes():
-                yield f"{job.name}: {name}"

@@ -35,6 +35,8 @@ class ConfigVersion:
     has_mixed_rules: bool = False
     """In the newest version: whether an upgrade has changed which records count. That makes open windows partial."""
     has_earlier_ids: bool = False
+    code: str = ""
+    """The digest of the user's code and files in its runs. It is empty without any."""
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""

@@ -16,6 +16,9 @@ from surecount.versions import version_of
 VERSION = 1
 _GENERATIONS_VERSION = 2
 """The version of an entry with a generation above 1, fingerprints, or sections. All releases read the others."""
+_EVIDENCE_VERSION = 3
+"""The version of an entry with any of ``_EVIDENCE_MEMBERS``. It leaves out those that are empty."""
+_EVIDENCE_MEMBERS = ("code", "rules")
 _DIGEST_BITS = 256
 
 Positions = dict[str, list[int]]
@@ -132,6 +135,7 @@ class Recount(_Entry):
     - ``begins``: where it began to read the raw topics. It read them up to the cut.
     - ``replayed``: without deduplication, the rejected records that it left out, since a replay had sent them again.
     - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
+    - ``code``: the digest of the user's code and files, if there are any.
     - ``adjustments``: all that it wrote. ``counts``: the sum of their counts, by aggregate.
     """
 
@@ -145,6 +149,7 @@ class Recount(_Entry):
     zones: dict[str, Any] = field(default_factory=dict, repr=False)
     adjustments: Digest = Digest()
     counts: dict[str, int] = field(default_factory=dict)
+    code: str = ""
 
 
 @dataclass(frozen=True)
@@ -197,6 +202,7 @@ class Close(_Entry):
       ``source`` is ``kafka``, and may be later if it is ``view``.
     - ``aggregates``: the key, measures and windows of those that are frozen, by name.
     - ``accepted``: the codes of refusals that were overridden.
+    - ``rules``: by aggregate, the digests of the parts of its rules.
     """
 
     kind: Literal["close"] = "close"
@@ -212,6 +218,7 @@ class Close(_Entry):
     zone: str = "UTC"
     aggregates: dict[str, Any] = field(default_factory=dict)
     accepted: tuple[str, ...] = ()
+    rules: dict[str, dict[str, str]] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -233,7 +240,7 @@ class Restated:
 class Rebuild(_Entry):
     """The switch: from here on, its generation answers for the pipeline.
 
-    - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
+    - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger. ``code``: as for a recount.
     - ``restated``: its differences at the cut from each period that was closed before.
     - ``lacks_until``: Kafka had deleted raw records with event times up to this one. None if it had all.
     - ``replayed``: rejected records that it has voided, since a replay had sent them again.
@@ -251,6 +258,7 @@ class Rebuild(_Entry):
     not_found: tuple[str, ...] = ()
     audit: dict[str, Any] = field(default_factory=dict)
     accepted: tuple[str, ...] = ()
+    code: str = ""
 
 
 Entry = Recount | Void | Close | Rebuild
@@ -273,13 +281,16 @@ def encode(entry: Entry) -> bytes:
 
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
+    empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
+    if len(empty) < len(_EVIDENCE_MEMBERS):
+        return _EVIDENCE_VERSION, empty
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
-        return _GENERATIONS_VERSION, set()
-    return VERSION, {"generation", "fingerprints"}
+        return _GENERATIONS_VERSION, empty
+    return VERSION, {"generation", "fingerprints", *empty}
 
 
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), _GENERATIONS_VERSION, what)
+    version_of(orjson.loads(value), _EVIDENCE_VERSION, what)
     return _ADAPTER.validate_json(value)

@@ -260,6 +260,8 @@ def _record(
         placement=_placement(start, origin, folders, shipped),
     )
     ledger.keep_code(run.code_hash, zip_code(shipped))
+    if pipeline.source.functions:
+        ledger.keep_code_digests([*runs, run])
     jars.keep(ledger)
     on_step(Step.RECORDING.of(job.name))
     ledger.add(run)

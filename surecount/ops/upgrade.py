@@ -12,7 +12,7 @@ from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import job_jars
 from surecount.flink.client import versions
-from surecount.flink.code import check_decode, hash_of_code, package_for
+from surecount.flink.code import check_decode, hash_of_code, package_for, users_code
 from surecount.flink.launch import UnsettledError
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Run, TakenError, now_ms, run_of
@@ -46,6 +46,7 @@ class Upgrade:
             package_for(Path(folder), self.file, self.pipeline)
             code_hash = hash_of_code(Path(folder))
         now = versions(self.environment) | job_jars.choose(self.flink, self.environment).versions()
+        code = users_code(self.file, self.pipeline)
         found = []
         for job in jobs:
             runs = life.ledger(job).runs()
@@ -61,7 +62,7 @@ class Upgrade:
                     f"the ledger does not know job {running[job].id}", "surecount did not start it on this cluster"
                 )
             downtime = self._downtime(running[job], run) if run else None
-            found.append(plan(self.pipeline, job, run, code_hash, now, parallelism, downtime, runs, now_ms()))
+            found.append(plan(self.pipeline, job, run, code_hash, now, parallelism, downtime, runs, now_ms(), code))
         return found
 
     def run(

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from operator import attrgetter
 from typing import Any
 
+from surecount.code_digests import Code
 from surecount.config import Job, Pipeline, format_duration
 from surecount.config.conditions import Condition
 from surecount.config.describe import field_text, window_text
@@ -16,8 +17,10 @@ from surecount.engine.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.flink import placement_rules, zone_rules
 from surecount.flink.job_jars import SHIPPED, hashes
 from surecount.flink.run_ledger import Run, config_of, hash_of
-from surecount.history.other_rules import may_accept_more
+from surecount.history.evidence.rules import WINDOW, Rules
 from surecount.ops.restore_rules import Refusal, refused_successor
+
+_NAMED_FILES = 3
 
 
 @dataclass(frozen=True)
@@ -72,14 +75,17 @@ def plan(
     downtime: Downtime | None = None,
     runs: Sequence[Run] = (),
     now_ms: int | None = None,
+    code: Code | None = None,
 ) -> Plan:
     """Plan the upgrade of a job from ``run``, one of its ``runs``. ``parallelism`` defaults to that of ``run``.
 
-    With ``now_ms``, the plan also says from when new time zone rules apply.
+    With ``now_ms``, the plan also says from when new time zone rules apply. ``code`` is the user's present code;
+    by default it is that of ``run``.
     """
     if run is None:
         return Plan(job, None, ("the job is new",))
     was = run.pipeline()
+    code = run.code if code is None else code
     changes = (
         *_aggregates(was, pipeline),
         *(zone_rules.changes(pipeline, runs, now_ms) if now_ms and job.kind == "aggregate" else ()),
@@ -88,10 +94,12 @@ def plan(
         *_placement(pipeline, job, run),
         *(_remembered(was, pipeline) if pipeline.deduplicates and job.kind == pipeline.reading_job.kind else ()),
         *_code(run, code_hash, versions),
+        *(() if job.is_relay else _users_code(run.code, code)),
         *_parallelism(run, parallelism),
     )
     refusals = tuple(refused_successor(pipeline, job, run, runs, parallelism or run.parallelism))
-    return Plan(job, run, changes, refusals, downtime, () if job.is_relay else tuple(_to_recount(was, pipeline)))
+    recount = () if job.is_relay else _to_recount(Rules.of(was, run.code.digest), Rules.of(pipeline, code.digest))
+    return Plan(job, run, changes, refusals, downtime, tuple(recount))
 
 
 def recount_command(plans: Iterable[Plan], pipeline: Pipeline, file: str) -> str | None:
@@ -101,14 +109,11 @@ def recount_command(plans: Iterable[Plan], pipeline: Pipeline, file: str) -> str
     return f"surecount recount {file}{only} --from TIME --to TIME --reason TEXT" if names else None
 
 
-def _to_recount(was: Pipeline, now: Pipeline) -> Iterator[str]:
+def _to_recount(was: Rules, now: Rules) -> Iterator[str]:
     """Not those with other windows: a recount leaves the time of the earlier ones alone."""
-    before, after = was.spec(), now.spec()
-    same_source = replace(before, aggregates=after.aggregates, horizon_ms=after.horizon_ms) == after
-    for name, new in after.by_name.items():
-        old = before.by_name.get(name)
-        counts_alike = same_source and old == new and not may_accept_more(before, after, name)
-        if old is None or (old.window == new.window and not counts_alike):
+    for name in now.parts:
+        difference = now.since_upgrade(was, name, has_rejects=True)
+        if difference.names and WINDOW not in difference.changed:
             yield name
 
 
@@ -237,6 +242,12 @@ def _code(run: Run, code_hash: str, versions: Mapping[str, str]) -> Iterator[str
     yield from (f"jar {name} is added" for name in sorted(after - before))
     had, has = hashes(run.versions), hashes(versions)
     yield from (f"jar {name}: {had[name]} → {has[name]}" for name in has if had.get(name, has[name]) != has[name])
+
+
+def _users_code(was: Code, now: Code) -> Iterator[str]:
+    if was.files and (names := now.files_unlike(was)):
+        shown = ", ".join(names[:_NAMED_FILES]) + (", …" if len(names) > _NAMED_FILES else "")
+        yield f"your code has changed ({shown}): if that changes past numbers, `close` needs a recount"
 
 
 def _parallelism(run: Run, parallelism: int | None) -> Iterator[str]:

@@ -25,7 +25,6 @@ from surecount.flink.rest import Flink
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.generations import runs_of
 from surecount.history.ledger import history
-from surecount.history.other_rules import other_rules
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Entry, Origin, Rebuild, Restated, Span
 from surecount.journal.generations import check_not_outdated
@@ -36,9 +35,10 @@ from surecount.kafka import topics
 from surecount.kafka.patterns import resolved
 from surecount.rebuild import differences, voids
 from surecount.rebuild.differences import FromOld, Restating
-from surecount.rebuild.jobs import Jobs
+from surecount.rebuild.jobs import Jobs, earlier_jobs
 from surecount.rebuild.observer import Observer
 from surecount.rebuild.plan import Plan, plan
+from surecount.rebuild.same_rules import check_same_rules
 from surecount.rejects.of_period import outstanding
 
 _OWN_CODES = RECORDS_GONE, NOT_FOUND
@@ -130,9 +130,12 @@ class _Rebuild:
         self._to.step("planning")
         journal = self._journal()
         if journal.switch is not None or self._pipeline.generation == 1:
-            return self._finish(self._done_before(journal))
+            done = self._done_before(journal)
+            if journal.switch is not None:
+                self._check_not_repeated(journal.switch)
+            return self._finish(done)
         topics.check_sources(self._pipeline)
-        self._check_same_rules(journal)
+        check_same_rules(self._pipeline, self._jobs.file, self._flink, journal)
         planned = plan(resolved(self._pipeline), self._flink, journal)
         self._to.planned(planned)
         if self._options.dry_run:
@@ -159,22 +162,21 @@ class _Rebuild:
                 f"write `generation = {generation + 1}` below `name` in {self._jobs.file.name}",
                 exit_code=1,
             )
-        self._check_same_rules(journal)
+        check_same_rules(self._pipeline, self._jobs.file, self._flink, journal)
         verdict = switch.audit.get("verdict")
         return Rebuilt(generation, None, switch.restated, (), verdict, switch.id, dry_run=self._options.dry_run)
 
-    def _check_same_rules(self, journal: Journal) -> None:
-        """Refuse a generation that has counted by other rules than the file has now."""
+    def _check_not_repeated(self, switch: Rebuild) -> None:
+        """Refuse to answer a new request with an earlier rebuild, unless that has old jobs left to stop."""
         pipeline = self._pipeline
-        spans = [Span(aggregate.name, 0, MAX_EVENT_TIME_MS) for aggregate in pipeline.aggregate]
-        last = [run.pipeline() for run in runs_of(pipeline.name, pipeline.generation, self._flink)[-1:]]
-        is_other_mode = any([*map(str, was.jobs)] != [*map(str, pipeline.jobs)] for was in last)
-        if is_other_mode or any(other_rules(pipeline, history(pipeline, self._flink), journal, spans)):
-            raise SurecountError(
-                f"generation {pipeline.generation} has counted by other rules than {self._jobs.file.name} has now",
-                f"set `generation = {pipeline.generation + 1}`, and run the command again",
-                exit_code=1,
-            )
+        is_running = self._flink.running(pipeline.aggregate_job.name) is not None
+        if (is_running and switch.reason == self._options.reason) or earlier_jobs(pipeline, self._flink):
+            return
+        raise SurecountError(
+            f"generation {pipeline.generation} is the current one since {switch.id}, so nothing would be counted again",
+            f"set `generation = {pipeline.generation + 1}`, and run the command again",
+            exit_code=1,
+        )
 
     def _parallelism(self, planned: Plan) -> int | None:
         if self._options.parallelism or planned.is_begun:
@@ -219,6 +221,7 @@ class _Rebuild:
                 reason=self._options.reason,
                 config=run.config,
                 zones=run.zones,
+                code=run.code.digest,
                 restated=restating.stored(),
                 lacks_until=planned.lacks_until,
                 replayed=tuple(replayed),

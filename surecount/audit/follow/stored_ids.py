@@ -23,6 +23,7 @@ from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.id_search import IdFile, IdSearch
 from surecount.audit.subtotals.store import Subtotals
+from surecount.audit.subtotals.upkeep import foreign_in_gaps
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.kafka.reader import NoAnswerError, Ranges
@@ -68,15 +69,26 @@ class StoredIds:
         store = self._store
         count = partial(subtotals_of, store=store, inputs=inputs, open_reader=open_reader)
         for _ in range(_MOST_PASSES):
-            heads = store.heads()
+            heads = self._heads()
             read_by = self._fill_gaps(heads, elsewhere, begins, count, now_ms)
             # Filling a gap may show that more is lost. Only the files whose gaps are known may be searched.
-            if {head.name for head in heads} == {head.name for head in store.heads()}:
+            if {head.name for head in heads} == {head.name for head in self._heads()}:
                 earlier = _overlapping(heads, self._ranges)
-                self._files = [IdFile(head.name, head.times, store.version_of(head)) for head in earlier]
+                self._files = [IdFile(head.name, head.times, self._version_of(head)) for head in earlier]
                 self._records = sum(head.records for head in earlier)
                 return read_by, store.manifest.expired_ms
         raise NoAnswerError(f"{store.manifest.folder.uri} keeps losing files, which are counted again")
+
+    def _heads(self) -> list[File]:
+        """The files that hold, and in their gaps those of earlier code or of an earlier count, for their ids."""
+        store = self._store
+        holding = store.heads()
+        foreign = foreign_in_gaps(store, choice.in_a_row(holding))
+        return [*holding, *(head for head in foreign if head.rules in store.rules.earlier_digests)]
+
+    def _version_of(self, head: File) -> int:
+        rules = self._store.rules
+        return self._store.version_of(head) if head.rules in rules.digests else rules.earlier_digests[head.rules]
 
     def _fill_gaps(
         self, heads: Sequence[File], elsewhere: Elsewhere, begins: Offsets, count: Count, now_ms: int

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 
 from surecount.audit.subtotals.manifest import checked_json, parse_checked
-from surecount.audit.subtotals.rules import digest_of
+from surecount.audit.subtotals.rules import Rules, digest_of
 from surecount.errors import SurecountError
 from surecount.history.stores import Folder
 from surecount.journal.entries import Entry, Positions, Span, encode
@@ -25,15 +25,19 @@ class KeptProof:
 
 
 class ProvenEntries:
-    """A small file for each proof. That of a recount holds for certain ``spans``. A failure costs only time."""
+    """A small file for each proof. A failure costs only time.
 
-    def __init__(self, folder: Folder) -> None:
+    A proof holds for the user's code by which it was counted, and that of a recount for certain ``spans``.
+    """
+
+    def __init__(self, folder: Folder, rules: Rules) -> None:
         self._folder = folder
+        self._rules = rules
         self.used: set[str] = set()
 
     def get(self, entry: Entry, spans: Sequence[Span] = ()) -> KeptProof | None:
         """What is known of an entry, if it was proven."""
-        name = _name(entry, spans)
+        name = self._name(entry, spans)
         with suppress(SurecountError, ValueError, TypeError):
             proof = KeptProof(**parse_checked(self._folder.read(name)))
             self.used.add(name)
@@ -42,14 +46,21 @@ class ProvenEntries:
 
     def add(self, entry: Entry, spans: Sequence[Span], proof: KeptProof) -> None:
         """Remember a proof."""
+        if self._rules.has_lost_its_code:
+            return
         with suppress(SurecountError):
-            self._folder.write(_name(entry, spans), checked_json(asdict(proof)))
+            self._folder.write(self._name(entry, spans), checked_json(asdict(proof)))
 
     def discard_used(self) -> None:
         """Delete the proofs that were used. Raises SurecountError."""
         for name in self.used:
             self._folder.delete(name)
 
+    def discard_all(self) -> None:
+        """Delete all proofs. Raises SurecountError."""
+        for name in self._folder.files():
+            self._folder.delete(name)
 
-def _name(entry: Entry, spans: Sequence[Span]) -> str:
-    return f"{digest_of(encode(entry), sorted(spans))}.json"
+    def _name(self, entry: Entry, spans: Sequence[Span]) -> str:
+        codes = sorted({*self._rules.codes} - {""})
+        return f"{digest_of(encode(entry), sorted(spans), *codes)}.json"

@@ -11,10 +11,12 @@ import subprocess
 import sys
 from collections.abc import Collection, Generator, Sequence
 from contextlib import ExitStack, closing, suppress
+from pathlib import Path
 from typing import NamedTuple
 
 import psutil
 
+from surecount import loaded_code
 from surecount.audit.subtotals.choice import Piece, divided, size
 from surecount.audit.subtotals.store import Subtotals
 from surecount.history.stores import Folder
@@ -31,12 +33,16 @@ _MAIN = "surecount.audit.helper"
 
 
 class Task(NamedTuple):
-    """What a helper gets on its standard input. It ends when that is closed."""
+    """What a helper gets on its standard input. It ends when that is closed.
+
+    ``code_folder`` has the pipeline file, and so the user's code.
+    """
 
     folder: Folder
     versions: Sequence[ConfigVersion]
     ranges: Ranges
     timeout_s: float
+    code_folder: Path = Path()
 
 
 def pieces(
@@ -50,7 +56,8 @@ def pieces(
             continue
         own, *others = divided(piece.ranges, min(wanted, processes()))
         with ExitStack() as running:
-            tasks = [Task(store.manifest.folder, store.rules.versions, part, timeout_s) for part in others]
+            folder, versions = store.manifest.folder, store.rules.versions
+            tasks = [Task(folder, versions, part, timeout_s, loaded_code.folder()) for part in others]
             helpers = [running.enter_context(closing(_Helper(task))) for task in tasks]
             yield Piece(own)
             for helper, part in zip(helpers, others, strict=True):

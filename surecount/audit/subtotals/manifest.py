@@ -13,7 +13,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import groupby
-from typing import IO, Any, TypeVar
+from typing import IO, Any, TypeVar, cast
 
 from xxhash import xxh3_64_hexdigest
 
@@ -42,6 +42,30 @@ _VERIFIED_AT_ONCE = 8
 
 class LostFileError(SurecountError):
     """A file is missing or damaged. The manifest no longer has it."""
+
+
+class _WatchedStream:
+    """Tells a failed read from damage. Readers of archives report both in the same way."""
+
+    def __init__(self, stream: IO[bytes]) -> None:
+        self._stream = stream
+        self.has_failed = False
+
+    def read(self, size: int | None = None) -> bytes:
+        try:
+            return self._stream.read() if size is None or size < 0 else self._stream.read(size)
+        except OSError:
+            self.has_failed = True
+            raise
+
+    def seek(self, offset: int, whence: int = 0) -> int:
+        position = self._stream.seek(offset, whence)
+        if position > self._stream.size():  # type: ignore[attr-defined]
+            raise EOFError("a damaged offset points beyond the end")  # reading there would look like a failure
+        return position
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
 
 
 class Manifest:
@@ -156,7 +180,7 @@ class Manifest:
         self._listed = {*heads}
 
     def opened(self, name: str) -> AbstractContextManager[Opened]:
-        """Read a file within a block. Raises LostFileError."""
+        """Read a file within a block. Raises LostFileError, or SurecountError if it only cannot be read now."""
         return self._reading(name, Opened)
 
     def index(self, name: str) -> AbstractContextManager[Index]:
@@ -166,11 +190,16 @@ class Manifest:
     @contextmanager
     def _reading(self, name: str, reader: Callable[[IO[bytes], str], T]) -> Iterator[T]:
         folder, in_folder = self._place(name)
+        watched = None
         try:
             with folder.opened(in_folder) as stream:
-                yield reader(stream, name)
+                watched = _WatchedStream(stream)
+                yield reader(cast(IO[bytes], watched), name)
         except (SurecountError, *DAMAGE) as error:
-            folder.files()  # a store that does not answer has lost nothing
+            is_unread = watched is None or watched.has_failed
+            if folder.has(in_folder) and is_unread:
+                message = error.message if isinstance(error, SurecountError) else "a request has failed"
+                raise SurecountError(f"{name} cannot be read now: {message}") from error
             self._heads.pop(name, None)
             self._ignored.add(name)
             self.unseal(volume_of(name))
@@ -204,9 +233,17 @@ class Manifest:
         return []
 
     def _take_in(self, names: set[str]) -> None:
+        failure = None
         for name in sorted(names - self._heads.keys()):
-            with suppress(LostFileError):
+            try:
                 self._heads[name] = self._read_heads(name)
+            except LostFileError:
+                continue
+            except SurecountError as error:
+                self.folder.files()  # if the store does not answer at all, do not wait for each file
+                failure = error
+        if failure is not None:
+            raise failure
 
     def _read_heads(self, name: str) -> Sequence[File]:
         if is_index(name):
@@ -216,8 +253,14 @@ class Manifest:
             return [opened.file]
 
     def _load(self, names: set[str]) -> None:
+        try:
+            lines = self.folder.read(_NAME)
+        except SurecountError:
+            if self.folder.has(_NAME):  # only it knows what has expired, so it must not be written without that
+                raise
+            return
         with suppress(SurecountError, *DAMAGE):
-            content = parse_checked(self.folder.read(_NAME))
+            content = parse_checked(lines)
             version_of(content, VERSION, _NAME)
             self.expire(offsets(content["expired"]), content["expired_ms"])
             listed = content["heads"]  # version 1 has none, so the files are opened

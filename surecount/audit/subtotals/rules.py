@@ -1,13 +1,20 @@
-"""What a subtotal depends on besides its records: the version of the count, and that of the job's configuration."""
+"""What a subtotal depends on besides its records: the version of the count, the job's configuration, and the code.
+
+The audit judges all records by the user's code that it has loaded, also those that a job has read with other code. So a
+digest names the loaded code, and not that of the run. It is finer than the rules of a period, as it also covers limits.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields, is_dataclass
+from functools import cached_property
+from itertools import product
 from typing import Any
 
 from xxhash import xxh3_128_hexdigest
 
+from surecount import loaded_code
 from surecount.audit.offsets.version_plans import Plans
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import FOREVER
@@ -16,6 +23,8 @@ from surecount.kafka.reader import Ranges
 
 COUNT_VERSION = 6
 """Raise it with each change to the format of the files, or to the verdict on a record. All is then counted again."""
+_SAME_IDS_SINCE = 6
+"""The files of this and later versions have the same ids. Raise it if their format or their hash changes."""
 
 
 class Rules:
@@ -24,7 +33,27 @@ class Rules:
     def __init__(self, versions: Sequence[ConfigVersion]) -> None:
         self.versions = versions
         self._plans = Plans(versions)
-        self.digests = [self._digest(number) for number in range(len(versions))]
+        self.codes = [loaded_code.digest_of(version.pipeline.source) for version in versions]
+        self.digests = [_with_code(self._digest(number, COUNT_VERSION), code) for number, code in enumerate(self.codes)]
+
+    @property
+    def has_lost_its_code(self) -> bool:
+        """Whether the user's files have changed since the digests were made. No count may be stored under them then."""
+        sources = [version.pipeline.source for version in self.versions]
+        return any(map(loaded_code.has_changed, sources)) or [*map(loaded_code.digest_of, sources)] != self.codes
+
+    @cached_property
+    def earlier_digests(self) -> dict[str, int]:
+        """The digests of files whose amounts do not hold, but whose ids do, each with the number of its version.
+
+        These files are of an earlier version of the count, or of other code that the job has run.
+        """
+        codes = {"", *(version.code for version in self.versions)}  # 0.4.0 named no code
+        digests = {}
+        for number, count_version in product(range(len(self.versions)), range(_SAME_IDS_SINCE, COUNT_VERSION + 1)):
+            of_settings = self._digest(number, count_version)
+            digests |= {_with_code(of_settings, code): number for code in codes}
+        return {digest: number for digest, number in digests.items() if digest not in self.digests}
 
     def plans(self, version: int) -> list[AggregatePlan]:
         """The aggregates of a version."""
@@ -48,17 +77,25 @@ class Rules:
                 return version
         return None
 
-    def _digest(self, number: int) -> str:
+    def _digest(self, number: int, count_version: int) -> str:
         version = self.versions[number]
         pipeline = version.pipeline
         limits = sorted(version.limits.items()), pipeline.sink.max_record
         windows = [self._plans.all[own].window for own, _ in self._plans.by_version[number]]
-        return digest_of(pipeline.aggregate_spec(), pipeline.is_inline, limits, windows)
+        return _hashed(count_version, pipeline.aggregate_spec(), pipeline.is_inline, limits, windows)
+
+
+def _with_code(digest: str, code: str) -> str:
+    return f"{digest}-{code}" if code else digest
 
 
 def digest_of(*parts: object) -> str:
     """A digest of plain values and dataclasses that is the same in each process, for one version of the count."""
-    return xxh3_128_hexdigest(repr(_plain((COUNT_VERSION, *parts))).encode())
+    return _hashed(COUNT_VERSION, *parts)
+
+
+def _hashed(*parts: object) -> str:
+    return xxh3_128_hexdigest(repr(_plain(parts)).encode())
 
 
 def _plain(value: Any) -> Any:

@@ -41,7 +41,7 @@ class Subtotals:
     def __init__(self, manifest: Manifest, versions: Sequence[ConfigVersion], topic_ids: TopicIds) -> None:
         self.manifest = manifest
         self.rules = Rules(versions)
-        self.entries = ProvenEntries(manifest.folder.folder("entries"))
+        self.entries = ProvenEntries(manifest.folder.folder("entries"), self.rules)
         self.problem = ""
         self.used: set[str] = set()
         """The files of other processes whose amounts were read."""
@@ -85,6 +85,12 @@ class Subtotals:
             else:
                 return self.heads()
         return [head for head in self._holding.values() if head is not None]
+
+    def foreign(self) -> list[File]:
+        """The files and series of the present topics that other rules, or another release, have counted."""
+        heads = [head for head in self.manifest.heads().values() if head.rules not in self.rules.digests]
+        self._look_up({topic for head in heads for topic in head.topic_ids})
+        return [*filter(None, map(self._in_present_topics, heads))]
 
     def files(self, ranges: Ranges, matters: Matters = lambda _: True) -> list[File]:
         """The files that hold, and have some of the ranges. A series that does not matter stands for its files."""
@@ -162,6 +168,9 @@ class Subtotals:
 
     def write(self, subtotal: Subtotal, ranges: Ranges, *, level: int = 0, at_ms: int | None = None) -> bool:
         """Keep the count of some ranges. Returns whether that has worked."""
+        if self.rules.has_lost_its_code:
+            self.problem = "your code or its files have changed since this audit has loaded them"
+            return False
         try:
             topics = {*(topic for topic, _ in ranges), *self._lists}
             self._look_up(topics)
@@ -203,6 +212,13 @@ class Subtotals:
             self.entries.discard_used()
             self.manifest.remove(self.used)
 
+    def discard(self, ranges: Ranges) -> None:
+        """Delete all proofs, and the files with some of these ranges. Raises SurecountError."""
+        self.entries.discard_all()
+        self.manifest.remove(file.name for file in self.files(ranges))
+        if self.problem:
+            raise SurecountError(self.problem)
+
     def reset(self) -> None:
         """Forget the problem, and what was used and written, which would pile up in a long run."""
         self.problem = ""
@@ -220,9 +236,13 @@ class Subtotals:
             self._topic_ids |= {topic: found.get(topic) for topic in new}
 
     def _held(self, file: File) -> File | None:
+        present = self._in_present_topics(file)
+        return None if present is None or self.rules.version_of(file.rules, present.ranges) is None else present
+
+    def _in_present_topics(self, file: File) -> File | None:
         """A file does not hold once a topic of its records is deleted or recreated."""
         gone = {topic for topic, was in file.topic_ids.items() if self._topic_ids[topic] != was}
         ranges = {at: ends for at, ends in file.ranges.items() if at[0] not in gone}
         if gone.intersection(self._lists) or choice.size(ranges) < choice.size(file.ranges):
             return None
-        return None if self.rules.version_of(file.rules, ranges) is None else replace(file, ranges=ranges)
+        return replace(file, ranges=ranges)

@@ -49,7 +49,8 @@ def compact(store: Subtotals) -> None:
 def remove_useless(store: Subtotals, begins: Offsets) -> None:
     """Remove expired files, and those whose records others have. Raises SurecountError.
 
-    A file has expired once Kafka's ``begins`` have passed it, and the job has forgotten its ids.
+    A file has expired once Kafka's ``begins`` have passed it, and the job has forgotten its ids. A file of other rules
+    stays as long, if it has ids that no other file has: Kafka may delete their records at any time.
     """
     manifest = store.manifest
     holding = store.heads()
@@ -57,12 +58,26 @@ def remove_useless(store: Subtotals, begins: Offsets) -> None:
         return
     row = in_a_row(holding)
     old = {name for name, head in manifest.heads().items() if head.at_ms < clock.now_ms() - _FOREIGN_MS}
-    foreign = old - {file.name for file in holding}
-    if expired := [*_expired(store, row, begins)]:
-        ends = {at: end for at, (_, end) in expired[-1].ranges.items()}
-        manifest.expire(ends, max((end for file in expired for _, end in file.times), default=NEVER))
+    with_ids = foreign_in_gaps(store, row) if store.rules.versions[-1].pipeline.is_inline else []
+    foreign = old - {file.name for file in (*holding, *with_ids)}
+    if expired := [*_expired(store, sorted([*row, *with_ids], key=_first_offsets), begins)]:
+        for file in expired:
+            ends = {at: end for at, (_, end) in file.ranges.items()}
+            manifest.expire(ends, max((end for _, end in file.times), default=NEVER))
         manifest.save()  # first, so that nobody takes them for lost
     manifest.remove([*sorted(foreign), *(file.name for file in (*_covered(holding, row), *expired))])
+
+
+def foreign_in_gaps(store: Subtotals, row: Sequence[File]) -> list[File]:
+    """The files of other rules with records that a row of files lacks."""
+    if not (foreign := store.foreign()):
+        return []
+    lacking = gaps(row, {at: (0, FOREVER) for file in (*row, *foreign) for at in file.ranges})
+    return [file for file in foreign if any(overlap(file.ranges, gap) for gap in lacking)]
+
+
+def _first_offsets(file: File) -> int:
+    return sum(begin for begin, _ in file.ranges.values())
 
 
 def seal(store: Subtotals) -> None:

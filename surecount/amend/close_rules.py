@@ -1,0 +1,111 @@
+"""Ask for the evidence that one set of rules has counted a period, and word what is missing."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from surecount import loaded_code
+from surecount.amend.close_doubts import MIXED_RULES, PARTIAL, TOO_OLD, Obstacle, recount_fix
+from surecount.code_digests import are_different
+from surecount.config import Pipeline
+from surecount.engine import window_bounds
+from surecount.engine.reasons import DECODE_FAILED, TRANSFORM_FAILED
+from surecount.history.evidence.doubts import Doubt
+from surecount.history.evidence.rules import SCHEMA, OtherRules, Rules, code_of_jobs, other_rules
+from surecount.history.versions import History
+from surecount.journal.entries import Span
+from surecount.journal.log import Journal
+from surecount.periods.bounds import Period, shown
+
+_UPGRADE = "run `surecount upgrade PIPELINE` first"
+_DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"
+
+
+class PeriodRules:
+    """The rules that have counted a period. ``reasons`` are those of the rejects that it lacks.
+
+    Other settings are a doubt at once. Other code is one only if the audit cannot show that it changes no number: the
+    audit counts all records by the code that this process has loaded.
+    """
+
+    def __init__(
+        self,
+        pipeline: Pipeline,
+        history: History,
+        journal: Journal,
+        period: Period,
+        reasons: Collection[str],
+        obstacle: Obstacle,
+    ) -> None:
+        self._pipeline = pipeline
+        self._period = period
+        self._reasons = reasons
+        self._obstacle = obstacle
+        self._code_of_jobs = code_of_jobs(history)
+        has_rejects = any(reason != TOO_OLD for reason in reasons)
+        self._others = [*other_rules(pipeline, history, journal, period.spans, has_rejects=has_rejects)]
+
+    @property
+    def parts(self) -> dict[str, dict[str, str]]:
+        """The digests for the period's entry."""
+        code = self._code_here if self._code_of_jobs is None else self._code_of_jobs
+        parts = Rules.of(self._pipeline, code).parts
+        return {aggregate.name: {**parts[aggregate.name]} for aggregate in self._period.aggregates}
+
+    @property
+    def _code_here(self) -> str:
+        return loaded_code.code_of(self._pipeline.source).digest
+
+    @property
+    def _has_other_code_here(self) -> bool:
+        return are_different(self._code_here, self._code_of_jobs or "")
+
+    def before_audit(self) -> Iterator[Doubt]:
+        """The doubts that no audit can clear."""
+        certain = [other for other in self._others if not other.is_code_only]
+        if lacking := [other for other in certain if other.is_partial]:
+            yield self._doubt(PARTIAL, lacking, "or one of its measures did not exist")
+        if mixed := [other for other in certain if not other.is_partial]:
+            parts = dict.fromkeys(part for other in mixed for part in other.difference.changed)
+            doubt = self._doubt(MIXED_RULES, mixed, f"was counted by other rules ({', '.join(parts)})")
+            if SCHEMA in parts:
+                doubt = doubt._replace(fix=f"{doubt.fix}, but only if the present schema reads the earlier records")
+            yield doubt
+
+    def after_audit(self, *, has_all_records: bool) -> Iterator[Doubt]:
+        """The doubts about code that are left after an audit without a difference in the period."""
+        changed = [other for other in self._others if other.is_code_only]
+        if self._has_other_code_here:
+            if changed or not has_all_records:
+                yield Doubt(MIXED_RULES, "the jobs run other code than the pipeline file has beside it", _DEPLOY)
+        elif changed and not has_all_records:
+            what = "was counted by other code, and Kafka no longer has all records to compare"
+            yield self._doubt(MIXED_RULES, changed, what)
+        elif changed and not {DECODE_FAILED, TRANSFORM_FAILED}.isdisjoint(self._reasons):
+            # The audit believes such rejects, since a function may fail for a passing cause.
+            yield self._doubt(MIXED_RULES, changed, "was counted by other code, which may have failed on valid records")
+
+    def explain_difference(self) -> tuple[str, str]:
+        """A likely cause of a difference that the audit has found, and a step before the recount. Both may be empty."""
+        if self._has_other_code_here:
+            return "the jobs run other code than the pipeline file has beside it", _DEPLOY
+        if changed := [other for other in self._others if other.is_code_only]:
+            return self._problem(changed, "was counted by other code"), ""
+        return "", ""
+
+    def _doubt(self, code: str, others: Sequence[OtherRules], what: str) -> Doubt:
+        if any(other.until_ms is None for other in others):
+            return Doubt(code, self._problem(others, what), _UPGRADE)
+        spans = [self._whole_windows(other.span) for other in others]
+        return Doubt(code, self._problem(others, what), recount_fix(spans, self._obstacle))
+
+    def _problem(self, others: Sequence[OtherRules], what: str) -> str:
+        names = ", ".join(sorted({other.span.aggregate for other in others}))
+        if any(other.until_ms is None for other in others):
+            return f"in the newest run, {names} {what}"
+        until_ms = max(other.until_ms or 0 for other in others)
+        return f"until the upgrade at {shown(until_ms // 1000 * 1000, self._period.zone)}, {names} {what}"
+
+    def _whole_windows(self, span: Span) -> Span:
+        window = self._pipeline.spec().by_name[span.aggregate].window
+        return span._replace(end=window_bounds.end(window, span.end - 1))
