@@ -17,8 +17,16 @@ def with_cloudevents(spec: Spec) -> Spec:
         booleans=_read_as(spec, "bool") - _read_as(spec, "string"),
         names_base64=any(place.kind == "value" and place.parts[0] == "data_base64" for place in places),
         names_headers=any(place.kind == "header" and place.name.startswith("ce_") for place in places),
+        data_members=_data_members(spec),
     )
     return replace(spec, cloudevents=how)
+
+
+def _data_members(spec: Spec) -> frozenset[str]:
+    """The members of ``data`` with which the paths of fields begin."""
+    paths = [field.place.parts for field in spec.used if field.place.kind == "value"]
+    members = [parts[1] for parts in paths if parts[0] == "data" and len(parts) > 1]
+    return frozenset(member for member in members if isinstance(member, str))
 
 
 def _read_as(spec: Spec, *types: str) -> frozenset[str]:

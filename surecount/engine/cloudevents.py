@@ -30,6 +30,7 @@ BASE64 = "data_base64"
 CONTENT_TYPE = "datacontenttype"
 
 _TYPE_HEADER = "content-type"
+_STANDARD_ATTRIBUTES = frozenset({"specversion", "id", "source", "type", "time", "subject", CONTENT_TYPE, "dataschema"})
 _JSON_TYPE = re.compile(rb"(?is)[^/;]+/([^;]*\+)?json[ \t]*(;.*)?")
 _TYPE_WITH_FIELDS = re.compile(rb"(?i)json|avro|proto|thrift|msgpack|cbor|xml|yaml|csv")
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
@@ -58,7 +59,22 @@ def is_binary(headers: Headers, parsed: object, how: CloudEvents) -> bool:
     if how.names_headers or (stated_id := headers.get("ce_id")) is None:
         return False
     own_id = parsed.get("id")
-    return own_id.encode(errors="surrogatepass") != stated_id if isinstance(own_id, str) else own_id is None
+    if not isinstance(own_id, str):
+        return own_id is None
+    return own_id.encode(errors="surrogatepass") != stated_id and not _is_event(parsed, how)
+
+
+def _is_event(value: Mapping[str, Any], how: CloudEvents) -> bool:
+    """Whether a value with a version, and with another id than its headers, is an event, and not the data of one.
+
+    A framework may add ``ce_`` headers of its own to a structured event. The place of the pipeline's fields tells.
+    """
+    data = value.get(DATA)
+    if isinstance(data, dict) and any(data.get(name) is not None for name in how.data_members):
+        return True
+    if any(value.get(name) is not None for name in how.data_members - _STANDARD_ATTRIBUTES):
+        return False
+    return value.get("source") is not None and value.get("type") is not None
 
 
 def may_lack_value(envelopes: Envelopes) -> Bools:

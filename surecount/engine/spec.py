@@ -298,12 +298,14 @@ class CloudEvents:
     - ``numbers``, ``booleans``: the attributes that it reads as such. In a header, their texts stand for these types.
     - ``names_base64``: whether it reads ``data_base64`` itself, which then does not stand for ``data``.
     - ``names_headers``: whether it reads ``ce_`` headers itself. Any value with a ``specversion`` is then an event.
+    - ``data_members``: the members of ``data`` that it reads. They tell an event from data that looks like one.
     """
 
     numbers: frozenset[str] = dataclass_field(default=frozenset(), compare=False)
     booleans: frozenset[str] = dataclass_field(default=frozenset(), compare=False)
     names_base64: bool = False
     names_headers: bool = dataclass_field(default=False, compare=False)
+    data_members: frozenset[str] = dataclass_field(default=frozenset(), compare=False, repr=False)
 
 
 @dataclass(frozen=True)

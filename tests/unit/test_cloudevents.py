@@ -128,6 +128,7 @@ FIVE = {"tokens": 5}
 COUNTS = ("acme", 5)
 WITHOUT_DATA = ("acme", None)
 OF_BINARY = binary(FIVE).headers
+FOREIGN = binary(id="r1", source="/framework", type="request", subject="other").headers
 RECORDS = {
     "no content type": (binary(FIVE, datacontenttype=None), COUNTS),
     "a charset": (binary(FIVE, datacontenttype="Application/JSON ; charset=utf-8"), COUNTS),
@@ -142,6 +143,12 @@ RECORDS = {
     "data with names of attributes": (binary({**FIVE, "id": "x", "type": "x", "subject": "x", "time": 1}), COUNTS),
     "data that is another event": (binary(attributes(id="2", subject="inner", **FIVE)), COUNTS),
     "data with a version": (binary({**FIVE, "specversion": "1.0"}), COUNTS),
+    "data with a version and an id": (binary({"specversion": "1.0", "id": "2"}), WITHOUT_DATA),
+    "foreign headers": (with_headers(structured(FIVE), FOREIGN), COUNTS),
+    "foreign headers, in base64": (with_headers(in_base64(FIVE), FOREIGN), COUNTS),
+    "foreign headers, without data": (with_headers(structured(), FOREIGN), WITHOUT_DATA),
+    "foreign headers, and an extension like a field": (with_headers(structured(FIVE, tokens=9), FOREIGN), COUNTS),
+    "foreign headers of a wanted type": (with_headers(structured(FIVE, type="x"), binary(id="r1").headers), "filtered"),
     "a header twice": (with_headers(binary(FIVE), [("ce_subject", b"first"), *OF_BINARY]), COUNTS),
     "both members": (structured(FIVE, data_base64="e30="), COUNTS),
     "a null value": (binary(), WITHOUT_DATA),
@@ -175,6 +182,25 @@ RECORDS = {
 @pytest.mark.parametrize(("record", "right"), RECORDS.values(), ids=[*RECORDS])
 def test_each_kind_of_record(scanner, record, right):
     assert read(scanner, meter(sums=OPTIONAL, where=PROMPTS), [record]) == [right]
+
+
+def test_an_event_under_foreign_headers_is_read_by_columns(scanner):
+    pipeline, records = meter(), [with_headers(structured(FIVE), FOREIGN)]
+    alone = AssertionError("read alone")
+    with mock.patch.object(verdicts, "verdict", side_effect=alone):
+        [by_job] = of_job(pipeline.spec(), scanned(scanner, pipeline.spec(), records))
+    with mock.patch.object(rules.Reader, "read", side_effect=alone):
+        [by_audit] = Truth(pipeline).judge_all([records[0].value], [NOW], envelopes_of(records))
+    assert by_job == by_audit and by_job.values == (*COUNTS, "/gateway", "1")
+
+
+def test_the_fields_of_a_pipeline_tell_a_wrapped_event_from_foreign_headers(scanner):
+    wrapped = binary(json.loads(structured(FIVE, id="2", subject="inner").value))
+    assert read(scanner, meter(sums=["data.data.tokens"]), [wrapped]) == [COUNTS]
+    assert read(scanner, meter(), [wrapped]) == [("inner", 5)]
+    assert read(scanner, meter(sums=[]), [wrapped]) == [("inner",)]
+    ids, _ = EventIds(meter(sums=["data.data.tokens"]).spec()).of_clean([message(0, wrapped)])
+    assert ids.tobytes() == of_texts(["/gateway", "1"])
 
 
 def test_a_copy_that_has_lost_its_value_is_no_event():
@@ -239,6 +265,8 @@ def test_all_readers_agree_on_random_records(scanner, lenient):
     chance = random.Random(lenient)
     data = [FIVE, FIVE, {"tokens": "5"}, {}, attributes(), attributes(id=1), attributes(id="é"), b"", b" ", b"5", b"[]"]
     data += [b"\xef\xbb\xbf{}", b' {"tokens":1,"x":1,"x":2}', b'{"tokens":NaN}', b'{"id":1,"id":2}', b"\xff", b"?>?>"]
+    data += [attributes(id="2", data=inner) for inner in (FIVE, {"tokens": None}, [5], 5)]
+    data += [attributes(id="2", **FIVE), attributes(id="2", type=None)]
     choices = {
         "datacontenttype": [None, JSON, "", "text/json;a", "/json", "json", "text/plain", "application/cloudevents", 7],
         "specversion": [None, "1.0"],
@@ -247,6 +275,7 @@ def test_all_readers_agree_on_random_records(scanner, lenient):
         "trial": [None, True, "FALSE", "yes"],
         "data_base64": [None, "e30=", "e3\n0=", "e30==", "é", 7],
     }
+    added = [(), (), OF_BINARY, FOREIGN, [("ce_id", None)], [("content-type", None)]]
     records = []
     for _ in range(400):
         changes = {name: chance.choice(values) for name, values in choices.items() if chance.random() < 0.25}
@@ -255,7 +284,7 @@ def test_all_readers_agree_on_random_records(scanner, lenient):
             changes.pop("data_base64", None)
         content = chance.choice(data)
         record = form(None if form is structured and isinstance(content, bytes) else content, **changes)
-        headers = [*record.headers, *chance.choice([(), (), OF_BINARY, [("ce_id", None)], [("content-type", None)]])]
+        headers = [*record.headers, *chance.choice(added)]
         records.append(with_headers(record, chance.sample(headers, len(headers))))
     key = [{"field": "tier", "type": "int", "optional": True}, {"field": "trial", "type": "bool", "optional": True}]
     key += [{"field": "datacontenttype", "optional": True}]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from enum import Enum, auto
 from itertools import chain
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
@@ -29,8 +30,17 @@ _ID: Parts = ("id",)
 _DATA: Parts = ("data",)
 _BASE64: Parts = ("data_base64",)
 _TYPE: Parts = ("datacontenttype",)
+_CONTEXT = ("id", "source", "specversion", "type", "datacontenttype", "dataschema", "subject", "time")
 _OPAQUE = object()
 """Data that exists, and is of no type that a field can have."""
+
+
+class _Mode(Enum):
+    """What headers, version and id say of a record. With ``TWO_IDS``, only the rest of its value can tell."""
+
+    STRUCTURED = auto()
+    BINARY = auto()
+    TWO_IDS = auto()
 
 
 def need_envelopes(messages: Sequence[Message]) -> bool:
@@ -96,6 +106,7 @@ class Events:
         self._how = how
         self._reader = reader
         self._in_data = {path for path in paths if path[0] == "data"}
+        self._in_members = {path for path in self._in_data if not how.data_members.isdisjoint(path[1:2])}
         self._others = {*paths} - self._in_data
         self._attributes = {path[0] for path in self._others} - {*_BASE64}
         self._decodes = bool(self._in_data) and not how.names_base64
@@ -113,7 +124,8 @@ class Events:
         members = content if isinstance(content, Object) else {}
         if envelope.size > MAX_ENVELOPE_BYTES and "specversion" not in members:
             raise RejectedError(reasons.RECORD_TOO_LARGE)
-        if self._is_binary(envelope, members.get("specversion"), members.get("id")):
+        mode = self._mode(envelope, members.get("specversion"), members.get("id"))
+        if mode is _Mode.BINARY or (mode is _Mode.TWO_IDS and self._is_data(members)):
             return self._of_headers(envelope) | self._of_binary_value(value, content, envelope)
         event = content if isinstance(content, Object) else self._reader.parse(value)
         if self._decodes and event.get("data") is None:
@@ -126,16 +138,27 @@ class Events:
         except RejectedError:
             return _OPAQUE
 
-    def _is_binary(self, envelope: Envelope, version: object, own_id: object) -> bool:
+    def _mode(self, envelope: Envelope, version: object, own_id: object) -> _Mode:
         """``version`` and ``own_id`` are members of the value."""
         if not _has_attributes(envelope):
-            return False
+            return _Mode.STRUCTURED
         if version is None:
-            return True
+            return _Mode.BINARY
         stated_id = _header(envelope, "ce_id")
         if stated_id is None or self._how.names_headers:
+            return _Mode.STRUCTURED
+        if own_id is None:
+            return _Mode.BINARY
+        return _Mode.TWO_IDS if type(own_id) is str and own_id.encode() != stated_id else _Mode.STRUCTURED
+
+    def _is_data(self, value: Mapping[str, object]) -> bool:
+        """Whether a value with its own id is the data of the event in the headers. If not, the headers are foreign."""
+        outer = {name for name, member in value.items() if member is not None}
+        data = value.get("data")
+        inner = {name for name, member in data.items() if member is not None} if isinstance(data, Object) else set()
+        if inner & self._how.data_members:
             return False
-        return own_id is None or (type(own_id) is str and own_id.encode() != stated_id)
+        return bool(outer.difference(_CONTEXT) & self._how.data_members) or not {"source", "type"} <= outer
 
     def _of_headers(self, envelope: Envelope) -> dict[str, object]:
         members = {str(name): self._attribute(name, envelope) for name in self._attributes}
@@ -207,8 +230,13 @@ class Events:
         for row, envelope in enumerate(envelopes):
             if envelope.size > MAX_ENVELOPE_BYTES:
                 doubtful[row] = True
-            elif self._is_binary(envelope, columns[_VERSION][row], columns[_ID][row]):
+                continue
+            mode = self._mode(envelope, columns[_VERSION][row], columns[_ID][row])
+            if mode is _Mode.BINARY:
                 rows.append(row)
+            elif mode is _Mode.TWO_IDS:
+                found = (columns[path][row] for path in self._in_members)
+                doubtful[row] |= all(member is None or member is MISTYPED for member in found)
         return rows
 
     def _encoded_data(

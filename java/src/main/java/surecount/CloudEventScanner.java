@@ -57,6 +57,7 @@ final class CloudEventScanner implements RecordScanner {
     private final int versionNode;
     private final int idNode;
     private final boolean[] areInData;
+    private final boolean[] areDataMembers;
     private final boolean[] areNumbers;
     private final boolean[] areBooleans;
     private final Map<String, Integer> nodeOfHeader = new HashMap<>();
@@ -90,9 +91,11 @@ final class CloudEventScanner implements RecordScanner {
         areNumbers = listed(configs.get(NUMBERS_CONFIG));
         areBooleans = listed(configs.get(BOOLEANS_CONFIG));
         areInData = new boolean[nodes.size()];
+        areDataMembers = new boolean[nodes.size()];
         for (int node = 1; node < nodes.size(); node++) {
             String[] parts = nodes.get(node).split("[.#]", -1);
             areInData[node] = node == dataNode || areInData[Integer.parseInt(parts[0])];
+            areDataMembers[node] = nodes.get(node).startsWith(dataNode + ".");
             if (nodes.get(node).startsWith("0.") && node != dataNode && node != base64Node) {
                 nodeOfHeader.put("ce_" + new String(HexFormat.of().parseHex(parts[1]), UTF_8), node);
             }
@@ -131,8 +134,9 @@ final class CloudEventScanner implements RecordScanner {
         if (!mayBeBinary() || isObject && isEvent(value)) {
             return isObject && findStructuredData(value) ? putStructured(value, entries, texts) : unread(entries);
         }
-        // An object that the scanner does not accept may still be an event, for example with a member twice.
-        boolean isBinary = isObject || !mayBeObject(value);
+        // An object that the scanner does not accept may still be an event, for example with a member twice. So may one
+        // with a version and an id: Python knows all fields of the pipeline, and decides.
+        boolean isBinary = isObject ? !hasVersionAndId() : !mayBeObject(value);
         return isBinary && findBinaryData(value) && areUtf8() ? putBinary(entries, texts) : unread(entries);
     }
 
@@ -167,7 +171,7 @@ final class CloudEventScanner implements RecordScanner {
                 || !new String(type, 0, STRUCTURED_TYPE.length(), ISO_8859_1).equalsIgnoreCase(STRUCTURED_TYPE);
     }
 
-    /** Whether the object in the value is the event that the headers describe, and not its data. */
+    /** Whether the object in the value is certainly an event: that of the headers, or one under foreign headers. */
     private boolean isEvent(byte[] value) {
         if (ofValue.kind(versionNode) <= NULL) {
             return false;
@@ -177,7 +181,24 @@ final class CloudEventScanner implements RecordScanner {
             return true;
         }
         int kind = ofValue.kind(idNode);
-        return kind == STRING ? Arrays.equals(ofValue.text(idNode, value), id) : kind > NULL;
+        if (kind != STRING) {
+            return kind > NULL;
+        }
+        return Arrays.equals(ofValue.text(idNode, value), id) || hasUsedData();
+    }
+
+    /** Whether the {@code data} of the value has a member that the pipeline reads. */
+    private boolean hasUsedData() {
+        for (int node = 1; node < tokens; node++) {
+            if (areDataMembers[node] && ofValue.kind(node) > NULL) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private boolean hasVersionAndId() {
+        return ofValue.kind(versionNode) > NULL && ofValue.kind(idNode) > NULL;
     }
 
     private static boolean mayBeObject(byte[] value) {
