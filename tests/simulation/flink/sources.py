@@ -92,6 +92,11 @@ class Source(Operator):
     def read(self, *, everything: bool) -> None:
         """Emit one batch, if there is anything: all that there is, or some records of some partitions."""
         record_batches, self._announcements, chance = self._announcements, [], self.world.chance
+        for partition, split in self.splits.items():
+            if split.offset > (log := self._logs[partition]).end:
+                raise JobFailureError(
+                    f"OffsetOutOfRangeException: offset {split.offset} is beyond the end of {log.topic}-{log.number}"
+                )
         unread = self.unread()
         chance.shuffle(unread)
         for partition in unread:

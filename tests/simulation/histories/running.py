@@ -57,7 +57,7 @@ def take_steps(desk: Desk) -> None:
 
 
 @contextmanager
-def _less_work() -> Iterator[None]:
+def less_work() -> Iterator[None]:
     """Commands ask a pipeline for its spec many times, and some collect garbage, which walks through all modules."""
     spec, known = Pipeline.spec, dict[int, tuple[Pipeline, Spec]]()
 
@@ -87,7 +87,7 @@ def simulate(plan: Plan, start_ms: int = START_MS) -> Outcome:
         tempfile.TemporaryDirectory(prefix="surecount-history-") as folder,
         World(plan.seed, Path(folder), start_ms) as world,
         Cluster(world) as cluster,
-        _less_work(),
+        less_work(),
         _small_volumes(plan.seed),
     ):
         desk = Desk(SimulatedStage(world, cluster), plan)

@@ -86,6 +86,12 @@ class PartitionLog:
         self.last_gone_ms = max([self.last_gone_ms, *(entry.timestamp_ms for entry in self.entries[:gone])])
         del self.entries[:gone]
 
+    def truncate(self, offset: int) -> None:
+        """Lose the entries from an offset on, as in an unclean election. New records get their offsets."""
+        del self.entries[bisect_left(self.entries, offset, key=_OFFSET) :]
+        self._first_offsets = {owner: first for owner, first in self._first_offsets.items() if first < offset}
+        self.end = offset
+
     def compact(self, before_ms: int, tombstones_before_ms: int) -> None:
         """Of the stable records up to a time, keep the last committed one of each key. Old tombstones go, too."""
         young = self.first_since(before_ms + 1)

@@ -1,0 +1,129 @@
+"""Bill a meter through changes and losses. Exit code 1 if an invoice is wrong, or the messages lead nowhere."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from tests.simulation.invoices.rules import MODES
+from tests.support.environment import LESS_CPU
+
+if TYPE_CHECKING:
+    from tests.simulation.invoices.running import History, Outcome
+
+COMMAND = "python -m tests.simulation.invoices"
+
+
+def _seeds(text: str) -> range:
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def _parser() -> argparse.ArgumentParser:
+    shared = argparse.ArgumentParser(add_help=False)
+    shared.add_argument("--tell", action="store_true", help="print all commands and their messages")
+    shared.add_argument("--shorten", action="store_true", help="leave out the actions that a failure does not need")
+    shared.add_argument("--only", default="", metavar="TEXT", help="run the histories whose line has this text")
+    shared.add_argument("--log", type=Path, help="note each outcome in this file, and skip the histories that it has")
+    shared.add_argument("--shard", default="1/1", metavar="K/N", help="run the K-th of N parts")
+    shared.add_argument("--processes", type=int, default=1, help="0 for one on each core; default: 1")
+    parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
+    commands = parser.add_subparsers(dest="command", required=True)
+    for name, text in (("singles", "each action"), ("pairs", "each ordered pair of kinds of actions")):
+        command = commands.add_parser(name, parents=[shared], help=text)
+        command.add_argument("--mode", choices=MODES, default="inline")
+        command.add_argument("--seed", type=int, default=1, help="draws the order and the actions of pairs")
+    command = commands.add_parser("seeds", parents=[shared], help="three months with several actions")
+    command.add_argument("seeds", type=_seeds, metavar="SEEDS", help="such as 7 or 1-300")
+    command = commands.add_parser("run", parents=[shared], help="the history that a failure names")
+    command.add_argument("mode", choices=MODES)
+    command.add_argument("moments", nargs="+", metavar="ACTIONS", help="two for each month; 'none', or joined by +")
+    command = commands.add_parser("again", parents=[shared], help="the histories that have failed")
+    command.add_argument("file", type=Path, help="an earlier --log")
+    return parser
+
+
+def _groups(options: argparse.Namespace) -> list[list[History]]:
+    """The histories of a command. Those of a group are in one shard."""
+    from tests.simulation.invoices import plans
+    from tests.simulation.invoices.running import History
+
+    if options.command == "pairs":
+        return plans.pairs(options.mode, options.seed)
+    if options.command == "singles":
+        histories = plans.singles(options.mode)
+    elif options.command == "seeds":
+        histories = sorted(map(plans.seeded, options.seeds))
+    elif options.command == "again":
+        failed = [line.split() for line, verdict in _logged(options.file).items() if not verdict.startswith("right")]
+        histories = sorted(History(mode, tuple(moments)) for mode, *moments in failed)
+    else:
+        histories = [History(options.mode, tuple(options.moments))]
+    return [[history] for history in histories]
+
+
+def _logged(file: Path | None) -> dict[str, str]:
+    lines = file.read_text(encoding="utf-8").splitlines() if file and file.exists() else []
+    return dict(line.split("\t", 1) for line in lines)
+
+
+def _verdict(outcome: Outcome) -> str:
+    if outcome.fault:
+        detail = " ".join(outcome.detail.split())
+        return f"{outcome.fault}: {detail if len(detail) < 500 else f'{detail[:250]} … {detail[-250:]}'}"
+    is_proven = all(outcome.proven) and len(outcome.proven) == 1 + len(outcome.history.moments) // 2
+    return "right: proven" if is_proven else "right: refused or unproven"
+
+
+def _shortened(failed: Outcome) -> Outcome:
+    from tests.simulation.invoices import plans, running
+
+    for outcome in [*running.run(sorted(plans.shorter(failed.history)))]:
+        if outcome.fault == failed.fault:
+            return _shortened(outcome)
+    return failed
+
+
+def _in_processes(count: int, arguments: Sequence[str]) -> int:
+    command = [sys.executable, "-m", __package__, *arguments, "--processes", "1", "--shard"]
+    shards = [subprocess.Popen([*command, f"{number}/{count}"]) for number in range(1, count + 1)]
+    return int(any([shard.wait() for shard in shards]))  # noqa: C419 - wait for all
+
+
+def main(arguments: Sequence[str]) -> int:
+    options = _parser().parse_args(arguments)
+    if options.processes != 1:
+        return _in_processes(options.processes or os.cpu_count() or 1, arguments)
+    os.environ.update(LESS_CPU)
+    from tests.simulation.invoices import running
+
+    shard, shards = map(int, options.shard.split("/"))
+    logged = _logged(options.log)
+    histories = [history for group in _groups(options)[shard - 1 :: shards] for history in group]
+    histories = [history for history in histories if options.only in str(history) and str(history) not in logged]
+    counts = Counter[str]()
+    for outcome in running.run(histories):
+        counts[outcome.fault or _verdict(outcome)] += 1
+        if options.log:
+            with options.log.open("a", encoding="utf-8") as log:
+                log.write(f"{outcome.history}\t{_verdict(outcome)}\n")
+        shown = _shortened(outcome) if outcome.fault and options.shorten else outcome
+        if options.tell:
+            print(*shown.story, shown.detail, sep="\n")
+        if shown.fault:
+            print(f"{COMMAND} run {shown.history}  # {_verdict(shown)}", flush=True)
+    summary = "".join(f"; {count:,} {what}" for what, count in counts.most_common())
+    print(f"{len(histories):,} histories in {running.cpu_seconds():,.0f} CPU seconds{summary}")
+    return int(any(not what.startswith("right") for what in counts))
+
+
+if __name__ == "__main__":
+    if os.environ.get("PYTHONHASHSEED") != "0":  # the product iterates over sets of texts
+        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": "0"})
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,70 @@
+"""Read what a refusal tells its reader to do. Pure."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.simulation.invoices.rules import NAME
+
+FILE, BACKUP = f"{NAME}.toml", "backup"
+_FILLED = {"PIPELINE": FILE, "TEXT": "as advised", "BACKUP": BACKUP}
+_ONLY_LOOK = ("acls", "explain", "jobs", "periods", "query", "snapshots")
+_ADVISERS = ("audit", "doctor", "status")
+"""These change nothing, but may name a cure."""
+_ASK_FIRST = ("rebuild", "recount", "upgrade", "void")
+_NEED = {"recount": "--from", "close": "--from", "journal": "--restore", "recover": BACKUP}
+"""Without this word, a message only mentions the command."""
+_STEPS = re.compile(r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`")
+
+
+class Cure(NamedTuple):
+    """Edit the generation in the file, run a command, or both."""
+
+    words: tuple[str, ...] = ()
+    raises_generation: bool = False
+    generation: int | None = None
+
+
+def cures_in(message: str) -> list[Cure]:
+    """The cures that need no knowledge beyond the message, in its order. To ask for more advice comes last."""
+    return sorted(_cures(message), key=lambda cure: any(word in _ADVISERS for word in cure.words[:1]))
+
+
+def _cures(message: str) -> Iterator[Cure]:
+    raises = False
+    for step in _STEPS.finditer(" ".join(message.split())):
+        if step["raises"]:
+            raises = True
+        elif step["number"]:
+            yield Cure(generation=int(step["number"]))
+        elif words := _command(step["command"]):
+            yield Cure(words, raises and words[0] == "rebuild")
+
+
+def codes_in(message: str) -> list[str]:
+    """The codes that a message offers for ``--accept``."""
+    return [*dict.fromkeys(re.findall(r"--accept\s+([a-z_0-9]+)", message))]
+
+
+def _command(text: str) -> tuple[str, ...]:
+    words = [_FILLED.get(word, word) for word in shlex.split(text)]
+    while "--accept" in words:  # the command will ask for it again
+        del words[words.index("--accept") : words.index("--accept") + 2]
+    name = words[0]
+    has_blanks = any(re.fullmatch(r"[A-Z_:]+", word) for word in words)
+    if name in _ONLY_LOOK or has_blanks or _NEED.get(name, name) not in words or "--dry-run" in words:
+        return ()
+    if name == "void" and not {"--settle", "--id", "--origin"} & {*words}:
+        return ()
+    if FILE not in words and name != "status":
+        words.insert(2 if name == "rejects" else 1, FILE)
+    if name in ("rebuild", "recount") and "--reason" not in words:
+        words += ["--reason", _FILLED["TEXT"]]
+    if name in _ASK_FIRST and "--yes" not in words:
+        words.append("--yes")
+    if name == "view" and "--once" not in words:
+        words.append("--once")
+    return tuple(words)

@@ -1,0 +1,213 @@
+"""The owner runs commands, does what their refusals say, and bills as docs/manual/close.md says."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+import time
+from collections.abc import Sequence
+
+from tests.simulation import commands
+from tests.simulation.commands import Done
+from tests.simulation.flink import Cluster
+from tests.simulation.histories.faults import Fault
+from tests.simulation.invoices.advice import FILE, Cure, codes_in, cures_in
+from tests.simulation.invoices.billing import Billing, Period, name_of
+from tests.simulation.invoices.rules import Rules
+from tests.simulation.pipelines import forget_modules
+from tests.simulation.world import World
+
+REBUILD = Cure(("rebuild", FILE, "--reason", "the owner's wish", "--yes"), raises_generation=True)
+_MOST_CURES = 8
+"""For one thing that the owner wants, with the cures of refused cures."""
+_WAIT = ("--timeout", "30 s")
+
+
+class Owner:
+    """``story`` has all commands with their messages. Those who act on the pipeline set the two flags.
+
+    - ``is_truth_whole``: Kafka has all raw records, the journal and the statements.
+    - ``may_be_refused``: something has changed, or was lost.
+    """
+
+    def __init__(self, world: World, cluster: Cluster, rules: Rules, billing: Billing) -> None:
+        self._world, self._cluster, self.rules, self.billing = world, cluster, rules, billing
+        self.generation = self.switched_to = 1
+        self.is_truth_whole, self.may_be_refused = True, False
+        self.has_accepted = False
+        self.story: list[str] = []
+        self._cures_left = 0
+        self._under_way: list[tuple[str, ...]] = []
+        self.write_files()
+
+    def write_files(self) -> None:
+        folder = self._world.folder
+        for name, text in self.rules.files(self._cluster.bootstrap_servers, self.generation).items():
+            (folder / name).write_text(text)
+        shutil.rmtree(folder / "__pycache__", ignore_errors=True)  # Python would miss an edit within a second
+
+    def run(self, *words: str) -> Done:
+        """Run a command once."""
+        forget_modules(self._world.folder)
+        self.story.append(f"  $ {' '.join(words)}")
+        began = time.process_time()
+        done = commands.run(self._world, self._cluster, *words)
+        self.story[-1] += f"  # exit code {done.code}, {time.process_time() - began:.2f} s"
+        said = done.err if "--json" in words else done.out + done.err
+        self.story += [f"      {line}" for line in said.splitlines()]
+        if words[0] == "rebuild" and done.code == 0:
+            self.switched_to = self.generation
+            self.billing.note_rebuild(self.rules)
+        return done
+
+    def achieve(self, *words: str, raises_generation: bool = False) -> Done:
+        """Run a command, and do what its refusals say. ``--accept`` is the last resort, if the truth is not whole."""
+        goal = Cure(words, raises_generation)
+        done = self._pursue(goal, accepts=False)
+        if done.code and not self.is_truth_whole:
+            done = self._pursue(goal, accepts=True)
+        return done
+
+    def _pursue(self, goal: Cure, *, accepts: bool) -> Done:
+        self._cures_left = _MOST_CURES
+        done = self._follow(goal, accepts=accepts)
+        if self.generation != self.switched_to:  # the owner gives up a rebuild that stays refused
+            self._set_generation(self.switched_to)
+        return done
+
+    def _set_generation(self, number: int) -> None:
+        self.story.append(f"  generation = {number}")
+        self.generation = number
+        self.write_files()
+
+    def _follow(self, goal: Cure, *, accepts: bool) -> Done:
+        if goal.raises_generation:
+            self._set_generation(self.generation + 1)
+        words, tried = goal.words, set()
+        self._under_way.append(goal.words[:1])
+        while (done := self.run(*words)).code:
+            message = _refusal(done)
+            if not self.may_be_refused:
+                raise Fault("refused without a cause", f"{words[0]}: {message}")
+            cure = next((cure for cure in cures_in(message) if self._is_new(cure, tried)), None)
+            codes = [code for code in codes_in(message) if code not in words] if accepts else []
+            if cure is not None and self._cures_left:
+                tried.add(cure)
+                self._cures_left -= 1
+                self._apply(cure, accepts=accepts)
+            elif codes and words[0] != "query":
+                self.has_accepted = True
+                words += tuple(word for code in codes for word in ("--accept", code))
+            else:
+                break
+        self._under_way.pop()
+        return done
+
+    def _is_new(self, cure: Cure, tried: set[Cure]) -> bool:
+        return cure not in tried and cure.words[:1] not in self._under_way
+
+    def _apply(self, cure: Cure, *, accepts: bool) -> None:
+        if cure.generation is not None:
+            self._set_generation(cure.generation)
+            return
+        before = self.generation
+        if self._follow(cure, accepts=accepts).code and cure.words[0] == "rebuild":
+            self._set_generation(before)
+        self.wait_for_jobs()
+
+    def wait_for_jobs(self) -> None:
+        """Let the jobs read and commit what there is, unless they keep failing."""
+        restarts = sum(job.restarts for job in self._cluster.running)
+        for _ in range(40):
+            self._world.advance(3_000)
+            jobs = self._cluster.running
+            if all(job.is_settled for job in jobs) or sum(job.restarts for job in jobs) > restarts + 2:
+                return
+
+    def change(self, rules: Rules, *, rebuilds: bool) -> None:
+        """Edit the files, and apply that. If it stays refused, the files still say what is to be billed."""
+        self.rules, self.may_be_refused = rules, True
+        self.billing.note_change(rules)
+        self.write_files()
+        if rebuilds:
+            self.rebuild()
+        else:
+            self.achieve("upgrade", FILE, "--yes")
+
+    def rebuild(self) -> None:
+        self.achieve(*REBUILD.words, raises_generation=True)
+
+    def serve(self) -> None:
+        """What ``surecount serve`` does all the time. Nobody reads its log."""
+        for words in (("view", FILE, "--once"), ("audit", FILE, *_WAIT)):
+            if (done := self.run(*words)).code and not self.may_be_refused:
+                raise Fault("refused without a cause", f"{words[0]}: {done.out}{done.err}")
+
+    def bill(self, month: int) -> None:
+        """Close a month, bill its statement, and settle the adjustments of earlier months. Raises Fault."""
+        earlier = [*self.billing.periods.values()]
+        self._close(month)
+        self.settle(earlier)
+
+    def _close(self, month: int) -> None:
+        hour = self.rules.billed.get("anchor", "")[10:]
+        bounds = ("--from", f"{name_of(month)}-01{hour}", "--to", f"{name_of(month + 1)}-01{hour}")
+        closing = ("close", FILE, *bounds, "--name", name_of(month), *_WAIT)
+        if (done := self.achieve(*closing)).code:
+            if self.is_truth_whole:
+                raise Fault("dead end", _refusal(done))
+            self.rebuild()  # as docs/manual/lost.md says
+            if self.achieve(*closing).code:
+                return
+        text = self._statement(month)
+        if text is None:
+            raise Fault("dead end", f"{name_of(month)} is closed, and cannot be exported")
+        lines = [json.loads(line) for line in text.splitlines()]
+        self.billing.take_statement(month, bounds, hashlib.sha256(text).hexdigest(), lines, self.rules)
+        if self.is_truth_whole and not self.billing.periods[month].is_proven:
+            raise Fault("unproven with the whole truth", "; ".join(lines[0]["audit"]["unproven"]))
+
+    def _statement(self, month: int) -> bytes | None:
+        file = self._world.folder / "statement.jsonl"
+        file.unlink(missing_ok=True)
+        done = self.achieve("periods", "export", FILE, name_of(month), "--output", file.name)
+        return None if done.code else file.read_bytes()
+
+    def settle(self, periods: Sequence[Period]) -> None:
+        """Bill the new adjustments of some months, and compare all invoices with the model. Raises Fault."""
+        for _ in range(2):  # the cure for one month may rebuild all
+            switched_to = self.switched_to
+            for period in periods:
+                self._settle(period)
+            if self.switched_to == switched_to:
+                break
+            periods = [*self.billing.periods.values()]
+        self.billing.check()
+
+    def _settle(self, period: Period) -> None:
+        done = self.achieve(
+            "query", FILE, period.aggregate, "--period", period.name, "--adjustments", "--all", "--json"
+        )
+        period.is_settled = period.is_proven and done.code == 0
+        if done.code == 0:
+            period.settle(done.json()["rows"])
+        elif not done.out:
+            self._close_again(period)
+
+    def _close_again(self, period: Period) -> None:
+        """The manual says that a scheduler can safely retry."""
+        done = self.run("close", FILE, *period.bounds, "--name", period.name, *_WAIT, "--json")
+        if done.code:
+            return
+        closed = done.json()
+        is_proven = not (closed["accepted"] or closed["audit"]["unproven"])
+        if is_proven and closed["digest"] != period.digest:
+            raise Fault("wrong invoice", f"{period.name} was billed, and closes again with another statement")
+
+
+def _refusal(done: Done) -> str:
+    """The error of a command, or else its report and its notes."""
+    _, marker, error = done.err.rpartition("error: ")
+    report = "" if done.out.startswith("{") else done.out
+    return " ".join((error if marker else report + done.err).split())

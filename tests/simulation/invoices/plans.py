@@ -1,0 +1,66 @@
+"""Which histories to run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+
+from tests.simulation.invoices.actions import ACTIONS, KINDS, NOTHING, kind_of
+from tests.simulation.invoices.changes import CHANGES
+from tests.simulation.invoices.losses import BREAK_THE_TRUTH
+from tests.simulation.invoices.rules import MODES
+from tests.simulation.invoices.running import History
+
+_SHARING = 10
+"""So many pairs share their first action, and run one after the other."""
+_MONTHS = 3
+
+
+def singles(mode: str) -> list[History]:
+    """No action, and each action once: a rebuild or a loss after the month's end, and an upgrade within the month."""
+    within = [name for name in ACTIONS if kind_of(name) in CHANGES and not name.endswith(".rebuilt")]
+    after = [name for name in ACTIONS if name not in within]
+    moments = [*((NOTHING, name) for name in (NOTHING, *after)), *((name, NOTHING) for name in within)]
+    return [History(mode, pair) for pair in moments]
+
+
+def pairs(mode: str, seed: int) -> list[list[History]]:
+    """All ordered pairs of kinds, in shuffled groups. The seed also draws the action of each kind."""
+    chance, groups = Random(seed), []
+    for first_kind in KINDS:
+        second_kinds = chance.sample([*KINDS], len(KINDS))
+        for begin in range(0, len(second_kinds), _SHARING):
+            first = chance.choice(KINDS[first_kind])
+            seconds = [chance.choice(KINDS[kind]) for kind in second_kinds[begin : begin + _SHARING]]
+            groups.append([History(mode, (first, second)) for second in seconds])
+    chance.shuffle(groups)
+    return groups
+
+
+def seeded(seed: int) -> History:
+    """Three months with several actions. In two of three histories, the truth stays whole."""
+    chance = Random(seed)
+    kinds = [kind for kind in KINDS if kind not in (*BREAK_THE_TRUTH, "journal_name")]
+    kinds = [*KINDS] if chance.random() < 1 / 3 else kinds
+    kinds += [*CHANGES.keys() & kinds, *["rehearsal", "void", "late"] * 3]
+    kinds.sort()
+
+    def moment() -> str:
+        drawn = chance.choices(kinds, k=chance.choice((0, 0, 1, 1, 1, 2)))
+        return "+".join(chance.choice(KINDS[kind]) for kind in drawn) or NOTHING
+
+    return History([*MODES][seed % len(MODES)], tuple(moment() for _ in range(2 * _MONTHS)))
+
+
+def shorter(history: History) -> Iterator[History]:
+    """The history without its last month, without its first month if that is idle, and without each of its actions."""
+    mode, moments = history
+    if len(moments) > 2:
+        yield History(mode, moments[:-2])
+        if moments[:2] == (NOTHING, NOTHING):
+            yield History(mode, moments[2:])
+    for at, moment in enumerate(moments):
+        names = moment.split("+")
+        for left_out in range(len(names) if moment != NOTHING else 0):
+            rest = "+".join(names[:left_out] + names[left_out + 1 :]) or NOTHING
+            yield History(mode, (*moments[:at], rest, *moments[at + 1 :]))
