@@ -72,7 +72,10 @@ def completed(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tup
         for word in sorted(NULL_WORDS.intersection(column.counts) - {*reading.nulls}):
             reading = replace(reading, nulls=(*reading.nulls, word))
             notes.append(f"{column.name} has {word} among its numbers: read with --null {word}, in all columns")
-    if not reading.join and (pair := date_and_clock(columns)) and "," not in "".join(one.name for one in pair):
+    pair = None if reading.join else date_and_clock(columns)
+    joined = " ".join(column.name for column in pair or ())
+    # The rows of a W3C log have the joined column already.
+    if pair and "," not in joined and all(column.name != joined for column in columns):
         reading = replace(reading, join=(pair[0].name, pair[1].name))
         notes.append(f"{pair[1].name} is the time of day of {pair[0].name}: read with{Reading(join=reading.join)}")
     return reading, tuple(notes)

@@ -16,7 +16,7 @@ from pathlib import PurePath
 from typing import TYPE_CHECKING, BinaryIO
 
 from surecount.errors import SurecountError
-from surecount.send import documents, table_layout, tables, unpack
+from surecount.send import documents, logs, table_layout, tables, unpack
 from surecount.send.reading import SAMPLE_BYTES, Format, Reading, UnreadableError
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ _FOREIGN = (
 )
 _DECODER = json.JSONDecoder(parse_int=len, parse_float=len)
 _JUDGED_LINES = 1_000
+_RARE_DELIMITERS = " :~^\x01\x1f"
 
 
 @dataclass(frozen=True)
@@ -216,18 +217,22 @@ class _Detection:
         objects = list(islice(filter(_is_object, map(str.rstrip, self._sample.split("\n"))), 2))
         return len(objects) == 1 and bool(documents.record_arrays(objects, self._expected.field))
 
-    def _table(self, *, is_table: bool) -> Form | None:
+    def _whole_lines(self) -> list[str]:
         lines = list(tables.split([self._sample]))
+        return lines if self._is_whole or len(lines) == 1 else lines[:-1]
+
+    def _table(self, *, is_table: bool) -> Form | None:
+        lines, tally = self._whole_lines(), Counter[str]()
+        if directives := logs.recognized(lines, self._reading):
+            form = self._made("csv", [directives.description], lambda: logs.lines(self._texts(), self._reading, tally))
+            return replace(form, tally=tally)
         if not is_table and "\0" in self._sample[:1_000]:
             return None
-        if not self._is_whole and len(lines) > 1:
-            lines.pop()
         layout = table_layout.find(lines, self._reading, self._suffix, is_table=is_table)
         if layout is None:
             return None
         words = [f"CSV with {table_layout.DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"]
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
-        tally = Counter[str]()
         warnings: list[str] = []
         form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, warnings))
         return replace(form, tally=tally, warnings=warnings)
@@ -236,11 +241,31 @@ class _Detection:
         # A first line that is longer than the sample tells nothing about the others.
         if self._suffix in _LINES_SUFFIXES or not (self._is_whole or "\n" in self._sample):
             return self._lines()
-        raise UnreadableError(
-            f"it is not JSON, CSV or Parquet; it begins with {self._sample.strip()[:60]!r}",
-            "for other lines, give the pipeline a decode function; --format lines sends them as they are, and "
-            "--delimiter names what separates the cells of a table",
-        )
+        hint = "for other lines, give the pipeline a decode function; --format lines sends them as they are"
+        first_lines = self._whole_lines()[:_JUDGED_LINES]
+        for delimiter in _RARE_DELIMITERS:
+            if _splits_evenly(first_lines, replace(self._reading, delimiter=delimiter)):
+                hint = f"if it is a table, give{Reading(delimiter=delimiter)}; {hint}"
+                break
+        if not table_layout.DELIMITERS.keys().isdisjoint(first_lines[0]):
+            hint += "; --format csv names the line that does not fit a table"
+        raise UnreadableError(f"it is not JSON, CSV or Parquet; it begins with {self._sample.strip()[:60]!r}", hint)
+
+
+def _splits_evenly(lines: list[str], reading: Reading) -> bool:
+    """Try a delimiter: whether lines are a table with it, or become one once their columns are named."""
+    try:
+        layout = table_layout.find(lines, reading, "", is_table=True)
+    except UnreadableError:
+        counts = {line.count(reading.delimiter or "") for line in lines if line.strip()}
+        return len(counts) == 1 and 0 not in counts
+    if layout is None or len(layout.names) < 2:
+        return False
+    try:
+        has_rows = any([*map(bytes.strip, tables.lines(lines, layout, reading))])
+    except UnreadableError:
+        return layout.short_rows.has_marker
+    return has_rows
 
 
 def _json_format(text: str, *, is_whole: bool, is_table: bool = False) -> Format | None:

@@ -6,12 +6,13 @@ import csv
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from itertools import islice, pairwise
+from dataclasses import dataclass, field, replace
+from itertools import islice, pairwise, takewhile
 from typing import Any
 
-from surecount.send import formatted_numbers
+from surecount.send import formatted_numbers, short_rows
 from surecount.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated
+from surecount.send.short_rows import ShortRows
 
 DELIMITERS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 BARE_NULLS = frozenset({"NULL", "null", "NA", "\\N"})
@@ -42,7 +43,9 @@ class Layout:
     - ``has_quotes``: quotes enclose cells; otherwise they are characters like any other
     - ``quotes_texts``: every text has quotes, so that :data:`BARE_NULLS` are no texts
     - ``trims``: blanks around a cell, also outside of its quotes, are no part of it
-    - ``warnings``: doubts about the lines that are skipped
+    - ``warnings``: doubts about the lines that are skipped, and about rows that are short
+    - ``header_cells``: the number of the header's cells, with the empty ones at its end
+    - ``short_rows``: what the first rows show about ``--short-rows``
     """
 
     delimiter: str
@@ -54,6 +57,8 @@ class Layout:
     quotes_texts: bool = False
     trims: bool = False
     warnings: tuple[str, ...] = ()
+    header_cells: int = field(default=0, compare=False)
+    short_rows: ShortRows = field(default=ShortRows(), compare=False)
 
     def reader(self, lines: Iterable[str]) -> Any:
         """Return a ``csv.reader``."""
@@ -152,10 +157,11 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
         if len(chosen) > 1 and best and not tabs:
             raise UnreadableError(
                 f"its rows can be split at {' or at '.join(DELIMITERS[layout.delimiter] for layout in chosen)}",
-                "choose one, such as --delimiter ';' or --delimiter tab",
+                "choose " + " or ".join(str(Reading(delimiter=layout.delimiter)).strip() for layout in chosen),
             )
         layout = (tabs or chosen)[0]
         layout = replace(layout, warnings=_warnings_of_title(layout, rows[layout.delimiter][1]))
+        layout = _with_short_rows(layout, rows[layout.delimiter][1], reading)
         return _with_style(layout, lines, rows[layout.delimiter][1])
     for _, found in rows.values():
         filled = [row for row in found if row.width]
@@ -173,6 +179,27 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
         if row.start >= layout.skipped and row.width:
             names = names_of(row.cells) if are_alike(names, row.cells) else names
             yield row.fits(len(names)) or (reading.short_rows and 1 < row.width < len(names))
+
+
+def _with_short_rows(layout: Layout, rows: list[_Row], reading: Reading) -> Layout:
+    """Try ``--short-rows`` on the rows up to a further header. If it is given and misreads them, add a warning."""
+    below = (row for row in rows if row.start >= layout.skipped and row.width)
+    own = takewhile(lambda row: not are_alike(layout.names, row.cells), below)
+    short = short_rows.tried(layout.names, {row.start + 1: row.cells for row in own})
+    layout = replace(layout, short_rows=short)
+    if reading.short_rows and short.has_marker:
+        warning = (
+            f"each row lacks one cell, and {layout.names[0]!r} is read as the name of its first\n"
+            f"  → if it is no name, all names are shifted: give {short.without_marker(layout.title + 1)}"
+        )
+    elif reading.short_rows and short.shifted and short.shifted not in LineNumbers(reading.keep_lines):
+        warning = (
+            f"line {short.shifted:,} seems to lack a cell before its last, so its values are under the wrong names\n"
+            f"  → add the missing cells where they belong; --keep-lines {short.shifted} ends this warning"
+        )
+    else:
+        return layout
+    return replace(layout, warnings=(*layout.warnings, warning))
 
 
 def _warnings_of_title(layout: Layout, rows: list[_Row]) -> tuple[str, ...]:
@@ -275,7 +302,9 @@ def _headed(layout: Layout, rows: list[_Row]) -> Layout | None:
 
 
 def _below(layout: Layout, header: _Row) -> Layout:
-    return replace(layout, names=names_of(header.cells), skipped=header.end, title=header.start)
+    return replace(
+        layout, names=names_of(header.cells), skipped=header.end, title=header.start, header_cells=len(header.cells)
+    )
 
 
 def _one_column(layout: Layout, rows: list[_Row], reading: Reading) -> Layout:

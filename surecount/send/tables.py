@@ -6,7 +6,7 @@ import csv
 import io
 import re
 from collections import Counter, deque
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, zip_longest
 from typing import NamedTuple
@@ -72,7 +72,7 @@ def lines(
     tally.update(record=0, header=header, title=layout.skipped - header, blank=0)
     names, known, width, nulls = list(layout.names), {*layout.names}, len(layout.names), {"", *reading.nulls}
     has_special = reading.numbers or reading.comma_numbers or reading.join or reading.first_date
-    special = _SpecialColumns(reading) if has_special else None
+    special = SpecialColumns(reading) if has_special else None
     before: list[str] = []
     last: list[str] = []
     last_number = 0
@@ -107,7 +107,7 @@ def lines(
         values += [None] * (width - len(values))
         row = as_read = dict(zip(names, values, strict=False))
         if reading.decimal_comma:
-            row = {name: _with_point(cell) for name, cell in row.items()}
+            row = {name: with_point(cell) for name, cell in row.items()}
         if special is not None:
             row = special.added(row, as_read, number)
         line = orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
@@ -115,11 +115,12 @@ def lines(
         yield line
     _refuse_totals(last_number, last, before, kept)
     _check_totals(last_number, last, before, sums, doubts)
-    if special is not None and last and special.unseen:
-        raise UnreadableError(f"it has no column {min(special.unseen)!r}", f"its columns: {', '.join(names[:40])}")
+    if special is not None and last:
+        special.check_seen(names)
 
 
-def _with_point(cell: str | None) -> str | None:
+def with_point(cell: str | None) -> str | None:
+    """Rewrite a number that has a decimal comma. Any other cell stays as it is."""
     return cell.translate(_TO_POINT) if cell and COMMA_NUMBER.fullmatch(cell) else cell
 
 
@@ -209,7 +210,7 @@ class _OtherTables:
         return for_values
 
 
-class _SpecialColumns:
+class SpecialColumns:
     """The columns that options name. ``unseen`` are those that no row has had."""
 
     def __init__(self, reading: Reading) -> None:
@@ -217,6 +218,11 @@ class _SpecialColumns:
         self._join, self._currencies = reading.join, dict[str, str]()
         self._dates = [reading.first_date] if reading.first_date else []
         self.unseen = {*self._points, *self._join, *self._dates}
+
+    def check_seen(self, names: Sequence[str]) -> None:
+        """Raise UnreadableError if an option names a column that no row has had. ``names`` are the last columns."""
+        if self.unseen:
+            raise UnreadableError(f"it has no column {min(self.unseen)!r}", f"its columns: {', '.join(names[:40])}")
 
     def added(self, row: _Cells, as_read: _Cells, number: int) -> _Cells:
         """Return a row with these columns. A cell that is no number stays, and its record is rejected."""
@@ -341,19 +347,49 @@ def _rows(
     except csv.Error as error:
         raise UnreadableError(
             f"line {number:,} has a quote that does not enclose a whole cell: {error}",
-            'close the quotes, and write a quote inside of them as ""; --trim allows blanks after them',
+            'close the quotes, and write a quote inside of them as ""'
+            + "; --trim allows blanks after them" * _fits_if_trimmed(layout, written),
         ) from error
 
 
+def _fits_if_trimmed(layout: Layout, written: list[str]) -> bool:
+    """Try ``--trim`` on the lines of a row."""
+    trimmed = replace(layout, trims=True)
+    try:
+        trimmed.check_quotes("".join(written))
+    except csv.Error:
+        return False
+    return not layout.trims
+
+
 def _uneven(number: int, cells: list[str], layout: Layout, *, is_first: bool) -> UnreadableError:
-    delimiter = DELIMITERS.get(layout.delimiter, repr(layout.delimiter))
     shown = layout.delimiter.join(cells)[:80]
     return UnreadableError(
         f"line {number:,} has {len(cells):,} {'cell' if len(cells) == 1 else 'cells'}, but the table has "
         f"{len(layout.names):,} columns: {shown!r}",
-        f"put quotes around cells that contain {delimiter}; if the header ends with empty names, give "
-        f"--header-line {layout.title + 1}"
+        _for_long_row(cells, layout)
         if len(cells) > len(layout.names)
-        else f"if it is no row, give --skip-lines {number}; --short-rows reads the missing cells as null"
-        + "; --header-line names a header further down" * is_first,
+        else _for_short_row(number, cells, layout, is_first),
     )
+
+
+def _for_long_row(cells: list[str], layout: Layout) -> str:
+    hint = f"put quotes around cells that contain {DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"
+    if len(cells) > layout.header_cells:
+        return hint
+    return f"{hint}; if the header ends with empty names, give --header-line {layout.title + 1}"
+
+
+def _for_short_row(number: int, cells: list[str], layout: Layout, is_first: bool) -> str:
+    """Name ``--short-rows`` only if this row and the sampled ones then fit their columns."""
+    short = layout.short_rows
+    if short.has_marker:
+        return f"if {layout.names[0]!r} is not the name of a column, give {short.without_marker(layout.title + 1)}"
+    hints = [f"if it is no row, give --skip-lines {number}"]
+    if short.names == layout.names and short.shifted is None and short.fit(cells):
+        hints.append("if its last cells are missing, --short-rows reads them as null")
+    else:
+        hints.append("else add the missing cells where they belong")
+    if is_first:
+        hints.append("--header-line names a header further down")
+    return "; ".join(hints)

@@ -87,14 +87,25 @@ def texts(content: Iterable[bytes], encoding: str | None) -> Iterator[str]:
             is_first = is_first and not text
         yield decoder.decode(b"", final=True)
     except UnicodeError as error:
-        what = str(error)
+        what, hint = str(error), "name the file's encoding with --encoding"
         if isinstance(error, UnicodeDecodeError):
             line += error.object.count(b"\n", 0, error.start)
             what = f"it has the byte 0x{error.object[error.start]:02x}"
-        raise UnreadableError(
-            f"line {line:,} is not {name.upper()}: {what}",
-            "name the file's encoding, such as --encoding cp1252 for Windows in Western Europe and America",
-        ) from error
+            hint = _for_undecodable(error.object) or hint
+        raise UnreadableError(f"line {line:,} is not {name.upper()}: {what}", hint) from error
+
+
+def _for_undecodable(block: bytes) -> str | None:
+    """Try the commonest other encoding on a block. It would silently change the letters of a part that is UTF-8."""
+    broken, letters = 0, 0
+    for letter in block.decode(errors="replace"):
+        broken += letter == "\ufffd"
+        letters += letter != "\ufffd" and not letter.isascii()
+    if letters >= broken > 0:
+        return "other parts of the file are UTF-8: correct this line, or convert the parts to one encoding"
+    if "\ufffd" in block.decode("cp1252", "replace"):
+        return None
+    return "name the file's encoding, such as --encoding cp1252 for Windows in Western Europe and America"
 
 
 def utf8(content: Iterable[bytes], encoding: str | None) -> Iterator[bytes]:
