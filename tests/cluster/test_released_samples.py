@@ -22,7 +22,19 @@ from surecount.kafka.admin import Admin
 from surecount.local.stack import Stack
 from surecount.ops.life import Life
 from surecount.waiting import wait_until
-from tests.released.events import APPENDED, BEFORE, CLOSING, FILE, LATE_AFTER, NEW, SCENARIOS, WAITING, Scenario, passed
+from tests.released.events import (
+    APPENDED,
+    BEFORE,
+    CLOSING,
+    FILE,
+    LATE_AFTER,
+    NEW,
+    SCENARIOS,
+    WAITING,
+    Scenario,
+    on_real_stacks,
+    passed,
+)
 from tests.released.samples import kept_topic
 from tests.released.scenario import PERIOD, WAIT_S
 from tests.savepoints.make import count, produce
@@ -32,7 +44,8 @@ from tests.support.pipelines import Running, keep_forever
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(params=SCENARIOS, ids=str)
+# CI runs the two oldest, whose state needs the most migration, and both pipelines of the newest release.
+@pytest.fixture(params=on_real_stacks([*SCENARIOS[:2], *SCENARIOS[-2:]]), ids=str)
 def scenario(request: pytest.FixtureRequest) -> Scenario:
     return request.param
 

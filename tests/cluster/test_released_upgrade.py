@@ -32,6 +32,7 @@ from tests.released.events import (
     SCENARIOS,
     WAITING,
     Scenario,
+    on_real_stacks,
     time_of,
 )
 from tests.released.scenario import PERIOD, Shop, run_release
@@ -40,7 +41,7 @@ from tests.support.pipelines import KEPT_LOGS
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800), needs_postgres]
-VIEW_VERSIONS = {"0.1.0": 1, "0.2.0": 4, "0.3.0": 5}
+VIEW_VERSIONS = {"0.1.0": 1, "0.2.0": 4, "0.3.0": 5, "0.4.0": 5}
 
 
 @pytest.fixture
@@ -52,11 +53,7 @@ def postgres(monkeypatch: pytest.MonkeyPatch) -> Iterator[Postgres]:
 
 
 # Each takes minutes. So only `make soak` runs those between the oldest, with an ingest job, and the newest, inline.
-@pytest.mark.parametrize(
-    "scenario",
-    [SCENARIOS[0], *(pytest.param(between, marks=pytest.mark.soak) for between in SCENARIOS[1:-1]), SCENARIOS[-1]],
-    ids=str,
-)
+@pytest.mark.parametrize("scenario", on_real_stacks([SCENARIOS[0], SCENARIOS[-1]]), ids=str)
 def test_jobs_spool_view_and_audit_of_the_release_continue(
     scenario: Scenario, postgres: Postgres, tmp_path: Path
 ) -> None:

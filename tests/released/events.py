@@ -226,4 +226,13 @@ def _fates(pipeline: Pipeline) -> list[tuple[bytes, int]]:
     return [(message.value(), code) for message, code in zip(raw, codes.tolist(), strict=True)]
 
 
-SCENARIOS = [*map(Scenario, RELEASES[:3]), Scenario(RELEASES[2], is_inline=True)]
+SCENARIOS = [
+    *map(Scenario, RELEASES[:2]),
+    *(Scenario(release, is_inline) for release in RELEASES[2:] for is_inline in (False, True)),
+]
+"""From the oldest to the newest."""
+
+
+def on_real_stacks(in_ci: list[Scenario]) -> list[Any]:
+    """All scenarios as parameters of a test. Only ``make soak`` runs those that are not ``in_ci``."""
+    return [pytest.param(scenario, marks=() if scenario in in_ci else pytest.mark.soak) for scenario in SCENARIOS]

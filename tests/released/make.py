@@ -7,11 +7,11 @@ import tempfile
 from pathlib import Path
 
 from tests.released.checkout import FIRST, FIRST_FORMATS, RELEASES, extracted
-from tests.released.events import SCENARIOS
+from tests.released.events import SCENARIOS, Scenario
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
-PARTS = ("interface", "first-formats", "samples")
+PARTS = ("interface", "first-formats", "rebuilt", "samples")
 
 
 def main() -> None:
@@ -33,6 +33,8 @@ def main() -> None:
             (target / release.version / "interface.json").write_text(checkout.script("interface"))
         if "first-formats" in parts and release is FIRST:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
+        if "rebuilt" in parts and Scenario(release).has_subtotals:
+            checkout.script("rebuilt", target / release.version)
         if "samples" in parts:
             checkout.build_jars()
             for scenario in SCENARIOS:

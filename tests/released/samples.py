@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount.flink.run_ledger import LEDGER
+from surecount.history.stores import SUBTOTALS
 from surecount.kafka import consumer_groups, topics
 from surecount.kafka.admin import Admin
 from tests.released import fields
@@ -34,6 +35,8 @@ def run_and_keep(shop: Shop, target: Path) -> None:
     for name in ("backup", "spool"):
         shutil.copytree(folder / name, target / name, ignore=shutil.ignore_patterns("lock"))
     shutil.copytree(stack / "audit", target / "audit", ignore=shutil.ignore_patterns("*.lock", "*.new"))
+    if shop.scenario.has_subtotals:
+        shutil.copytree(shop.stack.savepoints_dir / SUBTOTALS, target / SUBTOTALS)
     with closing(sqlite3.connect(folder / "shop.db")) as database:
         (target / "view.sql").write_text("\n".join(database.iterdump()) + "\n")
     ledgers = target / "backup" / "savepoints" / LEDGER

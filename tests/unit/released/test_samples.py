@@ -32,13 +32,14 @@ from surecount.audit.follow.state import Store, status_of
 from surecount.audit.outputs.results import MalformedError, OutputReader
 from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.id_search import IdSearch
-from surecount.audit.subtotals.manifest import checked_json
+from surecount.audit.subtotals.manifest import Manifest, checked_json
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import code
 from surecount.flink.run_ledger import LEDGER, Ledger, config_of, hash_of
 from surecount.flink.storage import Folder
 from surecount.history import dropped
+from surecount.history.stores import SUBTOTALS
 from surecount.journal import entries
 from surecount.kafka.positioned_producer import OffsetAndMetadata
 from surecount.kafka.spool_positions import HEADER, SpoolPosition
@@ -72,6 +73,8 @@ amending = only(lambda scenario: scenario.amends)
 with_running = only(lambda scenario: scenario.has_running)
 with_ingest = only(lambda scenario: not scenario.is_inline)
 inline = only(lambda scenario: scenario.is_inline)
+with_subtotals = only(lambda scenario: scenario.has_subtotals)
+with_audit_in_sqlite = only(lambda scenario: scenario.has_running and not scenario.has_subtotals)
 
 
 @pytest.fixture(params=SCENARIOS, ids=str)
@@ -113,6 +116,7 @@ def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeli
     # The last 8 digits of a new id show that a ledger has made it.
     assert [ledger.job_id(1)[:24], ledger.job_id(2)[:24]] == [first.job_id[:24], second.job_id[:24]]
     assert (Path(first.stopped_with).name, first.moved.offsets) == (first.moved.savepoint, (("shop.clean", 0, 7),))
+    assert first.placement == ("even" if scenario.has_subtotals else "hashed")
     assert (second.refused, second.recovery_number) == ("no slots", 1)
     assert [(lost.restarts, lost.commits) for lost in ledger.lost()] == [(1, {"corrections": 2})]
     # Settings that were added since do not make the same file look changed.
@@ -251,7 +255,8 @@ def test_the_statement_is_verified(scenario: Scenario, tmp_path: Path) -> None:
     close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
     statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     (tmp_path / "statement.jsonl").write_bytes(statement)
-    assert json.loads(statement.splitlines()[0])["version"] == (2 if scenario.has_running else 1)
+    version = {"0.2.0": 1, "0.3.0": 2, "0.4.0": 3}[scenario.release.version]
+    assert json.loads(statement.splitlines()[0])["version"] == version
     assert PERIOD in invoke("periods", "verify", str(tmp_path / "statement.jsonl"), "--digest", close.digest)
     assert {totals["count"] for totals in close.totals.values()} == {len(scenario.counted(CLOSED))}
 
@@ -313,7 +318,7 @@ def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Sc
 def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scenario, copy: Path, is_migrated) -> None:
     if is_migrated:
         proven.Proofs(copy / "audit" / f"shop.{digest_files.SUFFIX}")
-    assert (copy / "audit" / "shop.windows").exists() != is_migrated
+    assert (copy / "audit" / "shop.windows").exists() == (not is_migrated and not scenario.has_subtotals)
     close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
     statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     rows = proven.digests_of(statement.splitlines())
@@ -321,15 +326,36 @@ def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scena
     assert "sums" in found.rows and found.judged == {"sums", "measures"} and not found.differences
 
 
-@with_running
-def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
+@with_audit_in_sqlite
+def test_the_continuous_audit_converts_its_ids_again_after_a_crash(copy: Path) -> None:
     old, folder = copy / "audit" / "shop.ids", copy / "audit" / f"shop.{id_files.SUFFIX}"
     content = old.read_bytes()
     id_files.OwnIds(folder)
     old.write_bytes(content)  # as after a crash before its deletion
     id_files.OwnIds(folder)
     assert not old.exists()
+    check_ids_of_the_audit(folder)
 
+
+@only(lambda scenario: scenario.has_subtotals and not scenario.is_inline)
+def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
+    check_ids_of_the_audit(copy / "audit" / f"shop.{id_files.SUFFIX}")
+
+
+@with_subtotals
+def test_the_subtotals_are_listed_and_read(pipeline: Pipeline, copy: Path) -> None:
+    manifest = Manifest(Folder((copy / SUBTOTALS / "shop.aggregate").as_uri()))
+    manifest.refresh()
+    heads = manifest.heads()
+    assert heads.keys() == {file.name for file in copy.glob(f"{SUBTOTALS}/*/*.zip")}
+    widest = max(heads.values(), key=lambda head: head.records)
+    with manifest.opened(widest.name) as opened:
+        subtotal = opened.subtotal(0, Truth(pipeline).plans, with_ids=True)
+    assert len(subtotal.windows) == len(pipeline.spec().aggregates) and subtotal.records
+    assert (subtotal.ids is not None) == pipeline.is_inline
+
+
+def check_ids_of_the_audit(folder: Path) -> None:
     own, ids = id_files.OwnIds(folder), np.array(id_digests([event["id"] for event in BEFORE])["id"])
     events = np.concatenate(own.near(IdSearch.everywhere(ids)))
     assert IdsHead(**own.head).positions
@@ -342,17 +368,17 @@ def test_the_continuous_audit_has_the_id_of_each_event(copy: Path) -> None:
 @with_running
 @pytest.mark.parametrize("suffix", [id_files.SUFFIX, digest_files.SUFFIX])
 def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
-    (folder := copy / "audit" / f"shop.{suffix}").mkdir()
+    (folder := copy / "audit" / f"shop.{suffix}").mkdir(exist_ok=True)
     (folder / "head.json").write_bytes(checked_json({"version": 99}))
     with pytest.raises(NewerFormatError):
         Shelf(folder)
 
 
-@pytest.mark.parametrize("release", RELEASES[2:3], ids=str)
+@pytest.mark.parametrize("release", RELEASES[2:], ids=str)
 def test_the_id_log_knows_sealed_recent_remembered_and_void_ids(release: Release) -> None:
     with zipfile.ZipFile(release.folder / "id_log.zip") as archive:
         bucket = id_log.Bucket({name: archive.read(name) for name in archive.namelist()})
-    assert json.loads(bucket["manifest"])["v"] == 4
+    assert json.loads(bucket["manifest"])["v"] == {"0.3.0": 4, "0.4.0": 5}[release.version]
     log = id_log.log_of(bucket)
     for numbers, time_ms in ((id_log.SEALED, id_log.NOW), (id_log.RECENT, id_log.NOW), (id_log.OLD, id_log.OLD_TIME)):
         same, other = id_log.admit(log, numbers, time_ms), id_log.admit(log, numbers, time_ms, digest=2)
