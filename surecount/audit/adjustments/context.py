@@ -18,6 +18,7 @@ from surecount.audit.adjustments.outputs import Shapes, Stated, Window
 from surecount.audit.adjustments.records import Batch, Numbers
 from surecount.audit.adjustments.sheets import Sheet, by_window
 from surecount.audit.adjustments.tally import Fields, fields_of
+from surecount.audit.adjustments.unrelated_input import UnrelatedInput
 from surecount.audit.by_key import ByKey
 from surecount.audit.inline.listed import FORGOTTEN, Listed, rows_with
 from surecount.audit.offsets.origins import Origins
@@ -30,7 +31,6 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.file_format import File
-from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import meets
 from surecount.audit.windows import windows_of
@@ -260,7 +260,7 @@ class Context:
                 found.append(Piece(own, file))
         return found
 
-    def needless(self, entry: Recount, truth: Truth, ranges: Ranges) -> list[Ranges]:
+    def unrelated(self, entry: Recount, truth: Truth, ranges: Ranges) -> list[Ranges]:
         """The stretches of a recount's input that have nothing to do with its windows. ``truth`` has its rules."""
         # The copy of a replayed record may be anywhere.
         if self.subtotals is None or entry.replayed or not (spans := self.spans[entry.id]):
@@ -268,8 +268,8 @@ class Context:
         windows = [(plan.name, windows_of(plan)) for plan in (*truth.plans, *self._judges[1].all)]
         ends = (one.end_of(one.start_of(end - 1)) for name, _, end in spans for its, one in windows if its == name)
         times = min(span.begin for span in spans), max(ends)
-        pipeline, limit = self.configs[entry.id], truth.spec.max_result_bytes
-        return Needless(self.subtotals, pipeline, limit, times, self.log.read, self.log.on_batch).within(ranges)
+        names = {span.aggregate for span in spans}
+        return UnrelatedInput(self.subtotals, self.log, self.configs[entry.id], truth, names, times).within(ranges)
 
     def has_failed_in(self, ranges: Ranges) -> bool:
         """Whether the job has failed on a record in some ranges."""

@@ -62,7 +62,7 @@ class Recounting:
         self._void_origins = self._sorted([*map(self._numbers.of, earlier.void_origins)])
         self._taken = self._sorted([self._numbers.of(one.origin) for void in earlier.voids for one in void.taken])
         self._counts = [WindowCount(plan, self._add_tally) for plan in self._truth.plans]
-        self._needless: Sequence[Ranges] = ()
+        self._unrelated: Sequence[Ranges] = ()
         self._of_job: defaultdict[str, list[Side]] = defaultdict(list)
         self._of_recount: defaultdict[str, list[Side]] = defaultdict(list)
 
@@ -87,7 +87,7 @@ class Recounting:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
         ranges = between(kept, entry.begins, ends)
-        self._needless = context.needless(entry, self._truth, ranges)
+        self._unrelated = context.unrelated(entry, self._truth, ranges)
         if self._pipeline.deduplicates:
             tail = between(context.inputs, entry.cut.clean, entry.cut.inputs) if self._clean else {}
             with closing(JudgedFile(self._truth.plans)) as judged:
@@ -130,7 +130,7 @@ class Recounting:
         earlier = {at: (begin, middle) for at, (begin, middle, _) in divided.items()}
         pieces = self._context.pieces(earlier, min(one.begin for one in spans), max(one.end for one in spans))
         later = {at: (middle, end) for at, (_, middle, end) in divided.items()}
-        return [*(piece.ranges for piece in pieces), *apart_from(later, self._needless)]
+        return [*(piece.ranges for piece in pieces), *apart_from(later, self._unrelated)]
 
     def _keep(self, batch: Batch, copies: Copies, judged: JudgedFile, filtered: Origins) -> None:
         ids, accepted = ids_of(self._truth, batch), batch.are_accepted
@@ -237,7 +237,7 @@ class Recounting:
                 self._counts_twice(position)
 
     def _batches(self, ranges: Ranges) -> Iterator[tuple[Batch, list[EventId | None]]]:
-        for part in apart_from(ranges, self._needless):
+        for part in apart_from(ranges, self._unrelated):
             for runs in self._context.log.read(part):
                 if (batch := self._judged_records(runs)) is not None:
                     yield batch, ids_of(self._truth, batch)

@@ -9,11 +9,12 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from surecount import clock
+from surecount import clock, loaded_code
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
 from surecount.audit.follow import digest_files, id_files
+from surecount.audit.follow.code_watch import CodeWatch
 from surecount.audit.follow.deleted import Deleted
 from surecount.audit.follow.entries import Entries
 from surecount.audit.follow.ingest import IngestFollower
@@ -116,6 +117,7 @@ class Follower:
         self._claims = claims.Claims(share.shard, share.shards)
         self._folder: Folder | None = None
         """That of the subtotals."""
+        self._code = CodeWatch()
         self._saving = Saving(store)
         self._cut: Cut | None = None
         """That of the last whole step."""
@@ -334,13 +336,17 @@ class Follower:
         past, pattern = self._past(), self._newest.aggregate_job.pattern
         self._cut = None
         self._folder = past.store
-        if past.versions and past.versions != self._versions:
+        is_outdated = self._code.is_outdated(past.versions)
+        if is_outdated or (past.versions and past.versions != self._versions):
             self._save(behind=0)  # a step that failed may have found something
             self._keeping.detach()
+            if is_outdated:
+                loaded_code.reload_changed()
             self._versions = past.versions
             self._recount = RunningRecount(
                 self._pipeline, past.versions, self._recount.state, self._share, listed=self._listed
             )
+        self._notes += self._code.new_notes(past.versions)
         topics = {topic for topic, _ in cut.sources}
         job = self._newest.with_found(topics).aggregate_job
         if (topics, pattern) != ({*job.inputs}, job.pattern):

@@ -2,6 +2,8 @@
 
 Those are files without an event in the recount's times. Of the records with one id, a recount counts one, whatever
 their times. So such a file must also have no id of those events.
+
+Only the command uses this. Its proof chooses its own input, in :mod:`surecount.audit.adjustments.unrelated_input`.
 """
 
 from __future__ import annotations
@@ -46,8 +48,8 @@ _WORTH = 2
 class Needless:
     """For a recount of the event times from ``begin`` to before ``end``, by the rules of ``pipeline``.
 
-    ``limit`` is the size of results by which it rejects records. ``on_step`` is called after each file. Its methods
-    raise SurecountError if Kafka does not answer.
+    ``limit`` is the size of results by which it rejects records. Its methods raise SurecountError if Kafka does not
+    answer.
     """
 
     def __init__(
@@ -57,14 +59,12 @@ class Needless:
         limit: int | None,
         times: tuple[int, int],
         read: Read,
-        on_step: Callable[[], object] = lambda: None,
     ) -> None:
         self._store = store
         self._pipeline = pipeline
         self._limit = limit
         self._begin, self._end = times
         self._read = read
-        self._on_step = on_step
 
     def within(self, ranges: Ranges) -> list[Ranges]:
         """The needless stretches of some ranges, in order. They have nothing of the replay topic."""
@@ -99,12 +99,10 @@ class Needless:
             for piece in needed:
                 for ids in self._ids_in(piece):
                     spill.add("ids", rows_of(_ID, len(ids), id=ids))
-                self._on_step()
             for sought in (IdSet(part["ids"]["id"]) for part in spill.parts() if part):
                 for file in [*files.values()]:
                     if self._may_have(file, sought):
                         del files[file.name]
-                    self._on_step()
 
     def _ids_in(self, piece: Piece) -> Iterator[U64]:
         """The ids of the events in the recount's times."""

@@ -25,6 +25,8 @@ COUNT_VERSION = 6
 """Raise it with each change to the format of the files, or to the verdict on a record. All is then counted again."""
 _SAME_IDS_SINCE = 6
 """The files of this and later versions have the same ids. Raise it if their format or their hash changes."""
+_LATER_FIELDS = ("data_members",)
+"""Fields of the spec that 0.4.0 lacked. They change the digests of the pipelines that have them, but no id."""
 
 
 class Rules:
@@ -50,8 +52,9 @@ class Rules:
         """
         codes = {"", *(version.code for version in self.versions)}  # 0.4.0 named no code
         digests = {}
-        for number, count_version in product(range(len(self.versions)), range(_SAME_IDS_SINCE, COUNT_VERSION + 1)):
-            of_settings = self._digest(number, count_version)
+        count_versions = range(_SAME_IDS_SINCE, COUNT_VERSION + 1)
+        for number, count_version, left_out in product(range(len(self.versions)), count_versions, ((), _LATER_FIELDS)):
+            of_settings = self._digest(number, count_version, left_out)
             digests |= {_with_code(of_settings, code): number for code in codes}
         return {digest: number for digest, number in digests.items() if digest not in self.digests}
 
@@ -77,12 +80,12 @@ class Rules:
                 return version
         return None
 
-    def _digest(self, number: int, count_version: int) -> str:
+    def _digest(self, number: int, count_version: int, left_out: Sequence[str] = ()) -> str:
         version = self.versions[number]
         pipeline = version.pipeline
         limits = sorted(version.limits.items()), pipeline.sink.max_record
         windows = [self._plans.all[own].window for own, _ in self._plans.by_version[number]]
-        return _hashed(count_version, pipeline.aggregate_spec(), pipeline.is_inline, limits, windows)
+        return _hashed((count_version, pipeline.aggregate_spec(), pipeline.is_inline, limits, windows), left_out)
 
 
 def _with_code(digest: str, code: str) -> str:
@@ -91,21 +94,21 @@ def _with_code(digest: str, code: str) -> str:
 
 def digest_of(*parts: object) -> str:
     """A digest of plain values and dataclasses that is the same in each process, for one version of the count."""
-    return _hashed(COUNT_VERSION, *parts)
+    return _hashed((COUNT_VERSION, *parts))
 
 
-def _hashed(*parts: object) -> str:
-    return xxh3_128_hexdigest(repr(_plain(parts)).encode())
+def _hashed(parts: tuple[object, ...], left_out: Sequence[str] = ()) -> str:
+    # Each machine reaches a schema registry in its own way.
+    return xxh3_128_hexdigest(repr(_plain(parts, ("registry", *left_out))).encode())
 
 
-def _plain(value: Any) -> Any:
+def _plain(value: Any, left_out: Sequence[str]) -> Any:
     if is_dataclass(value):
-        # Each machine reaches a schema registry in its own way.
-        return [_plain(getattr(value, one.name)) for one in fields(value) if one.name != "registry"]
+        return [_plain(getattr(value, one.name), left_out) for one in fields(value) if one.name not in left_out]
     if isinstance(value, frozenset | set):
-        return sorted(repr(_plain(item)) for item in value)
+        return sorted(repr(_plain(item, left_out)) for item in value)
     if isinstance(value, dict):
-        return _plain({*map(repr, map(_plain, value.items()))})
+        return _plain({repr(_plain(item, left_out)) for item in value.items()}, left_out)
     if isinstance(value, tuple | list):
-        return [*map(_plain, value)]
+        return [_plain(item, left_out) for item in value]
     return value
