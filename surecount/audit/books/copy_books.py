@@ -5,14 +5,21 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from surecount.audit.records.times import FOREVER
+from surecount.history.versions import NO_PAST, Past
+
 
 @dataclass(frozen=True)
 class CopyQuestion:
-    """The windows of some aggregates that start from ``begin`` to before ``end``, in ms since 1970."""
+    """The windows of some aggregates that start from ``begin`` to before ``end``, in ms since 1970.
+
+    The ``past`` of the aggregate job has the subtotals in which earlier records of their ids are sought.
+    """
 
     aggregates: tuple[str, ...]
     begin: int
     end: int
+    past: Past = NO_PAST
 
 
 @dataclass(frozen=True)
@@ -32,6 +39,7 @@ class CopyBooks:
     - ``other_values``: dropped copies with another key or measured value, or for other aggregates
     - ``other_window``: further ones that differ only in their window
     - ``is_complete``: false if Kafka may have deleted records that would have to be compared
+    - ``recount_from``: a recount from this time on reads both records of each id that counts twice
     """
 
     dropped: int
@@ -39,6 +47,7 @@ class CopyBooks:
     other_values: Cases
     other_window: Cases
     is_complete: bool
+    recount_from: int = FOREVER
 
     def to_dict(self) -> dict[str, Any]:
         """The JSON object in a statement. It has no examples, as these quote records."""

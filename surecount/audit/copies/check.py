@@ -30,6 +30,7 @@ from surecount.audit.offsets.matching import U64, are_repeated
 from surecount.audit.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.times import FOREVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.spill import Rows, Spill, rows_of
@@ -94,6 +95,7 @@ class CopyCheck:
         self._counted_twice = _Found()
         self._other_values = _Found()
         self._other_window = _Found()
+        self._recount_from = FOREVER
 
     def take(self, version: int, runs: Sequence[Run], judged: Judged, ids: Rows, origins: Origins) -> None:
         """Add records, with the verdicts of the version that has read them."""
@@ -132,12 +134,23 @@ class CopyCheck:
         events = np.zeros(0, EVENTS) if events is None else events
         is_kept = _are_kept(records["origin"], events["origin"][events["found"] == CLEAN])
         shared = SharedIds(records, is_kept, self._recounts())
-        self._counted_twice.add(shared.records, shared.counted_twice(self._truth.spec.horizon_ms))
+        self._note_counted_twice(shared)
         dropped = shared.dropped()
         has_other_values = shared.differ_in("values", dropped)
         self.dropped += len(dropped.rows)
         self._other_values.add(shared.records, dropped.only(has_other_values))
-        self._other_window.add(shared.records, dropped.only(shared.differ_in("windows", dropped) & ~has_other_values))
+        # A recount is the cure for an id that counts twice. The copy that it takes out is in another window, of course.
+        has_other_window = shared.differ_in("windows", dropped) & ~shared.are_taken_out(dropped)
+        self._other_window.add(shared.records, dropped.only(has_other_window & ~has_other_values))
+
+    def _note_counted_twice(self, shared: SharedIds) -> None:
+        horizon_ms = self._truth.spec.horizon_ms
+        pairs = shared.counted_twice(horizon_ms, self._pipeline.source.remember or 0)
+        self._counted_twice.add(shared.records, pairs)
+        # A recount must have the window of the copy. It reads the records from one horizon before its range on.
+        copies_from = shared.records["time"][pairs.rows].min(initial=FOREVER)
+        firsts_from = (shared.records["timestamp"][pairs.counting] + horizon_ms).min(initial=FOREVER)
+        self._recount_from = min(self._recount_from, int(copies_from), int(firsts_from))
 
     def books(self, cut: Cut, flow: Flow, timeout_s: float) -> CopyBooks:
         """The answer for a cut, whose records have the accounts of ``flow``."""
@@ -145,7 +158,8 @@ class CopyCheck:
         with closing(KafkaLog(self._pipeline.kafka, timeout_s=timeout_s)) as log:
             cases = [self._cases(found, log) for found in (self._counted_twice, self._other_values, self._other_window)]
         counted_twice, other_values, other_window = cases
-        return CopyBooks(self.dropped, counted_twice, other_values, other_window, not (lost or flow.outputs_deleted))
+        is_complete = not (lost or flow.outputs_deleted)
+        return CopyBooks(self.dropped, counted_twice, other_values, other_window, is_complete, self._recount_from)
 
     def _have_ids(self, version: int, present: Judged) -> Mask:
         if not (self._id_texts and self._versions[version].has_earlier_ids):

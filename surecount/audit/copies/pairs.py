@@ -63,7 +63,8 @@ class SharedIds:
         is_first = np.ones(len(records), bool)
         is_first[1:] = (records["id"][1:] != records["id"][:-1]) | (records["check"][1:] != records["check"][:-1])
         self._ids = np.cumsum(is_first)
-        self._counts = self._after_recounts(is_kept[order], recounts)
+        self._is_kept = is_kept[order]
+        self._counts = self._after_recounts(self._is_kept, recounts)
 
     def _after_recounts(self, is_kept: Mask, recounts: Sequence[Recounted]) -> Mask:
         """Which records count in any aggregate. In its windows, a recount leaves one record of each id."""
@@ -83,10 +84,13 @@ class SharedIds:
                 in_aggregate[is_decided] = is_chosen[is_decided]
         return np.array(counts.any(axis=0))
 
-    def counted_twice(self, horizon_ms: int) -> Pairs:
-        """One pair for each id that counts twice in question.
+    def counted_twice(self, horizon_ms: int, remember_ms: int) -> Pairs:
+        """One pair for each id that counts twice in question. Its row is the record that was sent later.
 
-        Two near records on both sides of a period's bound concern the period of the one that was sent later.
+        Two records on both sides of a period's bound concern the period of that one. Beyond the horizon, they also
+        concern the later period: the earlier one may be closed, and bill a late record as an adjustment.
+
+        They are two events only if they are further apart than ids are remembered, and differ in their values.
         """
         counting = np.flatnonzero(self._counts)
         before = counting[:-1]
@@ -94,9 +98,13 @@ class SharedIds:
         times, timestamps, is_asked = (self.records[name] for name in ("time", "timestamp", "is_asked"))
         is_in_order = timestamps[before] <= timestamps[after]
         pairs = Pairs(np.where(is_in_order, after, before), np.where(is_in_order, before, after))
-        is_near = times[after] - times[before] <= horizon_ms
+        gaps = times[after] - times[before]
+        is_alike = self.records["values"][before] == self.records["values"][after]
+        is_one_event = (gaps <= max(horizon_ms, remember_ms)) | is_alike
+        is_concerned = is_asked[pairs.rows] | (is_asked[after] & (gaps > horizon_ms))
+        is_within = is_asked[before] & is_asked[after]
         is_same_id = self._ids[before] == self._ids[after]
-        pairs = pairs.only(is_same_id & is_asked[pairs.rows] & (is_asked[pairs.counting] | is_near))
+        pairs = pairs.only(is_same_id & (is_within | (is_concerned & is_one_event)))
         firsts = np.unique(self._ids[pairs.rows], return_index=True)[1]
         return Pairs(pairs.rows[firsts], pairs.counting[firsts])
 
@@ -114,6 +122,10 @@ class SharedIds:
         pairs = Pairs(rows, np.where(~has_before | (has_after & is_after_nearer), after, before))
         is_asked = self.records["is_asked"]
         return pairs.only(is_asked[pairs.rows] | is_asked[pairs.counting])
+
+    def are_taken_out(self, pairs: Pairs) -> Mask:
+        """Whether deduplication has passed the record of each pair of :meth:`dropped`, and a recount has not."""
+        return self._is_kept[pairs.rows]
 
     def differ_in(self, digest: str, pairs: Pairs) -> Mask:
         """Whether the record of each pair has another digest than every record of its id that counts."""

@@ -21,6 +21,7 @@ from confluent_kafka import Message
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.books.report import Report
+from surecount.audit.copies.earlier import EarlierRecords
 from surecount.audit.copies.screen import CopyScreen
 from surecount.audit.events import CLEAN, EVENTS, NOWHERE, REJECTS, EventJudge, PathwayAccounts
 from surecount.audit.held_ids import earlier_horizons, held_from, latest_watermarks, near_rule
@@ -79,6 +80,7 @@ class ListProof:
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))
         self._copies = CopyScreen(copies, pipeline, versions, journal) if copies else None
+        self._before = EarlierRecords(copies, pipeline, cut) if copies else None
         self.detail = Detail.DIGESTS if copies else Detail.IDS
         """What it needs of a subtotal."""
         self._accounts = PathwayAccounts(self._numbers)
@@ -92,6 +94,8 @@ class ListProof:
         self._by_id.close()
         if self._copies is not None:
             self._copies.close()
+        if self._before is not None:
+            self._before.close()
 
     def take(self, subtotal: Subtotal) -> None:
         """Add the records of a subtotal."""
@@ -133,6 +137,8 @@ class ListProof:
             self._by_id.add("too_old", old[is_too_old])
         if self._copies is not None:
             events["content"] = self._copies.contents(version, rows)
+        if self._before is not None:
+            self._before.seek(ids)
         self._by_id.add("events", events if accepted.all() else events.compress(accepted))
 
     def _needed_watermarks(self, version: int, times: Ints) -> Ints:
@@ -170,6 +176,7 @@ class ListProof:
         too_late = np.fromiter(markers.too_late(version.begin for version in versions), np.uint64)
         failed = np.array(self._failed, np.uint64)
         uncovered = self._accounts.records["outputs_deleted"].total()
+        self._add_records_before()
         if self._by_id.has_file:
             self._earlier.expect(_to_judge(part.get("events", _NO_ROWS), part) for part in self._by_id.parts())
         for part in self._by_id.parts():
@@ -180,12 +187,12 @@ class ListProof:
             rows = self._with_failed(failed, part.get("events", _NO_ROWS))
             passed = rows["origin"][np.isin(rows["origin"], too_late) & (rows["found"] == CLEAN)]
             self._report("void_passed", passed, "is kept, but the job had been told that its id is void")
-            if not self._earlier.has_ids:  # most events have one record, which is kept
+            if not self._earlier.has_ids and "before" not in part:  # most events have one record, which is kept
                 rows = rows.compress(are_repeated(np.ascontiguousarray(rows["id"])) | (rows["found"] != CLEAN))
             events = self._earlier.joined(_to_judge(rows, part), markers)
             judge.judge(events.compress(events["found"] != REJECTS))
             if self._copies is not None:
-                self._copies.screen(rows, judge.void)
+                self._copies.screen(joined_rows([rows, part["before"]]) if "before" in part else rows, judge.void)
         if self._copies is not None:
             self._copies.compare_suspects(self._numbers, judge.void, timeout_s)
         books = self._accounts.books((pathway.name for pathway in pipeline.pathways), is_inline=True)
@@ -199,6 +206,12 @@ class ListProof:
         copies = self._copies.check.books(cut, books.total, timeout_s) if self._copies else None
         differences = self._differences
         return Report(pipeline.name, (), differences.named, differences.count, {}, (*notes,), 0.0, books, copies=copies)
+
+    def _add_records_before(self) -> None:
+        """Add the kept records before the cut that have an id of the period. They only serve to compare copies."""
+        for version, ids in self._before.found() if self._before else ():
+            is_replayed = np.zeros(len(ids.rows), bool)
+            self._by_id.add("before", events_of(ids, self._numbers, is_replayed, self._kept_ms[version]))
 
     def _with_failed(self, failed: Origins, events: Rows) -> Rows:
         """Move the records that the job has failed on to the account of rejects."""
