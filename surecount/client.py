@@ -397,11 +397,13 @@ class Client:
         dry_run: bool = False,
         timeout_s: float = 120.0,
         audit: str | Path | None = None,
+        fresh: bool = False,
     ) -> Closed:
         """Freeze the windows that start in a time as the period ``name``, of all aggregates or of some.
 
         It is refused while one of them is open, or if the audit finds a difference. Closing it again changes nothing.
         ``audit`` is the ``--state`` folder of a continuous audit, which proves windows that Kafka has deleted.
+        ``fresh`` counts all records again, and ignores stored subtotals.
         """
         from surecount.amend.close import Closer
         from surecount.ops.clusters import cluster_and_history, with_past
@@ -411,13 +413,17 @@ class Client:
         pipeline = with_past(places.located(self._pipeline, self._file), self._directory, self._flink, self._on_note)
         period = bounds.parse(pipeline, name, _text(since), _text(until), zone=zone, aggregates=aggregates)
         flink, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
-        return Closer(
+        closed = Closer(
             pipeline=pipeline, flink=flink, history=past, accept=accept, dry_run=dry_run, timeout_s=timeout_s,
             on_note=self._on_note, on_step=_log.info, audit_folder=Path(audit or self._directory / "audit"),
+            fresh=fresh,
         ).close(period, are_chosen=bool(aggregates))  # fmt: skip
+        for warning in closed.warnings:
+            self._on_note(warning)
+        return closed
 
     def periods(self) -> list[dict[str, Any]]:
-        """List the closed periods. Each has the members of its statement's head, and ``digest``."""
+        """List the closed periods. Each has the members of its statement's head, ``digest`` and ``proven``."""
         from surecount.journal.reading import read_journal
         from surecount.periods.statement import summary
 

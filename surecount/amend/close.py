@@ -11,7 +11,17 @@ from typing import Any, NamedTuple
 
 from surecount import clock
 from surecount.amend import close_doubts, recount_plan
-from surecount.amend.close_doubts import CODES, LEFT_OPEN, OTHER_WINDOWS, UNSETTLED, VIEW_GAPS, Obstacle
+from surecount.amend.close_books import verdict_of_period
+from surecount.amend.close_doubts import (
+    CODES,
+    LEFT_OPEN,
+    MIXED_RULES,
+    OTHER_WINDOWS,
+    PARTIAL,
+    UNSETTLED,
+    VIEW_GAPS,
+    Obstacle,
+)
 from surecount.amend.close_rules import PeriodRules
 from surecount.amend.period_outputs import read_rows
 from surecount.amend.period_rows import FromView, from_view
@@ -28,6 +38,7 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.cuts.stopped import backlogs, stopped_jobs
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.evidence.doubts import Doubt, check_accepted
 from surecount.history.generations import own_folder
@@ -50,6 +61,7 @@ __all__ = ["CODES", "LEFT_OPEN", "OTHER_WINDOWS", "UNSETTLED", "VIEW_GAPS", "Clo
 
 _FOLLOW_S = 60.0
 """How long to wait for a continuous audit that runs, and has nearly reached the statement."""
+_START = "run `surecount start PIPELINE`, and close again"
 _VIEW_FIX = "the view's database is wrong; restore it from a dump, or rebuild it while Kafka has all its outputs"
 
 
@@ -60,10 +72,18 @@ class Closed:
     entry: Close
     is_new: bool
 
+    @property
+    def warnings(self) -> list[str]:
+        """What is no reason to refuse the period, but is likely a mistake."""
+        if any(totals["rows"] for totals in self.entry.totals.values()):
+            return []
+        return [f"period {self.entry.name} has no rows: check its bounds, and the pipeline's topics and filters"]
+
     def to_dict(self) -> dict[str, Any]:
         """The JSON object of ``surecount close --json``."""
         written = {} if self.entry.digest else dict.fromkeys(("closed_at", "entry", "digest"))
-        return summary(self.entry) | written | {"changed": self.is_new and not written}
+        warnings = {"warnings": self.warnings} if self.warnings else {}
+        return summary(self.entry) | written | {"changed": self.is_new and not written} | warnings
 
 
 class Candidate(NamedTuple):
@@ -89,6 +109,7 @@ class Closer:
     - ``flink``, ``history``: the cluster and what its run ledger knows, if there is one.
     - ``accept``: the :data:`CODES` of refusals to override.
     - ``audit_folder``: the ``--state`` of ``audit --follow``, which proves what Kafka has deleted.
+    - ``fresh``: take no amount from stored subtotals, and store none.
     - ``on_step`` gets the name of each step, and ``on_progress`` the numbers of offsets that it has read and will read.
     """
 
@@ -102,6 +123,7 @@ class Closer:
     on_step: Callable[[str], Any] = lambda _: None
     on_progress: Callable[[int, int], Any] = lambda _read, _all: None
     audit_folder: Path | None = None
+    fresh: bool = False
 
     def close(self, period: Period, *, are_chosen: bool = False) -> Closed:
         """Close a period, unless it is closed. ``are_chosen`` says that the user has named its aggregates.
@@ -127,7 +149,7 @@ class Closer:
             rules = PeriodRules(self.pipeline, self.history, journal, period, rejects.reasons, obstacle)
             candidate = Candidate(period, cut, journal, draft, view, rejects, obstacle, rules)
             # 2. Ask for the evidence.
-            accepted = self._accepted([*self._input(candidate), *self._rules(candidate), *self._exact(candidate)])
+            accepted = self._accepted(self._doubts(candidate))
             # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
             entry = self._audited(_entry_of(candidate, accepted), candidate)
             # 4. Write.
@@ -151,6 +173,11 @@ class Closer:
             self.pipeline, Weights, flink=self.flink, history=self.history, spans=period.spans,
             timeout_s=self.timeout_s, on_note=self.on_note, on_wait=self.on_step,
         )  # fmt: skip
+        # What waits for a stopped job may belong to the period, or close its windows.
+        if waiting := [*backlogs(self.pipeline, self.flink)]:
+            raise RefusedError("; ".join(waiting), _START)
+        if cut.closed_until < period.end and (stopped := stopped_jobs(self.pipeline, self.flink)):
+            raise RefusedError(f"period {period.name} has open windows, and {stopped[0].name} does not run", _START)
         check_closed(self.pipeline, period, cut.closed_until)
         return cut
 
@@ -166,6 +193,15 @@ class Closer:
             history=self.history,
         )
 
+    def _doubts(self, candidate: Candidate) -> list[Doubt]:
+        """The evidence that is missing, as far as that needs no audit."""
+        of_rules = [*self._rules(candidate)]
+        of_marks = [*self._exact(candidate)]
+        if any(doubt.code in (PARTIAL, MIXED_RULES) for doubt in of_rules):
+            # Other rules are the cause of that mark, so their code accepts it, too.
+            of_marks = [doubt for doubt in of_marks if doubt.code != PARTIAL]
+        return [*self._input(candidate), *of_rules, *self._once(candidate), *of_marks]
+
     def _input(self, candidate: Candidate) -> Iterator[Doubt]:
         """Whether the records that were counted are all that Kafka ever had for the period."""
         yield from close_doubts.of_view(candidate.view)
@@ -177,8 +213,14 @@ class Closer:
         period, journal = candidate.period, candidate.journal
         yield from close_doubts.of_recounts(period, journal, candidate.obstacle)
         yield from candidate.rules.before_audit()
-        if self.flink is None:
-            yield from close_doubts.of_partial_rows(period, candidate.draft, candidate.obstacle)
+
+    def _once(self, candidate: Candidate) -> Iterator[Doubt]:
+        """Whether no time is in two bills, or between two. Only the audit can tell that of ids."""
+        neighbours = close_doubts.neighbours_of(candidate.period, candidate.journal, self.pipeline.spec().by_name)
+        doubts = [*neighbours.doubts()]
+        if not doubts and (names := neighbours.nested()):
+            self.on_note(f"the period shares events with {', '.join(names)}: bill them only once")
+        yield from doubts
 
     def _exact(self, candidate: Candidate) -> Iterator[Doubt]:
         """Whether no row is an estimate."""
@@ -231,10 +273,11 @@ class Closer:
         # A bounded run may have read more than its group has committed.
         job, flink = pipeline.aggregate_job, self.flink
         bounded = flink is not None and flink.running(job.name) is None and finished_run(job, flink) is not None
-        question = CopyQuestion(tuple(one.name for one in period.aggregates), *between)
+        names = tuple(aggregate.name for aggregate in period.aggregates)
+        question = CopyQuestion(names, *between, self.history.get("aggregate", NO_PAST))
         return audit(
             pipeline, history=self.history, bounded=bounded, timeout_s=self.timeout_s, on_progress=self.on_progress,
-            views=views, between=between, copies=question if pipeline.source.id_fields else None,
+            views=views, between=between, copies=question if pipeline.source.id_fields else None, fresh=self.fresh,
         )  # fmt: skip
 
     def _verdict(self, entry: Close, candidate: Candidate, report: Report) -> dict[str, Any]:
@@ -262,7 +305,8 @@ class Closer:
             *report.notes,
             *[f"`audit --follow` has proven {', '.join(sorted(proven.judged))}"] * bool(proven.judged),
         ]
-        verdict = {"balanced": report.balanced, "verdict": report.verdict(), "unproven": unproven, "notes": notes}
+        books = verdict_of_period(report, draft.totals, candidate.rejects.reasons.total())
+        verdict = {"balanced": report.balanced, "verdict": books, "unproven": unproven, "notes": notes}
         if report.basis is not None:
             verdict["proof"] = "subtotals" if report.basis.stored else "topics"
         if report.copies is not None:

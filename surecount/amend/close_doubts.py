@@ -2,23 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import partial
 
 from surecount.amend.period_rows import FromView
 from surecount.audit.books.copy_books import Cases, CopyBooks
 from surecount.config.generations import REBUILD
+from surecount.engine import window_bounds
 from surecount.engine.reasons import BEYOND_HORIZON
+from surecount.engine.spec import Window
+from surecount.history.evidence import exact, once
 from surecount.history.evidence.doubts import Doubt
-from surecount.journal.advice import SETTLE, recount_command
+from surecount.journal.advice import recount_command
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal
 from surecount.periods.bounds import Period, shown
+from surecount.periods.rows import MARKS
 from surecount.periods.statement import Draft
 from surecount.rejects.of_period import Outstanding
 
-CODES = UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_RULES, COPIES = (
-    "unsettled", "left_open", "view_gaps", "other_windows", BEYOND_HORIZON, "partial", "mixed_rules", "copies",
-)  # fmt: skip
+LEFT_OPEN = "left_open"
+VIEW_GAPS = "view_gaps"
+OTHER_WINDOWS = "other_windows"
+TOO_OLD = BEYOND_HORIZON
+UNSETTLED = exact.UNSETTLED
+PARTIAL = exact.PARTIAL
+MIXED_RULES = "mixed_rules"
+_OF_CAUSES = (UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_RULES, once.COPIES, once.OVERLAP)
+CODES = tuple(dict.fromkeys([*_OF_CAUSES, *map(exact.code_of, MARKS)]))
+"""What ``--accept`` takes. A new kind of mark brings its own code."""
 
 Obstacle = Callable[[Sequence[Span]], str | None]
 """Why a recount of some windows would be refused."""
@@ -29,19 +41,30 @@ def recount_fix(spans: Sequence[Span], obstacle: Obstacle) -> str:
     names = sorted({span.aggregate for span in spans})
     begin, end = min(span.begin for span in spans), max(span.end for span in spans)
     if why := obstacle([Span(name, begin, end) for name in names]):
-        return f"no recount can help, as {why}"
+        return f"no recount can help, as {why}; if Kafka has all raw records, {REBUILD}"
     return f"run `{recount_command(Span(' --aggregate '.join(names), begin, end))}`"
 
 
 def of_marks(period: Period, journal: Journal, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
     """The rows that are not exact."""
-    marked = [span for span in period.spans if draft.totals[span.aggregate].marked[UNSETTLED]]
-    if spans := [*marked, *(_within(span, period) for _, span in journal.unsettled() if period.overlaps(span))]:
-        names = ", ".join(sorted({span.aggregate for span in spans}))
-        problem = f"a min, max, latest or distinct of {names} is unsettled, and may be wrong"
-        yield Doubt(
-            UNSETTLED, problem, f"`{SETTLE}` says why, and queries mark the rows; {recount_fix(spans, obstacle)}"
-        )
+    marked = {name: totals.marked for name, totals in draft.totals.items()}
+    unsettled = [_within(span, period) for _, span in journal.unsettled() if period.overlaps(span)]
+    return exact.doubts(period.spans, marked, unsettled, partial(recount_fix, obstacle=obstacle))
+
+
+def neighbours_of(period: Period, journal: Journal, present: Collection[str]) -> once.Neighbours:
+    """A period among those that are closed. ``present`` are the names of the pipeline's aggregates."""
+
+    def window_at(window: Window, ms: int) -> once.Interval:
+        return once.Interval(window_bounds.start(window, ms), window_bounds.end(window, ms))
+
+    return once.Neighbours(
+        period=once.Interval(period.begin, period.end),
+        windows={aggregate.name: partial(window_at, aggregate.window) for aggregate in period.aggregates},
+        statements=[*journal.periods.values()],
+        present=present,
+        shown=partial(shown, zone=period.zone),
+    )
 
 
 def of_recounts(period: Period, journal: Journal, obstacle: Obstacle) -> Iterator[Doubt]:
@@ -78,27 +101,19 @@ def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
         yield Doubt(TOO_OLD, problem, replay if obstacle(spans) else f"{recount_fix(spans, obstacle)}, or {replay}")
 
 
-def of_partial_rows(period: Period, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
-    """Without a run ledger, only marks tell of other rules."""
-    if marked := [span for span in period.spans if draft.totals[span.aggregate].marked[PARTIAL]]:
-        names = ", ".join(span.aggregate for span in marked)
-        yield Doubt(PARTIAL, f"rows of {names} are marked as partial", recount_fix(marked, obstacle))
-
-
 def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> Iterator[Doubt]:
     """The ids that count twice, and the dropped copies that would have given other numbers."""
-    if copies is None or not (problems := [*_copy_problems(copies)]):
+    if copies is None:
         return
-    fixes = []
-    if copies.counted_twice.count:
-        fixes.append(f"to count each id once, {recount_fix(period.spans, obstacle)}")
-    if copies.other_values.count or copies.other_window.count:
-        fixes.append(
-            "if the records of an id are different events, or the wrong one counts, run `surecount void PIPELINE --id "
-            f"ID`, and send the right ones with new ids; if source.event_id is not unique, correct it, {REBUILD}"
-        )
-    told = (f"{problem}: {'; '.join(cases.examples)}" for problem, cases in problems)
-    yield Doubt(COPIES, "; ".join(told), "; ".join(fixes))
+    counted_twice, differing = "", []
+    for problem, cases in _copy_problems(copies):
+        told = f"{problem}: {'; '.join(cases.examples)}"
+        if cases is copies.counted_twice:
+            counted_twice = told
+        else:
+            differing.append(told)
+    spans = [span._replace(begin=min(span.begin, max(0, copies.recount_from))) for span in period.spans]
+    yield from once.of_copies(counted_twice, differing, partial(recount_fix, spans, obstacle))
 
 
 def notes_of_copies(copies: CopyBooks) -> list[str]:

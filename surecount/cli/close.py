@@ -14,6 +14,7 @@ from surecount.cli.periods import print_period
 from surecount.config import parse_duration
 from surecount.errors import SurecountError
 from surecount.flink.code import check_decode
+from surecount.history.evidence.proven import is_proven
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.ops.clusters import cluster_and_history, with_past
 from surecount.periods import bounds
@@ -42,11 +43,12 @@ def close(
     audit: Annotated[
         Path | None, typer.Option(metavar="FOLDER", help="Use the --state of `audit --follow`; default: DIR/audit.")
     ] = None,
+    fresh: Annotated[bool, typer.Option("--fresh", help="Count all records again; ignore stored subtotals.")] = False,
 ) -> None:
     """Freeze a period, with its totals, a digest and the audit's verdict.
 
-    It refuses while a window of the period is open, if the period lacks events or was counted by other rules, or if
-    the audit finds a difference.
+    It refuses while a window of the period is open, if the period lacks events or was counted by other rules, if it
+    overlaps another period in part, if a row is not exact, or if the audit finds a difference.
 
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """
@@ -70,15 +72,16 @@ def close(
 
         closed = Closer(
             pipeline=loaded, flink=cluster, history=history, accept=accept or (), dry_run=dry_run, timeout_s=timeout_s,
-            on_note=_note, on_step=on_step, audit_folder=audit or directory / "audit",
+            on_note=_note, on_step=on_step, audit_folder=audit or directory / "audit", fresh=fresh,
             on_progress=lambda read, total: line.update(f"{steps[-1]}: {read:,} of {total:,} offsets"),
         ).close(period, are_chosen=bool(aggregate))  # fmt: skip
+    for warning in closed.warnings:
+        err.print(f"warning: {warning}", style="yellow", soft_wrap=True)
     if as_json:
         print_json(closed.to_dict())
     else:
         print_period(closed.entry)
-        is_proven = not (closed.entry.audit["unproven"] or closed.entry.accepted)
-        out.print(_outcome(closed, pipeline), style="green" if is_proven else "yellow", soft_wrap=True)
+        out.print(_outcome(closed, pipeline), style="green" if is_proven(closed.entry) else "yellow", soft_wrap=True)
 
 
 def _note(text: str) -> None:

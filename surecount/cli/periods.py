@@ -14,6 +14,7 @@ from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
 from surecount.cli.rows import print_table
 from surecount.errors import SurecountError
 from surecount.foreign_text import visible
+from surecount.history.evidence.proven import is_proven
 from surecount.journal.entries import Close
 from surecount.journal.reading import read_journal
 from surecount.periods import stored
@@ -42,7 +43,7 @@ def list_(pipeline: PipelineFile, as_json: AsJson = False) -> None:
 
 def _cells(close: Close) -> list[Cell]:
     times = (shown(at, close.zone) for at in (close.begin, close.end, close.at // 1000 * 1000))
-    verdict = "see show" if close.audit["unproven"] or close.accepted else "proven"
+    verdict = "proven" if is_proven(close) else "see show"
     return [close.name, *times, verdict, close.digest[:12], sum(totals["rows"] for totals in close.totals.values())]
 
 
@@ -68,6 +69,8 @@ def print_period(close: Close) -> None:
         lines.append(("totals", f"{name}: {rows}, {numbers_of(totals)}{marked}"))
     lines += [("audit", line) for line in close.audit["verdict"].splitlines()]
     lines += [("unproven", line.removeprefix("unproven: ")) for line in close.audit["unproven"]]
+    if any(totals.get("marked") for totals in close.totals.values()):
+        lines.append(("unproven", "marked rows may not be exact"))
     lines += [("rejects", f"{number:,} {reason}") for reason, number in close.audit.get("rejects", {}).items()]
     lines += [("note", line) for line in close.audit["notes"]]
     lines += [("accepted", ", ".join(close.accepted))] if close.accepted else []

@@ -20,6 +20,7 @@ from surecount.engine.reasons import RejectedError
 from surecount.engine.spec import Aggregate, Field
 from surecount.engine.times import from_rfc3339
 from surecount.outputs.measures import KINDS, REMAINDER
+from surecount.outputs.measures import MARKS as MARKS_OF_MEASURES
 from surecount.outputs.parsing import parse
 from surecount.outputs.totals import read_sums
 from surecount.outputs.values import Amount, add, number, remainder_of
@@ -28,7 +29,8 @@ Row = Mapping[str, Any]
 Order = tuple[str, int, bytes, int]
 """What sorts rows: aggregate, start, the bytes of the key, and end."""
 
-MARKS = ("lower_bound", "partial", "partial_measures", "unsettled")
+MARKS = tuple(sorted(["partial", *MARKS_OF_MEASURES]))
+"""All marks that an output can have. A statement keeps and counts each, and ``close`` doubts each."""
 _DECODER = json.JSONDecoder(parse_float=Decimal)
 # Quotes in a text are escaped, so no key has these bytes.
 _AFTER_KEY = b'},"start":"'

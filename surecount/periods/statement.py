@@ -18,6 +18,7 @@ from typing import IO, Any
 from surecount.engine.spec import FOREVER, NEVER, Aggregate
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.history.evidence.proven import is_proven
 from surecount.journal.entries import Close
 from surecount.outputs.parsing import UNREADABLE
 from surecount.periods.plain_rows import PlainBlock
@@ -45,7 +46,7 @@ def described(close: Close) -> dict[str, Any]:
 
 def summary(close: Close) -> dict[str, Any]:
     """The JSON object of a period."""
-    return {**described(close), "digest": close.digest}
+    return {**described(close), "digest": close.digest, "proven": is_proven(close)}
 
 
 class Draft:

@@ -65,10 +65,10 @@ _COVERS = {
     "properties": {name: {**_TIME, "type": ["string", "null"]} for name in ("from", "to")},
 }
 _OBJECT = {"type": "object"}
-_PERIOD = {
-    "type": "object",
-    "properties": {"name": _TEXT, "from": _TIME, "to": _TIME, "closed_at": _TIME, "digest": _TEXT},
-}
+_PERIOD_MEMBERS = {"name": _TEXT, "from": _TIME, "to": _TIME, "closed_at": _TIME, "digest": _TEXT}
+_PERIOD = {"type": "object", "properties": _PERIOD_MEMBERS}
+_PROVEN = {"type": "boolean", "description": "whether no evidence is missing, and no row has a mark"}
+_LISTED_PERIOD = {"type": "object", "properties": {**_PERIOD_MEMBERS, "proven": _PROVEN}}
 _RECORD = {
     "type": "object",
     "properties": {
@@ -113,7 +113,7 @@ def document(pipeline: Pipeline) -> dict[str, Any]:
         paths[f"/v1/{aggregate.name}/csv"] = {"get": {**download, "parameters": parameters}}
         if pipeline.view.explain:
             paths[f"/v1/{aggregate.name}/explain"] = {"get": _explain(aggregate)}
-    periods = {"type": "object", "properties": {"periods": {"type": "array", "items": _PERIOD}}}
+    periods = {"type": "object", "properties": {"periods": {"type": "array", "items": _LISTED_PERIOD}}}
     paths["/v1/periods.json"] = {"get": _operation("The closed periods, the oldest first", periods)}
     return {
         "openapi": "3.1.0",

@@ -48,10 +48,9 @@ function laterCell(name, period, [sum]) {
   return { node: element("span", { className: text === "nothing" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
-function auditCell({ audit, accepted }) {
-  const isProven = audit?.balanced && !audit.unproven?.length;
-  const text = visible([isProven ? "balanced" : "not proven", ...accepted.map((code) => `accepted ${code}`)].join(", "));
-  return { node: element("span", { className: isProven && !accepted.length ? "ok" : "warn", title: visible([audit?.verdict, ...(audit?.unproven ?? [])].join("; ")), textContent: text }), text };
+function auditCell({ proven, audit, accepted }) {
+  const text = visible([proven ? "proven" : "not proven", ...accepted.map((code) => `accepted ${code}`)].join(", "));
+  return { node: element("span", { className: proven ? "ok" : "warn", title: visible([audit?.verdict, ...(audit?.unproven ?? [])].join("; ")), textContent: text }), text };
 }
 
 function list() {

@@ -25,7 +25,7 @@ from tests.simulation.histories.stage import Done, Trouble
 _OLD = 10 * DAY
 """Far beyond the horizon."""
 _RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild")
-_CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open")
+_CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open", "lower_bound")
 
 
 class Owner:
@@ -293,7 +293,9 @@ class Owner:
         codes, model = re.findall(r"--accept (\w+)", refusal), self._model
         causes = {
             "beyond_horizon": any(begin <= model.events[name]["ts"] for name in model.were_too_old),
-            "partial": max(model.added_ms.values(), default=-1) >= begin - 2 * HOUR,
+            "partial": max(model.filtered_ms, *model.added_ms.values(), -1) >= begin - 2 * HOUR,
+            "lower_bound": any(begin <= start < end for _, start in model.beyond_sets),
+            "overlap": False,  # its periods are whole months, and its zone never changes
             "mixed_rules": model.upgraded_ms >= begin - 2 * HOUR,
             "left_open": any(begin <= start < end for _, start in model.left_open),
             "unsettled": any(begin <= start < end for _, start in model.amended),

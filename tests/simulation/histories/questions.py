@@ -87,7 +87,7 @@ class Questions:
     def note_period(self, name: str, begin: int, end: int) -> None:
         """A period has just been closed."""
         summary = self._desk.ask("periods show", name)
-        says_so = {*summary["accepted"]} - {"unsettled"} or any(
+        says_so = {*summary["accepted"]} - {"unsettled", "lower_bound"} or any(
             "rejects" in line for line in summary["audit"]["unproven"]
         )
         for line in summary["audit"]["unproven"]:

@@ -98,8 +98,9 @@ def test_a_difference_outside_the_period_needs_its_code(monkeypatch: pytest.Monk
     shop, report = pipeline(hourly={"window": "1 h"}), Mock(balanced=False, copies=None, differences_in=lambda *_: [])
     monkeypatch.setattr("surecount.amend.close.audit", lambda *_, **__: report)
     period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
+    candidate = Mock(period=period, view=None, rules=Mock(after_audit=lambda **_: []))
     with pytest.raises(bounds.RefusedError, match=r"--accept other_windows$"):
-        Closer(pipeline=shop, flink=None, history={})._audited(Mock(), Mock(period=period, view=None))
+        Closer(pipeline=shop, flink=None, history={})._audited(Mock(), candidate)
 
 
 @pytest.mark.parametrize(

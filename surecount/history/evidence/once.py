@@ -1,0 +1,233 @@
+"""Once: no event is in two bills, and none falls between two. Pure.
+
+The periods of an aggregate are apart, or one lies within another. After a change of its zone or window, the bound of an
+earlier statement may cut a window. No period of that aggregate can then begin or end there, and the rest of the window
+needs a *bridge*: an aggregate whose windows fit it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from surecount.config.generations import REBUILD
+from surecount.config.units import format_duration
+from surecount.engine.spec import DAY_MS
+from surecount.history.evidence.doubts import Doubt
+from surecount.journal.advice import recount_command
+from surecount.journal.entries import Close, Span
+
+OVERLAP = "overlap"
+COPIES = "copies"
+
+_LONGEST_WINDOW_MS = 30 * DAY_MS
+"""The limit of the setting ``window`` for a fixed length."""
+
+
+class Interval(NamedTuple):
+    """The times from ``begin`` to before ``end``, in ms since 1970."""
+
+    begin: int
+    end: int
+
+    def meets(self, other: Interval) -> bool:
+        """Whether both have some time."""
+        return self.begin < other.end and other.begin < self.end
+
+    def contains(self, other: Interval) -> bool:
+        """Whether it has all times of the other."""
+        return self.begin <= other.begin and other.end <= self.end
+
+
+WindowAt = Callable[[int], Interval]
+"""The window of an aggregate that has a time."""
+
+
+class _Conflict(NamedTuple):
+    """A statement that a period does not fit, for one aggregate.
+
+    ``bound`` is the statement's bound that is in or near the period. ``rest`` is what the statement leaves of the
+    window which that bound cuts; None if it cuts none.
+    """
+
+    aggregate: str
+    statement: Close
+    bound: int
+    rest: Interval | None
+
+
+@dataclass(frozen=True)
+class Neighbours:
+    """Compares a ``period`` that is being closed with the ``statements`` of the journal.
+
+    - ``windows``: for each of the period's aggregates, its present windows
+    - ``present``: the names of all aggregates of the pipeline
+    - ``shown``: writes a time so that commands can read it
+    """
+
+    period: Interval
+    windows: Mapping[str, WindowAt]
+    statements: Sequence[Close]
+    present: Collection[str]
+    shown: Callable[[int], str]
+
+    def doubts(self) -> Iterator[Doubt]:
+        """A doubt if times would be in two statements, or else if some would be in none."""
+        overlaps: list[_Conflict] = []
+        gaps: list[_Conflict] = []
+        for aggregate in self.windows:
+            for statement in self._statements_of(aggregate):
+                overlaps += self._overlaps(aggregate, statement)
+                gaps += self._gaps(aggregate, statement)
+        if overlaps:
+            yield self._overlap_doubt(_like_the_last(overlaps))
+        elif gaps:
+            yield self._gap_doubt(_like_the_last(gaps))
+
+    def nested(self) -> list[str]:
+        """The names of the statements that lie within the period, or in which it lies."""
+        names: dict[str, None] = {}
+        for aggregate in self.windows:
+            for statement in self._statements_of(aggregate):
+                times = _times_of(statement)
+                if times.contains(self.period) or self.period.contains(times):
+                    names[statement.name] = None
+        return [*names]
+
+    def _statements_of(self, aggregate: str) -> list[Close]:
+        """The statements that have billed an aggregate's events, also under a name that the pipeline no longer has.
+
+        Nothing records a new name. So any aggregate may have had a former one, unless it was closed for that time, too.
+        """
+        own = [statement for statement in self.statements if aggregate in statement.totals]
+        inherited = []
+        for statement in self.statements:
+            has_former_name = any(name not in self.present for name in statement.totals)
+            if has_former_name and not any(_times_of(statement).meets(_times_of(other)) for other in own):
+                inherited.append(statement)
+        return sorted([*own, *inherited], key=lambda statement: statement.end)
+
+    def _overlaps(self, aggregate: str, statement: Close) -> Iterator[_Conflict]:
+        """The bounds of a statement that are within the period, unless it is a part of the period's windows."""
+        times = _times_of(statement)
+        for bound in times:
+            if self.period.begin < bound < self.period.end:
+                rest = self._rest(aggregate, times, bound)
+                if rest is not None or not self.period.contains(times):
+                    yield _Conflict(aggregate, statement, bound, rest)
+
+    def _gaps(self, aggregate: str, statement: Close) -> Iterator[_Conflict]:
+        """The parts of windows between a statement and the period that no statement has."""
+        times = _times_of(statement)
+        for bound in times:
+            rest = self._rest(aggregate, times, bound)
+            if rest is None or self.period.meets(times):
+                continue
+            is_adjacent = rest.end == self.period.begin or rest.begin == self.period.end
+            if is_adjacent and not self._is_billed(aggregate, rest):
+                yield _Conflict(aggregate, statement, bound, rest)
+
+    def _rest(self, aggregate: str, statement: Interval, bound: int) -> Interval | None:
+        """The part of the window at a statement's bound that is outside the statement. None if the bound fits."""
+        window = self.windows[aggregate](bound)
+        if window.begin == bound:
+            return None
+        return Interval(bound, window.end) if bound == statement.end else Interval(window.begin, bound)
+
+    def _is_billed(self, aggregate: str, rest: Interval) -> bool:
+        """Whether a statement of the aggregate has these times, or a bridge, which begins or ends with them."""
+        if any(_times_of(statement).contains(rest) for statement in self._statements_of(aggregate)):
+            return True
+        return any(_times_of(statement) == rest for statement in self.statements)
+
+    def _overlap_doubt(self, conflicts: Sequence[_Conflict]) -> Doubt:
+        _, statement, bound, _ = conflicts[0]
+        both = Interval(max(statement.begin, self.period.begin), min(statement.end, self.period.end))
+        problem = (
+            f"the period overlaps {statement.name}: the events of {_names(conflicts)} {self._from_to(both)} would be "
+            "in two statements"
+        )
+        if any(conflict.rest for conflict in conflicts):
+            return Doubt(OVERLAP, problem, self._bridge_fix(conflicts))
+        own = Interval(bound, self.period.end) if bound == statement.end else Interval(self.period.begin, bound)
+        return Doubt(OVERLAP, problem, f"close only the rest: `{self._close_command(own)}`")
+
+    def _gap_doubt(self, conflicts: Sequence[_Conflict]) -> Doubt:
+        problem = (
+            f"between {conflicts[0].statement.name} and the period, the events of {_names(conflicts)} "
+            f"{self._from_to(_bridge_of(conflicts))} would be in no statement"
+        )
+        return Doubt(OVERLAP, problem, self._bridge_fix(conflicts))
+
+    def _bridge_fix(self, conflicts: Sequence[_Conflict]) -> str:
+        """Say how to bill the rest of the windows that a statement's bound cuts."""
+        bridge = _bridge_of(conflicts)
+        names = [f"{conflict.aggregate}_bridge" for conflict in conflicts]
+        recount = recount_command(Span(" --aggregate ".join(names), *bridge))
+        close = " --aggregate ".join([self._close_command(bridge), *names])
+        anchor = datetime.fromtimestamp(bridge.begin // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%S")
+        settings = f'window = "{format_duration(_bridge_window_ms(bridge))}" and anchor = "{anchor}"'
+        return (
+            f"the windows have changed since {conflicts[0].statement.name}, so bill the time {self._from_to(bridge)} "
+            f"on its own: copy the [[aggregate]] {_names(conflicts)} as {', '.join(names)}, without a zone and with "
+            f"{settings}; run `surecount upgrade PIPELINE`, and once that time is over `{recount}` and `{close}`"
+        )
+
+    def _close_command(self, times: Interval) -> str:
+        return f"surecount close PIPELINE --from {self.shown(times.begin)} --to {self.shown(times.end)} --name NAME"
+
+    def _from_to(self, times: Interval) -> str:
+        return f"from {self.shown(times.begin)} to {self.shown(times.end)}"
+
+
+def of_copies(counted_twice: str, differing: Sequence[str], recount_fix: Callable[[], str]) -> Iterator[Doubt]:
+    """The doubt that follows from the audit's comparison of the records that share an id.
+
+    ``counted_twice`` describes the ids of which several records count, if there are any. ``differing`` describes the
+    dropped copies that would have given other numbers. ``recount_fix`` names a recount that reads all their records.
+    """
+    problems, fixes = [], []
+    if counted_twice:
+        problems.append(counted_twice)
+        fixes.append(f"to count each id once, {recount_fix()}")
+    if differing:
+        problems += differing
+        fixes.append(
+            "if the records of an id are different events, or the wrong one counts, run `surecount void PIPELINE --id "
+            "ID`, and send the right ones with new ids"
+        )
+    if problems:
+        fixes.append(f"if source.event_id is not unique, correct it, {REBUILD}")
+        yield Doubt(COPIES, "; ".join(problems), "; ".join(fixes))
+
+
+def _times_of(statement: Close) -> Interval:
+    return Interval(statement.begin, statement.end)
+
+
+def _like_the_last(conflicts: Sequence[_Conflict]) -> list[_Conflict]:
+    """The conflicts at the latest bound, one for each aggregate. One cure serves them all."""
+    last = max(conflicts, key=lambda conflict: conflict.bound)
+    alike = (conflict for conflict in conflicts if (conflict.statement, conflict.bound) == (last.statement, last.bound))
+    return [*alike]
+
+
+def _names(conflicts: Sequence[_Conflict]) -> str:
+    return ", ".join(conflict.aggregate for conflict in conflicts)
+
+
+def _bridge_of(conflicts: Sequence[_Conflict]) -> Interval:
+    """The times from a statement's bound to the farthest end of a window that it cuts."""
+    rests = [conflict.rest for conflict in conflicts if conflict.rest]
+    return Interval(min(rest.begin for rest in rests), max(rest.end for rest in rests))
+
+
+def _bridge_window_ms(bridge: Interval) -> int:
+    """The longest window that divides a bridge evenly."""
+    length = bridge.end - bridge.begin
+    windows = -(-length // _LONGEST_WINDOW_MS)
+    while length % windows:
+        windows += 1
+    return length // windows
