@@ -24,6 +24,7 @@ from surecount.amend.void_search import Targets, may_slip, search
 from surecount.amend.void_windows import Windows, replaced, span_of
 from surecount.amend.weights import Weights
 from surecount.config import Pipeline
+from surecount.config.stored import config_of
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.explain.engine_judge import EngineJudge
@@ -56,7 +57,8 @@ class Plan:
     @property
     def is_empty(self) -> bool:
         """Whether there is nothing to write."""
-        return not (self.entry.ids or self.entry.origins or self.changes or self.entry.settled)
+        entry = self.entry
+        return not (entry.ids or entry.origins or entry.ends_ids_of or self.changes or entry.settled)
 
     def adjustments(self) -> list[dict[str, Any]]:
         """For each key and window, the differences as JSON."""
@@ -237,7 +239,7 @@ class Voiding:
             changes = windows.without(targets.records)
             if request is None and not changes:
                 changes, settled = windows.settled()
-        is_named = request is not None and bool(targets.ids or targets.origins)
+        is_named = request is not None and bool(targets.ids or targets.origins or request.ends_ids_of)
         entry = Void(
             **journal.next_head(),
             cut=cut,
@@ -247,7 +249,9 @@ class Voiding:
             taken=tuple(Taken(one.origin, one.position, one.counted[0].time) for one in targets.records),
             unsettled=tuple(sorted({span_of(cell) for cell, change in changes.items() if change.unsettled})),
             settled=tuple(settled),
-            fingerprints=fingerprints(pipeline, targets.origins),
+            fingerprints=fingerprints(pipeline, targets.named),
+            ids_config=self._ids_config(journal) if targets.ids else {},
+            ends_ids_of=request.ends_ids_of if request else (),
         )
         with Adjustments(pipeline, entry.id, entry.reason, cut) as adjustments:
             for cell, change in changes.items():
@@ -270,6 +274,16 @@ class Voiding:
                         on_produced=self.on_produced,
                     )  # fmt: skip
         return plan
+
+    def _ids_config(self, journal: Journal) -> dict[str, Any]:
+        """The configuration by which the job reads ids, unless the last void that has one has the same source.
+
+        A rebuild with another ``event_id`` needs it, and the run ledger may be lost by then.
+        """
+        past = (self.history or {}).get(self.pipeline.reading_job.short_name)
+        config = config_of(past.versions[-1].pipeline if past and past.versions else self.pipeline)
+        stored = [void.ids_config["source"] for void in journal.voids if void.ids_config]
+        return {} if stored[-1:] == [config["source"]] else config
 
     def _runs(self, job: str) -> bool:
         return self.flink is None or self.flink.running(job) is not None

@@ -38,7 +38,8 @@ class Request:
 
     The ids are of events ``between`` two times, in ms since 1970, if that is given.
     With ``accepts_gone``, an id becomes void even if its event cannot be subtracted.
-    ``told_late`` are void ids of an earlier generation, which this one may have counted before it learned of them.
+    ``told_late`` are void ids of an earlier generation that this one has to be told, and may have counted.
+    ``ends_ids_of`` are earlier generations whose void ids mean nothing in this one.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -48,6 +49,7 @@ class Request:
     between: tuple[int, int] | None = None
     accepts_gone: bool = False
     told_late: tuple[EventId, ...] = ()
+    ends_ids_of: tuple[int, ...] = ()
 
 
 def request(

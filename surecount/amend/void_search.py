@@ -22,6 +22,8 @@ from surecount.rejects.event_ids import EventIds, words
 from surecount.rejects.origins import as_rejected
 
 _NAMED = 5
+_MOST_PRINTS = 2_000
+"""So many records of void ids get a fingerprint in one entry. A rebuild finds the others by their ids."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +34,7 @@ class Targets:
     - ``already``: how many of the named events are void already.
     - ``records``: the records that count, and must not. ``slipped``: how many of them belong to earlier voids.
     - ``may_stay``: those of the ids that a deleted record may keep in a total.
+    - ``named``: the records of ``origins`` and ``ids`` that get a fingerprint, whether they count or not.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -41,6 +44,7 @@ class Targets:
     records: Sequence[Traced] = ()
     slipped: int = 0
     may_stay: tuple[EventId, ...] = ()
+    named: Sequence[Traced] = ()
 
 
 def may_slip(pipeline: Pipeline, journal: Journal) -> bool:
@@ -81,7 +85,7 @@ def search(
     implied = [event_id for origin in origins if (event_id := id_at[origin]) is not None]
     already += sum(one in journal.void_ids for one in implied)
     new_ids = dict.fromkeys(one for one in (*ids, *implied) if one not in journal.void_ids)
-    void_ids, void_origins = {*new_ids, *journal.void_ids}, {*origins, *late_origins}
+    void_ids, void_origins = {*new_ids, *request.told_late, *journal.void_ids}, {*origins, *late_origins}
     records = [one for one in found.records if one.counted and (one.event_id in void_ids or one.origin in void_origins)]
     records.sort(key=lambda record: record.position)
     may_stay, staying = _left_in_totals(found, [*new_ids]) if deleted else ((), ())
@@ -99,7 +103,17 @@ def search(
         )
     slipped = sum(one.event_id in journal.void_ids or one.origin in journal.void_origins for one in records)
     without_id = tuple(origin for origin in origins if id_at[origin] is None)
-    return Targets(tuple(new_ids), without_id, unknown, already, records, slipped, may_stay)
+    marked = tuple(dict.fromkeys((*new_ids, *request.told_late)))
+    named = _to_fingerprint(found, marked, without_id)
+    return Targets(marked, without_id, unknown, already, records, slipped, may_stay, named)
+
+
+def _to_fingerprint(found: Found, ids: Sequence[EventId], origins: Sequence[Origin]) -> list[Traced]:
+    """The records at some origins, and those of some ids: first the counted ones, then the dropped ones."""
+    wanted_ids, wanted_origins = {*ids}, {*origins}
+    of_ids = [record for record in found.records if record.event_id in wanted_ids]
+    of_ids.sort(key=lambda record: not record.counted)
+    return [*(record for record in found.records if record.origin in wanted_origins), *of_ids[:_MOST_PRINTS]]
 
 
 def _left_in_totals(found: Found, ids: Sequence[EventId]) -> tuple[tuple[EventId, ...], tuple[EventId, ...]]:
@@ -133,7 +147,7 @@ def _find(trail: Trail, ids: Sequence[EventId], origins: Sequence[Origin], betwe
 
 def _own_ids(journal: Journal) -> list[EventId]:
     """The void ids whose markers this generation's job may have read late. A rebuild has settled the others."""
-    return [event_id for event_id, void in journal.void_ids.items() if void.generation == journal.generation]
+    return [*dict.fromkeys(event_id for void in journal.voids for event_id in void.ids)]
 
 
 def _untaken(pipeline: Pipeline, journal: Journal) -> set[Origin]:

@@ -64,7 +64,7 @@ class Markers:
         self._void = {one: event for event in journal.void_ids for one in self._digests(event)}
         self._void_digests = np.fromiter(self._void, np.uint64)
         self._recounts = {recount.id for recount in journal.recounts}
-        self._inherited = {event for void in journal.earlier_voids for event in void.ids}
+        self._inherited = {event for event, void in journal.void_ids.items() if void.generation < journal.generation}
         self._on_counted = on_counted
         self._copies: list[tuple[int, EventId, TopicPartition, int]] = []
 
@@ -77,9 +77,12 @@ class Markers:
         for message in run.messages:
             if (named := marked(message, headers := headers_of(message))) is None:
                 others.append(message)
-            elif not (is_own := _generation(headers) == self._journal.generation) and marked_time(headers) is not None:
                 continue
-            elif named[0] in self._recounts and (time := marked_time(headers)) is not None:
+            generation = generation_of(headers)
+            is_own = generation == self._journal.generation
+            if generation in self._journal.ended_ids or (not is_own and marked_time(headers) is not None):
+                continue
+            if named[0] in self._recounts and (time := marked_time(headers)) is not None:
                 ids += (own := [*self._values(named[1])])
                 times += [time] * len(own)
             elif is_unread:
@@ -163,7 +166,7 @@ class Markers:
         ``starts`` are further checkpoints of ingest. An origin that a replay has sent again is left out.
         """
         checkpoints = [*starts, *map(_read_by, self._journal.own)]
-        markers = {event: marker for (_, event), marker in self._found.items()}
+        markers = {event: marker for (_, event), marker in self._found.items() if marker.is_own}
         late, others = set[int](), set[int]()
         taking = [_read_by(void) for void in self._journal.voids if void.taken]
         for origin, event, partition, offset in self._copies:
@@ -212,7 +215,8 @@ def _typed(text: str, field: Field) -> str | int | bool:
     return int(text) if field.type == "int" else text == "true" if field.type == "bool" else text
 
 
-def _generation(headers: Headers) -> int:
+def generation_of(headers: Headers) -> int:
+    """The generation that a marker is for; 0 if its header is invalid."""
     text = headers.get(f"{PREFIX}generation") or b"1"
     return int(text) if text.isascii() and text.isdigit() and len(text) < 5 else 0
 

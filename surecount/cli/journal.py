@@ -100,6 +100,8 @@ def _voided(void: Void) -> Iterator[str]:
         yield f"void ids: {_first_few(one[0] if len(one) == 1 else _as_array(one) for one in void.ids)}"
     if void.origins:
         yield f"void origins: {_first_few(f'{o.pathway}/{o.topic}:{o.partition}:{o.offset}' for o in void.origins)}"
+    if void.ends_ids_of:
+        yield f"ends the void ids of generation {', '.join(map(str, void.ends_ids_of))}"
     yield f"took out {_counted(len(void.taken), 'counted record')}"
     yield from (f"settled {named(span)}" for span in void.settled[:_SHOWN])
     if len(void.settled) > _SHOWN:

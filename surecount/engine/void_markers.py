@@ -4,7 +4,8 @@ A marker has no value. Its header ``surecount.void`` is a JSON array with the te
 that topic is a record, also one whose header is invalid: it is rejected as a tombstone, and so not lost in silence.
 
 A marker of ``surecount recount`` also has an event time. Ingest holds its id as if it had passed that event.
-That is true of one generation only, so the others skip it.
+
+A marker is for one generation, and the others skip it: they may read ids by another rule.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ def take_timed(batch: Batch, generation: int = 1) -> tuple[Batch | None, Ids, In
                 kept[single.record_batch].append(single)
                 continue
             has_markers = True
-            if marked[1] == _VOID or _is_of(single, generation):
+            if _is_of(single, generation):
                 texts.append(marked)
     if not has_markers:
         return batch, np.empty((0, 2), np.uint64), np.empty(0, np.int64)

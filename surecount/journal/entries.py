@@ -18,8 +18,10 @@ _GENERATIONS_VERSION = 2
 """The version of an entry with a generation above 1, fingerprints, or sections. All releases read the others."""
 _EVIDENCE_VERSION = 3
 """The version of an entry with any of ``_EVIDENCE_MEMBERS``. It leaves out those that are empty."""
-_EVIDENCE_MEMBERS = ("code", "rules")
+_EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of")
 _DIGEST_BITS = 256
+OF_BYTES = "b:"
+"""Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
 
 Positions = dict[str, list[int]]
 """By topic, an offset for each partition."""
@@ -177,7 +179,9 @@ class Void(_Entry):
     - ``unsettled``: the windows in which a min, max, latest or distinct may still have them.
     - ``settled``: such windows of earlier entries, in which this one has put these measures right.
     - ``adjustments``, ``counts``: as for a recount.
-    - ``fingerprints``: those of the records at ``origins``.
+    - ``fingerprints``: those of the records at ``origins``, and of records with ``ids``, counted or dropped.
+    - ``ids_config``: the pipeline that has read ``ids``, as in the run ledger. Empty if an earlier void has its source.
+    - ``ends_ids_of``: earlier generations whose void ids mean nothing from this one on.
     """
 
     kind: Literal["void"] = "void"
@@ -190,6 +194,8 @@ class Void(_Entry):
     adjustments: Digest = Digest()
     counts: dict[str, int] = field(default_factory=dict)
     fingerprints: tuple[Fingerprint, ...] = ()
+    ids_config: dict[str, Any] = field(default_factory=dict, repr=False)
+    ends_ids_of: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -282,7 +288,8 @@ def encode(entry: Entry) -> bytes:
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
     empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
-    if len(empty) < len(_EVIDENCE_MEMBERS):
+    has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
+    if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
         return _EVIDENCE_VERSION, empty
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):

@@ -25,8 +25,8 @@ class Head(TypedDict):
 class Journal:
     """The entries, the oldest first. With ``is_hidden``, this user may not read them, and there may be some.
 
-    They are seen from a generation, by default the current one. Closed periods and void ids hold for all later
-    generations. Offsets and adjustments mean something only in their own.
+    They are seen from a generation, by default the current one. Closed periods hold for all later generations, and
+    void ids until one ends them. Offsets and adjustments mean something only in their own.
     """
 
     entries: tuple[Entry, ...] = ()
@@ -37,6 +37,11 @@ class Journal:
     def current(self) -> int:
         """The generation that answers for the pipeline."""
         return max((entry.generation for entry in self.entries if isinstance(entry, Rebuild)), default=1)
+
+    @cached_property
+    def switched(self) -> frozenset[int]:
+        """The generations that answer for the pipeline, or once did."""
+        return frozenset({1, *(entry.generation for entry in self.entries if isinstance(entry, Rebuild))})
 
     @property
     def generation(self) -> int:
@@ -103,9 +108,16 @@ class Journal:
         return next((entry for later, entry in pairwise(reversed(self.own)) if isinstance(later, Close)), None)
 
     @cached_property
+    def ended_ids(self) -> frozenset[int]:
+        """The earlier generations whose void ids mean nothing in this one, since another rule has read them."""
+        ending = (*(void for void in self.earlier_voids if void.generation in self.switched), *self.voids)
+        return frozenset(generation for void in ending for generation in void.ends_ids_of)
+
+    @cached_property
     def void_ids(self) -> dict[EventId, Void]:
-        """The void ids of this and earlier generations, each with the first entry that names it."""
-        return {one: void for void in reversed((*self.earlier_voids, *self.voids)) for one in void.ids}
+        """The void ids that hold in this generation, each with the first entry that names it."""
+        holding = [void for void in (*self.earlier_voids, *self.voids) if void.generation not in self.ended_ids]
+        return {one: void for void in reversed(holding) for one in void.ids}
 
     @cached_property
     def void_origins(self) -> dict[Origin, Void]:

@@ -11,7 +11,7 @@ from typing import Any
 from surecount import clock
 from surecount.amend import recount
 from surecount.amend.void import Voiding
-from surecount.amend.void_request import MOST, MOST_REASON, NOT_FOUND, RECORDS_GONE, Request
+from surecount.amend.void_request import MOST_REASON, NOT_FOUND, RECORDS_GONE, Request
 from surecount.amend.weights import Weights
 from surecount.audit import audit
 from surecount.config import Pipeline
@@ -40,6 +40,8 @@ from surecount.rebuild.observer import Observer
 from surecount.rebuild.plan import Plan, plan
 from surecount.rebuild.same_rules import check_same_rules
 from surecount.rejects.of_period import outstanding
+from surecount.view.fill import shapes
+from surecount.view.switch_trial import check_views
 
 _OWN_CODES = RECORDS_GONE, NOT_FOUND
 _AGAIN = "nothing was switched; run the same command again, which continues"
@@ -136,13 +138,14 @@ class _Rebuild:
             return self._finish(done)
         topics.check_sources(self._pipeline)
         check_same_rules(self._pipeline, self._jobs.file, self._flink, journal)
+        check_views(self._pipeline, shapes(self._pipeline), self._to.note)
         planned = plan(resolved(self._pipeline), self._flink, journal)
         self._to.planned(planned)
         if self._options.dry_run:
             return Rebuilt(self._pipeline.generation, planned, dry_run=True)
         planned.check(self._options.accept)
         of_start = [code for code in self._options.accept if code not in _OWN_CODES]
-        self._jobs.count(planned.void_ids, self._parallelism(planned), of_start)
+        self._jobs.count(planned.carried.ids, self._parallelism(planned), of_start)
         replays = voids.Replays(planned.pipeline, planned.old, journal)
         return self._finish(retried(lambda: self._attempt(planned, journal, replays), self._to.note))
 
@@ -189,7 +192,8 @@ class _Rebuild:
         before = self._journal()
         if before.switch is not None:  # another rebuild was faster
             return self._done_before(before)
-        if _of_others(before) != _of_others(planned_with):
+        # While it counted, more records may have come with an id that ends.
+        if _of_others(before) != _of_others(planned_with) or planned.carried.ended:
             planned = plan(resolved(self._pipeline), self._flink, before)
             planned.check(self._options.accept)
         replayed = replays.originals({*planned.carried.origins})
@@ -239,15 +243,10 @@ class _Rebuild:
 
     def _take_out(self, planned: Plan, replayed: Sequence[Origin]) -> None:
         """Void what the job did not know to be void. What an earlier attempt has voided is left as it is."""
-        known = self._jobs.known_void_ids()
-        late = [event_id for event_id in planned.void_ids if event_id not in known]
-        request = Request(accepts_unknown=True, accepts_gone=True)
-        earlier = replace(request, reason="void in an earlier generation")
+        of_replays = Request(reason="a replay has sent it again", accepts_unknown=True, accepts_gone=True)
         requests = [
-            *(replace(earlier, ids=part) for part in _parts(planned.unexplained)),
-            *(replace(earlier, told_late=part) for part in _parts(late)),
-            *(replace(earlier, origins=part) for part in _parts(planned.carried.origins)),
-            *(replace(request, origins=part, reason="a replay has sent it again") for part in _parts(replayed)),
+            *voids.requests(planned.carried, self._journal(), self._jobs.known_void_ids()),
+            *(replace(of_replays, origins=part) for part in voids.parts(replayed)),
         ]
         for request in requests:
             self._to.step("taking out void records")
@@ -382,7 +381,3 @@ def _last_past_end(pipeline: Pipeline, span: Span) -> int:
 
 def _of_others(journal: Journal) -> list[Entry]:
     return [entry for entry in journal.entries if entry.generation != journal.generation]
-
-
-def _parts(items: Sequence[Any]) -> list[tuple[Any, ...]]:
-    return [tuple(items[at : at + MOST]) for at in range(0, len(items), MOST)]

@@ -1,146 +1,141 @@
-"""What a new generation has to take out. Its job knows the void ids from its start, but nothing of the rest:
+"""What a new generation has to keep out (docs/rebuild.md). Its job knows the void ids that hold, but not the rest:
 
 - records that are void by their origin, whose offsets may have moved;
-- void events whose id is now read from other fields, or not at all;
-- without ids, the rejected records that a replay has sent to their raw topic again;
-- the ids of markers that a lost journal no longer explains.
+- the records of void ids that end, since ids are now read by another rule, or not at all;
+- without ids, the rejected records that a replay has sent to their raw topic again.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any
 
 from confluent_kafka import Message
 
-from surecount.amend.fingerprints import digest_of, records_at
-from surecount.amend.void_request import id_text
-from surecount.audit.markers import marked, marked_time
-from surecount.audit.outputs.contents import headers_of
+from surecount.amend.void_request import MOST, Request, origin_text
 from surecount.config import Pipeline
 from surecount.engine.headers import REPLAYED_HEADER
+from surecount.errors import SurecountError
+from surecount.flink.rest import Flink
+from surecount.history.evidence.doubts import Doubt
 from surecount.history.log import KafkaLog, Offsets
-from surecount.journal.entries import EventId, Fingerprint, Origin, Void
+from surecount.journal.entries import EventId, Origin
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.reader import Ranges, offset_of, partition_of
-from surecount.rejects.event_ids import EventIds, of_texts
-from surecount.rejects.origins import as_rejected
+from surecount.rebuild.named_records import Locator, named_by
+from surecount.rebuild.raw_records import RawRecord, RawTopics
+from surecount.rebuild.readings import Past, Reading
+from surecount.rebuild.void_ids import IdCarrier, unexplained_markers, unsure
 
 
 @dataclass(frozen=True)
 class Carried:
-    """Void records, at their present ``origins``. ``not_found`` names those that may count, for people."""
+    """The voids of earlier generations, in the terms of a new one.
+
+    - ``ids``: the void ids that hold. ``ended``: the generations whose void ids end.
+    - ``origins``: the void records that no such id covers, where they are now.
+    - ``unexplained``: the ids that only markers tell, whether they hold or not.
+    - ``not_found``: the voids that it may not keep, named for people. ``doubts`` say why.
+    """
 
     origins: tuple[Origin, ...] = ()
     not_found: tuple[str, ...] = ()
+    ids: tuple[EventId, ...] = ()
+    ended: tuple[int, ...] = ()
+    unexplained: tuple[EventId, ...] = ()
+    doubts: tuple[Doubt, ...] = ()
 
 
-def carried(pipeline: Pipeline, journal: Journal) -> Carried:
-    """Find the void records that no void id covers. Raises SurecountError."""
+def carried(pipeline: Pipeline, journal: Journal, flink: Flink | None = None) -> Carried:
+    """Find what the generation of ``pipeline`` has to keep out. Raises SurecountError.
+
+    With ``flink``, the run ledger tells what voids of earlier releases have not recorded.
+    """
+    raw, past, present = RawTopics(pipeline), Past(pipeline, journal, flink), Reading(pipeline)
     old = journal.of_generation(journal.current)
     replayed = {*old.switch.replayed} if old.switch else set()  # these are searched for again
-    wanted = [(void, origin) for void in old.voids for origin in void.origins if origin not in replayed]
-    finder = _Finder(pipeline)
-    finder.find_origins(wanted)
-    finder.find_other_ids([void for void in (*old.earlier_voids, *old.voids) if void.ids], old.void_ids)
-    return Carried(tuple(dict.fromkeys(finder.origins)), tuple(finder.not_found))
+    wanted = []
+    for void in old.voids:
+        origins = {*void.origins} - replayed
+        wanted += [named for named in named_by(void) if named.origin in origins]
+    by_origin = Locator(raw, past, present).locate(wanted)
+    problem = "void records cannot be found again, and may count"
+    fix = "`surecount explain` shows their present origins, to void them after the rebuild"
+    in_doubt = unsure([*map(str, by_origin.missing)], problem, fix)
 
+    markers = unexplained_markers(pipeline, journal)
+    by_id = IdCarrier(journal.of_generation(pipeline.generation), raw, past, present).carry(markers)
+    in_doubt += by_id.unsure
 
-class _Finder:
-    def __init__(self, pipeline: Pipeline) -> None:
-        self._pipeline = pipeline
-        self._pathways = _own_raw_topics(pipeline)
-        self._ids = topics.ids_of(pipeline.kafka, self._pathways) if self._pathways else {}
-        self._relayed = {pathway.name for pathway in pipeline.pathways if pipeline.is_relayed(pathway)}
-        self.origins: list[Origin] = []
-        self.not_found: list[str] = []
-
-    def find_origins(self, wanted: Sequence[tuple[Void, Origin]]) -> None:
-        """Take each origin as it is, unless its topic is another one now."""
-        in_place = [origin for void, origin in wanted if self._is_in_place(void, origin)]
-        self.origins += [origin for origin in in_place if origin.pathway in self._relayed]
-        self.origins += [self._present(origin) for origin, _ in records_at(self._pipeline, in_place)]
-        moved = [(void, origin) for void, origin in wanted if not self._is_in_place(void, origin)]
-        voids = {void.id: void for void, _ in moved}.values()
-        prints = {(void.id, one.origin): one for void in voids for one in void.fingerprints}
-        found = self._search([prints[void.id, origin] for void, origin in moved if (void.id, origin) in prints])
-        for void, origin in moved:
-            if (present := found.get(origin)) is not None:
-                self.origins.append(present)
-            else:
-                self.not_found.append(f"{origin.topic}:{origin.partition}:{origin.offset} of {void.id}")
-
-    def find_other_ids(self, voids: Sequence[Void], void_ids: Collection[EventId]) -> None:
-        """Find the records that voids by id have taken out, and that have another id now, or none."""
-        pipeline, taken = self._pipeline, list[Origin]()
-        for void in voids:
-            origins = [one.origin for one in void.taken if one.origin not in void.origins]
-            in_place = [origin for origin in origins if self._is_in_place(void, origin)]
-            taken += in_place
-            if len(in_place) < len(origins) and len(void.ids[0]) != len(pipeline.source.id_fields):
-                self.not_found += [f"{id_text(event_id)} of {void.id}" for event_id in void.ids]
-        if not (records := [*records_at(pipeline, taken)]):
-            return
-        ids: Sequence[bytes | None] = [None] * len(records)
-        if pipeline.source.id_fields:
-            ids = EventIds(pipeline.spec()).of_raw([message for _, message in records], partial(as_rejected, pipeline))
-        known = {*map(of_texts, void_ids)}
-        self.origins += [
-            self._present(origin) for (origin, _), one in zip(records, ids, strict=True) if one not in known
-        ]
-
-    def _is_in_place(self, void: Void, origin: Origin) -> bool:
-        if origin.pathway in self._relayed:
-            return True
-        return origin.topic in self._pathways and void.cut.topic_ids.get(origin.topic) == self._ids.get(origin.topic)
-
-    def _present(self, origin: Origin) -> Origin:
-        """The topic may be in another pathway now."""
-        return origin._replace(pathway=self._pathways[origin.topic])
-
-    def _search(self, wanted: Sequence[Fingerprint]) -> dict[Origin, Origin]:
-        """Give each fingerprint a record of its own. Equal records count alike, but one with its timestamp is first."""
-        if not wanted or not self._pathways:
-            return {}
-        log = KafkaLog(self._pipeline.kafka)
-        bounds = log.bounds(topics.offsets(self._pipeline.kafka, self._pathways))
-        begins = log.at_time(bounds, min(one.timestamp for one in wanted))
-        needed = Counter((one.digest, one.timestamp) for one in wanted)
-        by_digest = Counter(one.digest for one in wanted)
-        exact: defaultdict[tuple[str, int], list[Origin]] = defaultdict(list)
-        others: defaultdict[str, list[Origin]] = defaultdict(list)
-        left = len(wanted)
-        for message in log.messages({at: (begin, bounds[at][1]) for at, begin in begins.items()}):
-            if (digest := digest_of(message)) not in by_digest:
-                continue
-            key = digest, message.timestamp()[1]
-            if len(exact.get(key, ())) < needed[key]:
-                exact[key].append(_origin_of(message, self._pathways))
-                if not (left := left - 1):
-                    break
-            elif len(others[digest]) < by_digest[digest]:
-                others[digest].append(_origin_of(message, self._pathways))
-        candidates = ((one.origin, exact[one.digest, one.timestamp] or others[one.digest]) for one in wanted)
-        return {origin: records.pop(0) for origin, records in candidates if records}
+    records = {record.origin: record for record in (*by_origin.records, *by_id.records)}
+    sharing = [origin_text(pipeline, origin) for origin in _sharing_ids(raw, present, records, by_id.holding)]
+    problem = "by the new source.event_id, these records have the id of a void one, and would no longer count"
+    fix = (
+        "if they should be void, run `surecount void PIPELINE --origin ORIGIN --reason TEXT` with the old file first; "
+        "if not, choose an id that tells them apart, or send them again with new ids after the rebuild"
+    )
+    in_doubt += unsure(sharing, problem, fix)
+    return Carried(
+        origins=tuple(records),
+        not_found=tuple(name for one in in_doubt for name in one.names[:MOST]),
+        ids=tuple(dict.fromkeys(by_id.holding)),
+        ended=tuple(by_id.ended),
+        unexplained=tuple(dict.fromkeys(marker.event_id for marker in markers)),
+        doubts=tuple(one.doubt for one in in_doubt),
+    )
 
 
 def unexplained_ids(pipeline: Pipeline, journal: Journal) -> list[EventId]:
     """The ids of the void markers that no entry has. Raises SurecountError."""
-    kafka, log = pipeline.kafka, KafkaLog(pipeline.kafka)
-    if not (names := topics.existing(kafka, [pipeline.topics.replay])):
-        return []
-    known = {event_id for entry in journal.entries if isinstance(entry, Void) for event_id in entry.ids}
-    unexplained: dict[EventId, None] = {}
-    for message in log.messages(log.bounds(topics.offsets(kafka, names))):
-        marker = marked(message, headers := headers_of(message))
-        if marker is not None and marked_time(headers) is None and marker[1] not in known:
-            unexplained[marker[1]] = None
-    return [event_id for event_id in unexplained if len(event_id) == len(pipeline.source.id_fields)]
+    return [marker.event_id for marker in unexplained_markers(pipeline, journal)]
+
+
+def _sharing_ids(
+    raw: RawTopics, present: Reading, void: Mapping[Origin, RawRecord], void_ids: Collection[EventId]
+) -> Iterator[Origin]:
+    """The valid records that are not void, but have the new id of a void record. That id becomes void."""
+    if not present.id_fields:
+        return
+    new_ids = {verdict.event_id for part in parts([*void.values()]) for verdict in present.verdicts(part)}
+    ids = {event_id for event_id in new_ids if event_id is not None} - {*void_ids}
+    others = [record for _, record in present.with_ids(raw, ids) if record.origin not in void]
+    for part in parts(others):
+        for record, verdict in zip(part, present.verdicts(part), strict=True):
+            if verdict.is_accepted:
+                yield record.origin
+
+
+def requests(kept_out: Carried, journal: Journal, known: Collection[EventId]) -> list[Request]:
+    """The voids that bring a new generation up to ``kept_out``, in their order. Those that it has are not repeated.
+
+    ``known`` are the ids that its job knew from its start. Raises SurecountError if one of them is not void.
+    """
+    own = {event_id for void in journal.voids for event_id in void.ids}
+    if {*known} - {*kept_out.ids} - own:
+        raise SurecountError(
+            f"generation {journal.generation} has begun with void ids of another source.event_id",
+            f"set `generation = {journal.generation + 1}`, and run the command again",
+            exit_code=1,
+        )
+    earlier = Request(reason="void in an earlier generation", accepts_unknown=True, accepts_gone=True)
+    ending = tuple(generation for generation in kept_out.ended if generation not in journal.ended_ids)
+    unexplained = {*kept_out.unexplained}
+    untold = [one for one in kept_out.ids if one not in own and (one not in known or one in unexplained)]
+    return [
+        # First, since a record may have a new id that is spelled like an old one.
+        *([replace(earlier, ends_ids_of=ending, reason="event ids are read by another rule")] if ending else []),
+        *(replace(earlier, told_late=part) for part in parts(untold)),
+        *(replace(earlier, origins=part) for part in parts(kept_out.origins)),
+    ]
+
+
+def parts(items: Sequence[Any]) -> list[tuple[Any, ...]]:
+    """Divide ids or records into parts that fit into one entry of the journal."""
+    return [tuple(items[at : at + MOST]) for at in range(0, len(items), MOST)]
 
 
 class Replays:

@@ -104,7 +104,8 @@ class TableRights:
     """Who may use a table.
 
     - ``is_forced``: row security holds for the owner, too.
-    - ``replica_identity``: as ``relreplident``. ``identity_columns``: those of its index, unless that is the primary key.
+    - ``replica_identity``: as ``relreplident``.
+    - ``identity_columns``: those of the replica identity's index, unless that is the primary key.
     - ``publishes_changes``: a publication has its updates or deletes, so these need a replica identity.
     """
 

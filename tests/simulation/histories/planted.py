@@ -38,9 +38,9 @@ FAULTS = {
     "recount_counts_void_origins": Planted(
         "surecount.amend.recount", "void_origins=self._journal.void_origins.keys()", "void_origins=()"
     ),
-    "rebuild_forgets_void_origins": Planted("surecount.rebuild.switching", "_parts(planned.carried.origins)", "()"),
+    "rebuild_forgets_void_origins": Planted("surecount.rebuild.voids", "parts(kept_out.origins)", "()"),
     "rebuild_obeys_old_recounts": Planted(
-        "surecount.engine.void_markers", "or _is_of(single, generation)", "or generation"
+        "surecount.engine.void_markers", "if _is_of(single, generation)", "if generation"
     ),
     "rebuild_trusts_old_replays": Planted(
         "surecount.engine.clean_rows", "any_age=np.array(any_age, bool)", "any_age=np.ones(len(any_age), bool)"
