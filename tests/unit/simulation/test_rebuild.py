@@ -131,8 +131,8 @@ def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(
     owner.run.produce("shop.in", json.dumps(last), partition=1)
     owner.world.advance(22 * DAY)
     owner.set_generation(2)
-    assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
-    assert owner.cluster.settle()
+    assert owner.run.attempt(*REBUILD, kill_after_ms=4_000).killed
+    assert owner.cluster.settle() and "rebuild" not in owner.kinds()
     owner.send(700, at="2025-01-02")
     assert len(owner.world.kafka.records("shop.g2.rejects")) == 1
     owner.send(0, customer="clock")

@@ -118,6 +118,7 @@ def test_an_id_that_is_voided_during_a_rebuild_drops_later_copies(simulate):
     owner.send(1)
     owner.set_generation(2)
     assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
+    assert owner.cluster.settle() and "rebuild" not in owner.kinds()
     owner.set_generation(1)
     void_id(owner, "17", "--accept", "not_found")
     owner.rebuild()
