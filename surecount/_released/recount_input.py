@@ -1,3 +1,3 @@
 """What has moved from ``surecount.amend.recount_input``."""
 
-from surecount.history.deletions.inputs import Trimmed as Trimmed
+from surecount.history.evidence.input.trimmed import Trimmed as Trimmed

@@ -26,8 +26,8 @@ from surecount.config.stored import config_of
 from surecount.errors import SurecountError
 from surecount.explain.taken_in import taken_in
 from surecount.flink.rest import Flink
-from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.evidence.input.lost_books import check_may_amend
 from surecount.history.evidence.rules import other_rules
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
@@ -44,6 +44,8 @@ from surecount.journal.writing import OvertakenError, append, retried
 from surecount.kafka import topics
 from surecount.kafka.patterns import resolved
 from surecount.kafka.reader import Ranges
+from surecount.view import places
+from surecount.view.memory import memories_of
 
 _MAX_REASON = 500
 _COMMITS = 4
@@ -169,7 +171,7 @@ class _Attempt:
         to.step("reading the run ledger")
         self._journal = read_journal(pipeline)
         if not options.is_rebuilding:
-            check_may_amend(pipeline, flink, self._journal)
+            check_may_amend(pipeline, flink, self._journal, memories_of(places.located(pipeline, file)))
         self._runs, changes = read_runs(pipeline, file, flink)
         self._notes: list[str] = []
         if changes:

@@ -12,10 +12,13 @@ from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.config import Pipeline
 from surecount.engine.spec import MIN_KAFKA_MS
-from surecount.history.deletions.inputs import deleted_input, raw_ends
+from surecount.history.evidence.input import rereading
+from surecount.history.evidence.input.gaps import Gap
+from surecount.history.evidence.input.trimmed import raw_ends
+from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import apart_from, between
-from surecount.history.runs import Gap, Runs
+from surecount.history.runs import Runs
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
 from surecount.journal.entries import Cut, Span
 from surecount.journal.log import Journal
@@ -63,6 +66,16 @@ def first_offsets(pipeline: Pipeline, ends: Offsets) -> dict[TopicPartition, int
     return {at: known[at][0] for at in ends}
 
 
+def input_gaps(
+    pipeline: Pipeline, lows: Offsets, runs: Runs, journal: Journal, past: Past = NO_PAST
+) -> rereading.RecountGaps:
+    """What a recount cannot read. ``past`` is that of the aggregate job. Raises SurecountError."""
+    history = {"aggregate": replace(past, runs=runs.aggregate)}
+    if pipeline.has_ingest:
+        history["ingest"] = Past(runs=runs.reading)
+    return rereading.of_recount(Witnesses(pipeline, history, journal), lows)
+
+
 def find_input(
     pipeline: Pipeline, cut: Cut, spans: Sequence[Span], runs: Runs, journal: Journal, past: Past = NO_PAST
 ) -> Input:
@@ -71,7 +84,7 @@ def find_input(
     lows = first_offsets(pipeline, ends)
     sources = runs.sources(pipeline)
     max_ahead = max(source.max_ahead for source in sources)
-    gaps, doubts = deleted_input(pipeline, cut, lows, runs, journal)
+    gaps, doubts = input_gaps(pipeline, lows, runs, journal, past)
     # An event is at most max_ahead after its Kafka timestamp, and ingest knows its copies for one horizon: that of
     # the run which read them.
     horizon = max(source.horizon for source in sources) if pipeline.deduplicates else 0

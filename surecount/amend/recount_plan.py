@@ -18,8 +18,9 @@ from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import now_ms
 from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.evidence.input.gaps import Gap
 from surecount.history.log import Offsets
-from surecount.history.runs import Earlier, Gap, Runs, runs_of
+from surecount.history.runs import Earlier, Runs, runs_of
 from surecount.history.versions import NO_PAST, History
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Span

@@ -30,9 +30,9 @@ from surecount.errors import SurecountError
 from surecount.explain.engine_judge import EngineJudge
 from surecount.explain.trail import Trail
 from surecount.flink.rest import Flink
-from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.closed_until import closed_until
+from surecount.history.evidence.input.lost_books import check_may_amend
 from surecount.history.versions import History
 from surecount.journal.entries import Cut, Span, Taken, Void
 from surecount.journal.log import Journal

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from surecount.amend.recount_input import first_offsets
+from surecount.amend.recount_input import first_offsets, input_gaps
 from surecount.config import Pipeline
 from surecount.engine.spec import DAY_MS
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.history.deletions.inputs import deleted_input, raw_ends
+from surecount.history.evidence.input.trimmed import raw_ends
 from surecount.history.log import KafkaLog
 from surecount.history.runs import runs_of
 from surecount.journal.entries import Cut, Span
@@ -83,7 +83,7 @@ def outlook(pipeline: Pipeline, flink: Flink | None, cut: Cut, journal: Journal)
         settings = KafkaLog(pipeline.kafka).settings([*cut.inputs, *cut.outputs, *listed])
         kept = {name: ms for name, config in settings.items() if (ms := int(config.get("retention.ms", -1))) >= 0}
         if flink is not None and any((lows := first_offsets(pipeline, raw_ends(pipeline, cut))).values()):
-            gaps, _ = deleted_input(pipeline, cut, lows, runs_of(pipeline, flink), journal)
+            gaps, _ = input_gaps(pipeline, lows, runs_of(pipeline, flink), journal)
             deleted_until = max((gap.until for gap in gaps), default=-1)
     topic = min(sorted(kept), key=kept.__getitem__, default="")
     return Outlook(cut.closed_until, deleted_until, topic, kept.get(topic))

@@ -14,16 +14,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from surecount.audit import running_totals
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.copy_books import CopyQuestion
-from surecount.audit.books.differences import Amount, Difference
+from surecount.audit.books.differences import Amount, Difference, Kind
 from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
 from surecount.audit.records.times import NEVER, format_rfc3339
 from surecount.audit.recount import Recount
@@ -36,15 +35,16 @@ from surecount.history.cuts.consistent_cut import Cut, find_cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage, relay_stage
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import Evidence
-from surecount.history.deletions.topic_identity import recreated_or_deleted
+from surecount.history.evidence.input.lost_books import lost_journal
+from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, ConfigVersion, LostAtStart, Moment, Past
+from surecount.journal.log import Journal
+from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka.admin import NoBrokerError
 from surecount.kafka.partition import TopicPartition
-from surecount.kafka.patterns import reads
 from surecount.kafka.reader import DeletedError, NoAnswerError
-from surecount.kafka.topics import ids_of
 
 if TYPE_CHECKING:
     from surecount.config import Pathway, Pipeline
@@ -99,8 +99,8 @@ def audit(
     earlier = (version.pipeline for past in known.values() for version in past.versions)
     scope = None if between is None else Scope.of(*between, [pipeline, *earlier])
     subtotals = None if fresh else Subtotals.of(pipeline, known.get("aggregate", NO_PAST))
+    losses, notes = _of_input(pipeline, known, scope)
     report, has_skipped = run(scope, subtotals)
-    notes = []
     if not report.balanced and (has_skipped or (subtotals and subtotals.is_used)):
         report, _ = run(scope and scope.unindexed, None)
         if report.balanced and subtotals and subtotals.is_used:
@@ -108,7 +108,7 @@ def audit(
             notes.append("the stored subtotals did not agree with the topics, and will be counted again")
     if subtotals and subtotals.problem:
         notes.append(f"subtotals are not kept, so the next audit counts again: {subtotals.problem}")
-    report = replace(report, notes=(*report.notes, *notes))
+    report = joined([report], losses, notes)
     if between is None:
         return report
     first, after = map(format_rfc3339, between)
@@ -208,21 +208,22 @@ def _audit(
         aggregate = replace(aggregate, books=books)
     tables = TableAudit(pipeline, evidence, timeout_s=timeout_s, on_progress=on_progress, scope=scope)
     reports += map(tables.report, views)
-    lost = [lost for past in known.values() for lost in past.unread]
-    where = {one: f"{one.topic}-{one.partition}@{one.begin}" for one in lost}
-    differences = [Difference("deleted_unread", str(one), where[one]) for one in lost if not one.accepted]
-    notes = [*unchecked, *(f"{where[one]}: {one} (accepted)" for one in lost if one.accepted)]
-    return joined([*reports, aggregate], [*_recreated_topics(pipeline, known), *differences], notes), bool(skipped)
+    return joined([*reports, aggregate], notes=unchecked), bool(skipped)
 
 
-def _recreated_topics(pipeline: Pipeline, known: Mapping[str, Past]) -> list[Difference]:
-    """Topics that were deleted or recreated since a job's newest run began. Skips clusters that do not answer."""
-    found: dict[str, Difference] = {}
-    for job in pipeline.jobs:
-        if (past := known.get(job.short_name)) is None:
-            continue
-        with suppress(NoBrokerError):
-            now = {**ids_of(pipeline.kafka, job.outputs), **ids_of(*reads(job))}
-            for topic, detail in recreated_or_deleted({**past.output_ids, **past.topic_ids}, now, past.topic_ids):
-                found.setdefault(topic, Difference("topic_made_anew", detail, topic))
-    return list(found.values())
+def _of_input(pipeline: Pipeline, known: Mapping[str, Past], scope: Scope | None) -> tuple[list[Difference], list[str]]:
+    """The losses that others remember: differences, and notes for those that a start has accepted."""
+    differences, notes = [], []
+    try:
+        journal = read_journal(pipeline, if_allowed=True)
+    except DamagedError:  # the proof of the journal reports that
+        journal = Journal(is_hidden=True)
+    for gap in Witnesses(pipeline, known, journal).losses():
+        if not gap.is_accepted:
+            differences.append(Difference(cast("Kind", gap.kind), gap.why, gap.where))
+        elif scope is None or scope.begin <= gap.until:
+            notes.append(f"{gap.where}: {gap.why} (accepted)")
+    # The proof of the journal reads markers and adjustments. A rebuild has asked before it began its generation.
+    if pipeline.generation <= journal.current and (lost := lost_journal(pipeline, journal, searches_records=False)):
+        differences.append(Difference("journal_damaged", lost))
+    return differences, notes

@@ -21,6 +21,7 @@ from surecount.history.ledger import history
 from surecount.local.stack import DEFAULT_DIRECTORY
 
 __getattr__ = _released.names(cli_doctor="print_notes")
+from surecount.view import places
 
 _LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}
@@ -50,7 +51,7 @@ def doctor(
         for job in loaded.jobs:
             Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):
-        rows = diagnose(loaded, cluster, environment)
+        rows = diagnose(places.located(loaded, pipeline), cluster, environment)
     if as_json:
         print_json([row.to_dict() for row in rows])
     else:

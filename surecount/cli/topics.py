@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Annotated
 
 import typer
 from rich.text import Text
 
 from surecount import config
-from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.config.sink import SMALLEST_LIMIT
 from surecount.errors import SurecountError
+from surecount.flink.rest import Flink
 from surecount.journal import topic_plan as journal_plan
 from surecount.kafka import topic_plan
 from surecount.kafka.settings import BROKERS_DEFAULT
 from surecount.kafka.topic_plan import Planned
+from surecount.local.stack import DEFAULT_DIRECTORY
+from surecount.ops import source_topics
+from surecount.ops.clusters import flink_url
 from surecount.ops.control import refuse_outdated
 
 _STYLES = {"ok": "green", "missing": "yellow", "differs": "yellow", "unknown": "dim"}
@@ -29,6 +34,8 @@ def topics(
     ] = False,
     partitions: Annotated[int, typer.Option(min=1, help="Give missing source topics this many partitions.")] = 4,
     as_json: AsJson = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
 ) -> None:
     """Print a pipeline's topics with their settings; create or alter them.
 
@@ -36,6 +43,8 @@ def topics(
 
     With --apply, the exit code is 1 if a topic is still missing, or a change that you asked for was refused. The
     three topics that only recount, void and close need may stay missing.
+
+    --alter-sources turns compaction off, unless a start has accepted it. The run ledger notes until when it was on.
     """
     if alter_sources and not apply:
         raise SurecountError("--alter-sources needs --apply", "add --apply, or leave out --alter-sources")
@@ -47,8 +56,11 @@ def topics(
         err.print(text, soft_wrap=True)
 
     with err.status("asking Kafka"):
-        if apply:
-            planned = topic_plan.apply(loaded, partitions, note, alter_sources=alter_sources)
+        if alter_sources:
+            planned = source_topics.alter(loaded, partitions, _cluster(directory, flink), note)
+            planned += journal_plan.apply(loaded, note)
+        elif apply:
+            planned = topic_plan.apply(loaded, partitions, note)
             planned += journal_plan.apply(loaded, note)
         else:
             planned = topic_plan.plan(loaded, partitions, note)
@@ -60,6 +72,14 @@ def topics(
             out.print(line, soft_wrap=True)
     if apply and any(not one.is_ready for one in planned if alter_sources or not _is_altered_source(one)):
         raise typer.Exit(1)
+
+
+def _cluster(directory: Path, flink: str | None) -> Flink | None:
+    """Topics may be made before there is a cluster."""
+    try:
+        return Flink(flink_url(directory, flink))
+    except SurecountError:
+        return None
 
 
 def _is_altered_source(one: Planned) -> bool:

@@ -41,7 +41,7 @@ def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -
         facts = gather(pipeline, flink, environment)
         if away := next((fact for fact in (facts.kafka, facts.settings) if isinstance(fact, Away)), None):
             raise SurecountError(away.why)
-        return facts
+        return lost_state.with_witnesses(facts, flink)
 
     facts = confirmed(look, lambda facts: is_blind(one for row in examine(CHECKS, facts) for one in row.findings))
     # The monitor has an alert for a pathway's cluster that is down. Here, only its checks can tell.

@@ -2,34 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from surecount.config import Pipeline
 from surecount.doctor.facts import JournalFacts
-from surecount.history.absent import lost_journal
+from surecount.history.evidence.input.lost_books import Searched, lost_journal
+from surecount.history.evidence.input.memories import ViewMemory
 from surecount.history.log import KafkaLog
 from surecount.journal.entries import Stored
 from surecount.journal.parts import has_statement
 from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import topics
 from surecount.kafka.admin import Admin
-from surecount.kafka.partition import TopicPartition
 
 _last: dict[tuple[str, str], tuple[object, JournalFacts]] = {}
 """By cluster and topic: the ids and offsets of the topics at the last reading, and what was read."""
-_searched: dict[tuple[str, ...], dict[TopicPartition, int]] = {}
-"""By cluster and topic ids: how far the topics of a pipeline without entries have no marker and no adjustment."""
+_searched: dict[tuple[str, ...], tuple[int, Searched]] = {}
+"""By cluster and topic ids: the number of entries, and what was searched for traces of lost entries."""
 
 
-def journal(pipeline: Pipeline) -> JournalFacts:
+def journal(pipeline: Pipeline, views: Sequence[ViewMemory] = ()) -> JournalFacts:
     """Describe the journal's topics, and read its entries. Raises SurecountError."""
     found = _described(pipeline)
     found = replace(found, log=found.log.of_generation(pipeline.generation))
-    if found.damage or found.log.entries:
+    if found.damage:
         return found
     names = [pipeline.topics.replay, pipeline.topics.corrections]
     place = pipeline.kafka.bootstrap_servers, *names, *topics.ids_of(pipeline.kafka, names).values()
-    lost = lost_journal(pipeline, found.log, _searched.setdefault(place, {}))
+    entries = len(found.log.entries)
+    if place not in _searched or _searched[place][0] != entries:
+        _searched[place] = entries, Searched()
+    lost = lost_journal(pipeline, found.log, _searched[place][1], views)
     return replace(found, damage=lost, is_lost=True) if lost else found
 
 

@@ -133,8 +133,9 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "same_topics",
-        "the ids of the topics that running jobs read and write, against those at their start",
-        "if an input topic is deleted and recreated, the job fails, or it would skip the records before its old "
+        "the ids of the topics that running jobs read and write, against those at their start; whether Kafka has "
+        "the offsets and records that the ledger, the journal, the subtotals and the view remember",
+        "if an input topic is recreated or loses its end, the job fails, or it skips the records before its old "
         "offset; if it is an output topic, its records are lost",
         f"cancel the job; restore the topic from a mirror (`surecount recover`), or {REBUILD}; "
         "`surecount audit` finds the missing records",

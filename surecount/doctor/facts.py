@@ -11,6 +11,7 @@ from surecount.engine.samples import LikelyUnit
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Lost, Run
 from surecount.flink.transactions import Transaction
+from surecount.history.evidence.input.gaps import Gap
 from surecount.journal.log import Journal
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.rights import Needed, Operation
@@ -266,6 +267,7 @@ class Facts:
     - ``checkpoints``: by the name of each running job, the path of its newest checkpoint, or why that is not found.
       None before its first one.
     - ``registry``: why the schema registry cannot be used; None if it can, or if there is none.
+    - ``gaps``: the records that the ledger, the journal, the subtotals or a view remember, and that Kafka has lost.
     """
 
     pipeline: Pipeline
@@ -290,6 +292,7 @@ class Facts:
     misfits: tuple[str, ...] = ()
     sampled: Sampled | Unknown = NOT_ASKED
     ledger: LedgerFacts | Unknown = NOT_ASKED
+    gaps: tuple[Gap, ...] = ()
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

@@ -8,7 +8,7 @@ from surecount.doctor.facts import Facts, Flow, JournalFacts, Unknown, UnknownFa
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import first_few
 from surecount.flink.accepted import JOURNAL_MOVED
-from surecount.history.absent import JOURNAL_FIX
+from surecount.history.evidence.input.lost_books import JOURNAL_FIX
 from surecount.journal import advice
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal

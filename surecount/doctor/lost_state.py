@@ -4,31 +4,50 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import replace
 
 from surecount import config
 from surecount.config import Kafka, Pipeline
 from surecount.config.generations import job_name
+from surecount.doctor import ask_journal
 from surecount.doctor.ask_kafka import or_unknown
 from surecount.doctor.facts import Facts, LedgerFacts, Unknown, require
 from surecount.doctor.findings import Finding
 from surecount.doctor.formatting import first_few
 from surecount.doctor.journal_rules import entries
+from surecount.errors import SurecountError
 from surecount.flink.rest import RUNNING_STATES, Flink
-from surecount.history import absent
+from surecount.history.evidence.input import lost_books
+from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.generations import runs_of
+from surecount.history.ledger import history
 from surecount.history.log import KafkaLog
 from surecount.journal.generations import OtherGenerationError, check_current
 from surecount.journal.reading import read_journal
 from surecount.kafka.admin import Admin
+from surecount.view.memory import memories_of
 
 _RESULTS = re.compile(r"([a-z][a-z0-9_-]{0,62})\.(?:g([0-9]{1,4})\.)?results")
 
 
 def ask_ledger(pipeline: Pipeline, flink: Flink) -> LedgerFacts:
     """Compare the outputs with the run ledger. Raises SurecountError."""
-    lost = absent.lost_ledger(pipeline, flink)
-    return LedgerFacts(lost, tuple(absent.other_writers(flink)) if lost else ())
+    lost = lost_books.lost_ledger(pipeline, flink)
+    return LedgerFacts(lost, tuple(lost_books.other_writers(flink)) if lost else ())
+
+
+def with_witnesses(facts: Facts, flink: Flink) -> Facts:
+    """Add what the subtotals and the view remember. That reads records and databases, so no service asks it."""
+    if isinstance(facts.journal, Unknown) or isinstance(facts.runs, Unknown):
+        return facts
+    pipeline, views = facts.pipeline, memories_of(facts.pipeline)
+    with suppress(SurecountError):  # the other checks name what does not answer
+        witnesses = Witnesses(pipeline, history(pipeline, flink, notes_commits=False), facts.journal.log, views)
+        gaps = [gap for gap in witnesses.losses() if not gap.is_accepted]
+        facts = replace(facts, gaps=(*gaps, *witnesses.of_views()))
+        return replace(facts, journal=ask_journal.journal(pipeline, views)) if views else facts
+    return facts
 
 
 def run_ledger(facts: Facts) -> Iterator[Finding]:
@@ -41,7 +60,7 @@ def _of_ledger(found: LedgerFacts) -> Finding:
         return Finding("ok", "no job has outputs without a run")
     if found.other_jobs:
         return Finding("unknown", f"{found.lost}; surecount has not submitted {first_few(found.other_jobs)}")
-    return Finding("fail", found.lost, absent.LEDGER_FIX)
+    return Finding("fail", found.lost, lost_books.LEDGER_FIX)
 
 
 def generation(facts: Facts) -> Iterator[Finding]:
@@ -81,8 +100,8 @@ def _of_pipeline(name: str, generation: int, flink: Flink, kafka: Kafka | None) 
         return
     if not runs and (finding := _of_ledger(ask_ledger(pipeline, flink))).state != "ok":
         yield finding
-    if (lost := absent.lost_journal(pipeline, journal)) and not _has_other_journal(pipeline):
-        yield Finding("fail", lost, absent.JOURNAL_FIX)
+    if (lost := lost_books.lost_journal(pipeline, journal)) and not _has_other_journal(pipeline):
+        yield Finding("fail", lost, lost_books.JOURNAL_FIX)
 
 
 def _with_default_names(name: str, generation: int) -> Pipeline:

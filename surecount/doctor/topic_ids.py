@@ -31,10 +31,12 @@ def check_job(name: str, run: Run, found: Mapping[str, str] | Unknown) -> list[F
 
 
 def same_topics(facts: Facts) -> Iterator[Finding]:
-    """Check the topics of running jobs."""
+    """Check the topics of running jobs, and whether Kafka has the records that others remember."""
     runs = require(facts.runs)
     found: list[Finding] = []
     for job, running in facts.running_jobs():
         if run := run_of(runs.get(job.short_name, ()), running.id):
             found += check_job(running.name, run, facts.topic_ids.get(job.short_name, Unknown("it was not checked")))
+    told = " ".join(finding.seen for finding in found)
+    found += [Finding("fail", gap.why, gap.hint) for gap in facts.gaps if gap.why not in told]
     yield from found or [Finding("ok", "no job in the ledger runs")]

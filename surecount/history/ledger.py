@@ -35,7 +35,11 @@ def history(pipeline: Pipeline, flink: Flink, *, notes_commits: bool = True) -> 
         if notes_commits and (running := flink.running(job.name)):
             note_failed_commits(flink, ledger, running.id)
     lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
-    found = {job.short_name: past(pipeline, job, runs) for job, runs in lineages.items() if runs}
+    found = {
+        job.short_name: replace(past(pipeline, job, runs), runs=runs, savepoints=folders.savepoints)
+        for job, runs in lineages.items()
+        if runs
+    }
     if "aggregate" in found:
         found["aggregate"] = replace(found["aggregate"], store=store_of(pipeline, folders.savepoints))
     return found

@@ -16,6 +16,8 @@ from surecount.flink.code import users_code
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, Run
 from surecount.flink.snapshots import Folders, lineage
+from surecount.history.evidence.input import remembered
+from surecount.history.evidence.input.gaps import Gap as Gap  # a released name
 from surecount.history.evidence.rules import Rules, latest_event_ms
 from surecount.journal.entries import Span
 
@@ -27,15 +29,6 @@ class Earlier:
     aggregate: str
     window: Window
     until: int
-
-
-@dataclass(frozen=True)
-class Gap:
-    """Windows that start at or before ``until`` cannot be recounted."""
-
-    until: int
-    why: str
-    hint: str = ""
 
 
 @dataclass(frozen=True)
@@ -70,24 +63,8 @@ class Runs:
 
     def gaps(self, pipeline: Pipeline, ids: Mapping[str, str]) -> Iterator[Gap]:
         """The topics that were recreated, and those that ``pipeline`` no longer reads. ``ids`` are the present ones."""
-        for runs in (self.reading, self.aggregate):
-            last = runs[-1]
-            for run, later in zip_longest(runs, runs[1:]):
-                # A recovery from a backup has copied the topics.
-                if run.recovery_number == last.recovery_number and last.moved is None:
-                    for topic, was in sorted({**run.topic_ids, **run.output_ids}.items()):
-                        if ids.get(topic, was) != was and topic not in _outside_the_books(pipeline):
-                            why = f"{topic} was deleted and created again, so the records that it had are gone"
-                            yield Gap(_newest(run, later), why)
-        for run, later in zip_longest(self.reading, self.reading[1:]):
-            was = run.pipeline()
-            fed = {*was.ingested_topics, *run.topic_ids, *(topic for topic, _, _ in run.offsets)} - {was.topics.replay}
-            for topic in sorted(fed - pipeline.ingested_topics.keys()):
-                if matches(pipeline.source.topic_pattern, topic):
-                    yield Gap(_newest(run, later), f"run {run.number} has read {topic}, which is deleted or hidden")
-                else:
-                    why = f"run {run.number} has read {topic}, which the pipeline file no longer lists"
-                    yield Gap(_newest(run, later), why, "list it again, and run `surecount upgrade`")
+        in_books = {topic: topic_id for topic, topic_id in ids.items() if topic not in _outside_the_books(pipeline)}
+        return remembered.of_lineages(pipeline, self.reading, self.aggregate, in_books)
 
 
 def _newest(run: Run, later: Run | None) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from surecount.config import Pipeline
+from surecount.flink import run_ledger
 from surecount.history.stores import Folder
 from surecount.kafka.alignment import Run
 from surecount.kafka.partition import TopicPartition
@@ -82,6 +83,7 @@ class Past:
     - ``unread``: offsets that were deleted before its runs could read them
     - ``has_finished``: whether its newest run was bounded, and has come to its end
     - ``store``: where the audit keeps its subtotals, for the aggregate job
+    - ``runs``: its lineage, and ``savepoints``: the folder that has the ledger
     """
 
     versions: Sequence[ConfigVersion] = ()
@@ -91,6 +93,8 @@ class Past:
     unread: Sequence[LostAtStart] = ()
     has_finished: bool = False
     store: Folder | None = field(default=None, compare=False)
+    runs: Sequence[run_ledger.Run] = field(default=(), compare=False, repr=False)
+    savepoints: Folder | None = field(default=None, compare=False)
 
 
 NO_PAST = Past()

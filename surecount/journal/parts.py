@@ -17,9 +17,10 @@ from confluent_kafka import KafkaError, KafkaException, Message
 
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
+from surecount.journal import receipts
 from surecount.journal import topics as journal_topics
 from surecount.journal.entries import Stored
-from surecount.journal.reading import DamagedError
+from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import clients, topics
 from surecount.kafka.admin import Admin
 from surecount.kafka.reader import TopicReader, offset_of  # noqa: TID251  # the journal is below history
@@ -56,6 +57,7 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
     """Write a statement, and return the ``parts`` of its entry. Raises SurecountError."""
     topic = pipeline.journal_topics.periods
     journal_topics.ensure(pipeline, [topic])
+    headers = receipts.headers(_entries_so_far(pipeline))
     offsets: list[int] = []
     errors: list[KafkaError] = []
 
@@ -71,7 +73,7 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
         producer = clients.producer({**clients.properties(Admin(pipeline.kafka).current()), **settings})
         while not errors and (part := text.read(PART_BYTES)):
             compressed = gzip.compress(part, _GZIP_LEVEL, mtime=0)
-            producer.produce(topic, compressed, _key(digest, count), 0, on_delivery=delivered)
+            producer.produce(topic, compressed, _key(digest, count), 0, on_delivery=delivered, headers=headers)
             count, size = count + 1, size + len(part)
             if count % _IN_FLIGHT == 0:
                 producer.flush(2 * _TIMEOUT_S)
@@ -85,6 +87,14 @@ def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[st
         raise SurecountError(f"{failure}: {errors[0].str() if errors else 'no answer'}", "run the same command again")
     topic_id = topics.ids_of(pipeline.kafka, [topic]).get(topic)
     return {"count": count, "bytes": size, "begin": min(offsets), "end": max(offsets) + 1, "topic_id": topic_id}
+
+
+def _entries_so_far(pipeline: Pipeline) -> int:
+    """A restore may write statements before it has repaired the journal."""
+    try:
+        return len(read_journal(pipeline).entries)
+    except DamagedError:
+        return 0
 
 
 def read_statement(pipeline: Pipeline, close: Stored) -> Iterator[bytes]:

@@ -18,7 +18,7 @@ from confluent_kafka import KafkaException
 from surecount import clock
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
-from surecount.journal import topics
+from surecount.journal import receipts, topics
 from surecount.journal.entries import Close, Entry, Rebuild, encode
 from surecount.journal.log import Journal
 from surecount.journal.reading import end_of_journal, read_journal
@@ -71,11 +71,14 @@ def append(
     )
     while True:
         try:
-            return _append(pipeline, seen, [entry], records, check, on_produced, min(timeout_ms, longest_ms))
+            _append(pipeline, seen, [entry], records, check, on_produced, min(timeout_ms, longest_ms))
+            break
         except _TimedOutError:
             if timeout_ms >= longest_ms or isinstance(records, Iterator):
                 raise
             timeout_ms *= 4
+    if isinstance(entry, Close | Rebuild):
+        receipts.write(pipeline, entry.number)
 
 
 def _append(

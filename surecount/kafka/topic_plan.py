@@ -135,10 +135,13 @@ def planned_topic(kafka: Kafka, role: str, cluster: Cluster, wanted: Topic, faul
     return Planned(kafka, role, "differs" if faults else "ok", shown, wanted.replicas, faults)
 
 
-def apply(pipeline: Pipeline, partitions: int, on_note: OnNote, *, alter_sources: bool = False) -> list[Planned]:
+def apply(
+    pipeline: Pipeline, partitions: int, on_note: OnNote, *, alter_sources: bool = False, keeps_compaction: bool = False
+) -> list[Planned]:
     """Create the missing topics, correct the settings of the existing ones, and return the plan afterwards.
 
-    Source topics often belong to others, and are only altered with ``alter_sources``. ``on_note`` gets each change.
+    Source topics often belong to others, and are only altered with ``alter_sources``. With ``keeps_compaction``,
+    their clean-up policy is no fault. ``on_note`` gets each change.
     Raises SurecountError if the pipeline's own cluster refuses a change without which jobs do not start.
     """
     for pathway in pipeline.pathways:
@@ -153,11 +156,23 @@ def apply(pipeline: Pipeline, partitions: int, on_note: OnNote, *, alter_sources
     cluster = topics.describe(admin, output_names(pipeline))
     for name in topics.create_outputs(pipeline, admin, cluster, topics.known_raw(pipeline)):
         on_note(f"created {name}")
-    planned = plan(pipeline, partitions, on_note)
+
+    def present(on_note: OnNote) -> list[Planned]:
+        planned = plan(pipeline, partitions, on_note)
+        return [*map(_with_compaction, planned)] if keeps_compaction else planned
+
+    planned = present(on_note)
     changing = [one for one in planned if one.faults and (alter_sources or one.role != "source")]
     for one in changing:
         alter(one, on_note)
-    return plan(pipeline, partitions, lambda _: None) if changing else planned
+    return present(lambda _: None) if changing else planned
+
+
+def _with_compaction(planned: Planned) -> Planned:
+    if planned.role != "source" or planned.state != "differs":
+        return planned
+    faults = tuple(fault for fault in planned.faults if fault.setting != "cleanup.policy")
+    return replace(planned, faults=faults, state="differs" if faults else "ok")
 
 
 def alter(planned: Planned, on_note: OnNote) -> None:

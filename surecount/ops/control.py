@@ -13,7 +13,11 @@ from surecount.flink.accepted import check_accepted
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Folders
 from surecount.flink.subtasks import Subtasks
+from surecount.history.evidence import doubts
+from surecount.history.evidence.input.witnesses import Witnesses
+from surecount.history.ledger import history
 from surecount.journal.generations import check_not_outdated
+from surecount.journal.log import Journal
 from surecount.journal.reading import DamagedError, read_journal
 from surecount.kafka import topics
 from surecount.ops import placing, rejected
@@ -21,6 +25,8 @@ from surecount.ops.life import Life, OnNote, log_note
 from surecount.ops.namesakes import refuse_namesakes
 from surecount.ops.upgrade import Upgrade, refused
 from surecount.ops.upgrade_plan import Plan
+from surecount.view import places
+from surecount.view.memory import memories_of
 
 
 def chosen_jobs(pipeline: Pipeline, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
@@ -56,6 +62,7 @@ def prepare(
     refuse_outdated(pipeline)
     for note in topics.check_sources(pipeline):
         on_note(f"{note}\n  → the relay starts to read when it exists")
+    refuse_lost_input(pipeline, flink, accepted, on_note)
     with ThreadPoolExecutor(1) as pool:
         namesakes = pool.submit(refuse_namesakes, pipeline, flink, environment, jobs, accepted)  # takes seconds
         for row in refuse_to_start(pipeline, flink, environment, jobs, parallelism, accepted):
@@ -74,6 +81,22 @@ def refuse_outdated(pipeline: Pipeline) -> None:
     """Raise SurecountError if a rebuild has replaced the file's generation. A damaged journal keeps no job down."""
     with suppress(DamagedError):
         check_not_outdated(pipeline, read_journal(pipeline, if_allowed=True))
+
+
+def refuse_lost_input(pipeline: Pipeline, flink: Flink, accepted: Collection[str], on_note: OnNote = log_note) -> None:
+    """Raise SurecountError if the journal or the subtotals remember more than Kafka has. A view gets only a note."""
+    try:
+        known = history(pipeline, flink, notes_commits=False)
+    except SurecountError:  # the doctor's checks say what Flink lacks
+        return
+    journal = Journal()
+    with suppress(DamagedError):
+        journal = read_journal(pipeline, if_allowed=True)
+    views = [] if known else memories_of(pipeline)
+    witnesses = Witnesses(pipeline, known, journal, views, Folders.of(flink).savepoints)
+    doubts.check_accepted(witnesses.of_start(), accepted, anyway="start")
+    for gap in witnesses.of_views():
+        on_note(f"{gap.why}\n  → {gap.hint}")
 
 
 def note_of(row: Row) -> str:
@@ -113,6 +136,7 @@ class Control(Life):
     def _prepare(
         self, jobs: Sequence[Job], parallelism: int | None, accepted: Collection[str], *, from_nothing: bool = False
     ) -> None:
-        prepare(self._pipeline, self._flink, self._environment, jobs, parallelism, accepted, self._on_note)
+        pipeline = places.located(self._pipeline, self._file)
+        prepare(pipeline, self._flink, self._environment, jobs, parallelism, accepted, self._on_note)
         if from_nothing and (warning := rejected.warning_of_topics(self._pipeline, self._file, accepted)):
             self._on_note(warning)

@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
+from surecount import clock
 from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE
 from surecount.config import Pipeline
 from surecount.doctor.formatting import first_few
 from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.history.absent import lost_journal
+from surecount.flink.run_ledger import Run
+from surecount.flink.snapshots import Folders
+from surecount.history.evidence.input import rereading
+from surecount.history.evidence.input.gaps import Gap
+from surecount.history.evidence.input.lost_books import lost_journal
+from surecount.history.evidence.input.memories import latest_event_ms
+from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.generations import of_generation, runs_of
-from surecount.history.runs import Gap
+from surecount.history.ledger import history
+from surecount.history.stores import store_of
+from surecount.history.versions import NO_PAST
 from surecount.journal.entries import EventId
 from surecount.journal.log import Journal
 from surecount.kafka import topics
 from surecount.kafka.rights import raw_topics
 from surecount.rebuild import jobs, voids
-from surecount.rebuild.gaps import raw_gaps
+from surecount.view.memory import memories_of
 
 
 @dataclass(frozen=True)
@@ -43,11 +52,16 @@ class Plan:
     carried: voids.Carried
     gaps: tuple[Gap, ...]
     lost_journal: str | None
+    at_ms: int = 0
+    """When it was made."""
 
     @property
     def lacks_until(self) -> int | None:
         """The latest event time of a record that cannot be counted."""
-        return max((gap.until for gap in self.gaps), default=None)
+        limits = [gap.until for gap in self.gaps]
+        if self.lost_journal is not None:  # any window so far may have had a void
+            limits.append(latest_event_ms(self.at_ms, self.pipeline.source.max_ahead))
+        return max(limits, default=None)
 
     @property
     def moved_topics(self) -> dict[str, str]:
@@ -59,14 +73,17 @@ class Plan:
 
     def doubts(self) -> Iterator[tuple[str, str, str]]:
         """The code, the problem and the fix of each refusal that can be overridden."""
-        if self.lacks_until is not None:
+        if self.gaps and self.lacks_until is not None:
             problem = (
                 f"{first_few([gap.why for gap in self.gaps])}: the windows that start until "
                 f"{to_rfc3339(self.lacks_until)} cannot be rebuilt whole, and answers would mark them as incomplete"
             )
             yield RECORDS_GONE, problem, "restore or list these records; `surecount recover` needs no history"
         if self.lost_journal is not None:
-            problem = f"{self.lost_journal}: closed periods and voids by origin would be lost"
+            problem = (
+                f"{self.lost_journal}: closed periods and voids by origin would be lost, and no window until now "
+                "could be proven"
+            )
             yield RECORDS_GONE, problem, "run `surecount journal PIPELINE --restore BACKUP` first"
         if self.carried.not_found:
             problem = f"void records cannot be found again, and may count: {first_few(self.carried.not_found)}"
@@ -104,7 +121,7 @@ def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
     own = [run for job in pipeline.jobs for run in runs_of(pipeline.name, pipeline.generation, flink, str(job))[:1]]
     _check_own_topics(pipeline, old, is_begun=bool(own))
     unexplained = voids.unexplained_ids(pipeline, journal)
-    lost = lost_journal(old, journal)
+    lost = lost_journal(old, journal, views=memories_of(pipeline))
     if unexplained and lost is None:
         lost = f"{pipeline.topics.replay} voids {len(unexplained):,} ids that the journal does not have"
     ranges = [both for kafka, names in raw_topics(pipeline) if names for both in topics.offsets(kafka, names).values()]
@@ -119,9 +136,24 @@ def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
         void_ids=(*fitting, *unexplained),
         unexplained=tuple(unexplained),
         carried=voids.carried(pipeline, journal),
-        gaps=tuple(raw_gaps(pipeline, journal, runs_of(pipeline.name, old.generation, flink), own)),
+        gaps=tuple(_gaps(pipeline, old, flink, journal, own)),
         lost_journal=lost,
+        at_ms=clock.now_ms(),
     )
+
+
+def _gaps(pipeline: Pipeline, old: Pipeline, flink: Flink, journal: Journal, own: Sequence[Run]) -> list[Gap]:
+    """Ask all that remembers the earlier generations. Their subtotals may have outlived their ledger."""
+    savepoints = Folders.of(flink).savepoints
+    known = {**history(old, flink, notes_commits=False)}
+    known["aggregate"] = replace(known.get("aggregate", NO_PAST), store=store_of(old, savepoints))
+    earlier = [
+        run
+        for generation in range(1, pipeline.generation)
+        for job in ("ingest", "aggregate")
+        for run in runs_of(pipeline.name, generation, flink, job)
+    ]
+    return rereading.of_rebuild(Witnesses(old, known, journal, savepoints=savepoints), pipeline, earlier, own)
 
 
 def _check_own_topics(pipeline: Pipeline, old: Pipeline, *, is_begun: bool) -> None:

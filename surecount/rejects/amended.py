@@ -18,7 +18,7 @@ from confluent_kafka import Message
 
 from surecount.config import Pipeline
 from surecount.engine.spec import FOREVER
-from surecount.history.deletions.inputs import deleted_until
+from surecount.history.evidence.input.trimmed import deleted_until
 from surecount.history.log import KafkaLog
 from surecount.history.scope import since
 from surecount.journal.advice import recount_command

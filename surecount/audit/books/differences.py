@@ -39,6 +39,7 @@ Kind = Literal[
     "running_differs",
     "deleted_unread",
     "topic_made_anew",
+    "written_again",
     "view_differs",
     "view_missing",
     "journal_damaged",

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
 from surecount import clock
+from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.follow.running_recount import RunningRecount
 from surecount.audit.subtotals import upkeep
 from surecount.audit.subtotals.collector import Collector
 from surecount.audit.subtotals.manifest import Manifest
 from surecount.audit.subtotals.store import Subtotals
 from surecount.history.cuts.consistent_cut import Cut
+from surecount.history.evidence.input.landmarks import Landmark, Landmarks
 from surecount.history.log import Offsets
 from surecount.history.versions import Past
 from surecount.kafka.partition import TopicPartition
@@ -38,6 +40,7 @@ class Keeping:
 
     def __init__(self, pipeline: Pipeline) -> None:
         self.store: Subtotals | None = None
+        self._kafka = pipeline.kafka
         self._topic_ids = partial(ids_of, pipeline.kafka)
         self._recount: RunningRecount | None = None
         self._partitions: Collection[TopicPartition] = ()
@@ -62,7 +65,8 @@ class Keeping:
             return None
         if recount is not self._recount or self.store is None:
             manifest = self.store.manifest if self.store and self.store.manifest.folder == past.store else None
-            self.store = Subtotals(manifest or Manifest(past.store), recount.versions, self._topic_ids)
+            landmarks = Landmarks(past.store, self._kafka)
+            self.store = Subtotals(manifest or Manifest(past.store), recount.versions, self._topic_ids, landmarks)
             self.store.refresh()
         self._recount = recount
         return self.store
@@ -72,6 +76,9 @@ class Keeping:
         if (recount := self._recount) is not None and recount.collector is not None:
             recount.collector.flush(self._positions(recount))
             recount.collector = None
+        if recount is not None and self.store is not None:
+            recount.report_all(_differences(self.store.missed))
+            self.store.missed.clear()
 
     def begin_turn(self) -> None:
         """Write what is collected, and look at the store."""
@@ -94,3 +101,8 @@ class Keeping:
 
     def _positions(self, recount: RunningRecount) -> Offsets:
         return {at: recount.positions.get(at, 0) for at in self._partitions}
+
+
+def _differences(missed: Sequence[Landmark]) -> Differences:
+    named = [Difference("written_again", landmark.problem, landmark.where) for landmark in missed]
+    return Differences.of(named, len(named))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from confluent_kafka import Message
+
 from surecount.audit.subtotals import id_rows
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.count import CountedBatch, Inputs
@@ -12,7 +14,9 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal, added
 from surecount.garbage import give_back_memory
 from surecount.history.dropped import UNREAD
+from surecount.history.evidence.input.landmarks import epoch_of
 from surecount.history.log import Offsets
+from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges, offset_of
 
 MOST_RECORDS = 1_000_000
@@ -45,6 +49,7 @@ class Collector:
         read = {at: (offset_of(messages[0]), offset_of(messages[-1]) + 1) for at, messages in counted.runs}
         for at, messages in counted.runs:
             self._end[at] = offset_of(messages[-1]) + 1
+            self._last_read[at, epoch_of(messages[-1])] = messages[-1]
         self._is_final &= self._store.rules.part(subtotal.version, read) == read
         pile = self._piles.setdefault(subtotal.version, _Pile())
         if subtotal.ids is not None:
@@ -64,6 +69,7 @@ class Collector:
     def flush(self, end: Offsets) -> None:
         """Write what was added, as the count of all records before ``end``. Continue from there."""
         ranges = {at: (self._begin.get(at, 0), offset) for at, offset in end.items()}
+        self._is_final &= self._store.keep_landmarks(self._last_read.values())
         for version in range(len(self._store.rules.versions)) if self._is_final else ():
             if size(own := self._store.rules.part(version, ranges)):
                 self._write(version, own)
@@ -79,6 +85,8 @@ class Collector:
     def _restart(self, begin: Offsets) -> None:
         self._begin = {**begin}
         self._end = {**begin}
+        self._last_read: dict[tuple[TopicPartition, int | None], Message] = {}
+        """The last record of each partition and leader epoch."""
         self._piles: dict[int, _Pile] = {}
         self._records = 0
         self._is_final = True

@@ -8,6 +8,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from confluent_kafka import Message
+
 from surecount import clock
 from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals import choice, volumes
@@ -22,6 +24,7 @@ from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal, with_totals_once
 from surecount.audit.subtotals.volumes import Series, index_of, volume_of
 from surecount.errors import SurecountError
+from surecount.history.evidence.input.landmarks import Landmark, Landmarks
 from surecount.history.versions import ConfigVersion, Past
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
@@ -38,13 +41,22 @@ T = TypeVar("T")
 class Subtotals:
     """Reads and writes the files of a manifest. A store that fails costs only time, and ``problem`` says why."""
 
-    def __init__(self, manifest: Manifest, versions: Sequence[ConfigVersion], topic_ids: TopicIds) -> None:
+    def __init__(
+        self,
+        manifest: Manifest,
+        versions: Sequence[ConfigVersion],
+        topic_ids: TopicIds,
+        landmarks: Landmarks | None = None,
+    ) -> None:
         self.manifest = manifest
         self.rules = Rules(versions)
         self.entries = ProvenEntries(manifest.folder.folder("entries"), self.rules)
         self.problem = ""
         self.used: set[str] = set()
         """The files of other processes whose amounts were read."""
+        self.missed: list[Landmark] = []
+        """The landmarks that this process was the first to miss."""
+        self._landmarks = landmarks
         self._ask_ids = topic_ids
         self._topic_ids: dict[str, str | None] = {}
         self._holding: dict[str, File | None] = {}
@@ -57,7 +69,8 @@ class Subtotals:
         """Those of a pipeline's aggregate job. None without a run ledger, which knows the rules of each record."""
         if past.store is None or not past.versions:
             return None
-        subtotals = cls(Manifest(past.store), past.versions, partial(ids_of, pipeline.kafka))
+        landmarks = Landmarks(past.store, pipeline.kafka)
+        subtotals = cls(Manifest(past.store), past.versions, partial(ids_of, pipeline.kafka), landmarks)
         subtotals.refresh()
         return subtotals
 
@@ -165,6 +178,19 @@ class Subtotals:
             rows = opened.with_ids(ids)
         self._note_use(file)
         return version, rows
+
+    def keep_landmarks(self, records: Collection[Message]) -> bool:
+        """Note the last records of a count, before it is written. Returns whether that has worked."""
+        if self._landmarks is None or not records:
+            return True
+        try:
+            self._look_up(record.topic() or "" for record in records)
+            topic_ids = (self._topic_ids[record.topic() or ""] or "" for record in records)
+            self.missed += self._landmarks.advance(map(Landmark.of, records, topic_ids))
+        except SurecountError as error:
+            self.problem = error.message
+            return False
+        return True
 
     def write(self, subtotal: Subtotal, ranges: Ranges, *, level: int = 0, at_ms: int | None = None) -> bool:
         """Keep the count of some ranges. Returns whether that has worked."""

@@ -34,6 +34,7 @@ class PartitionLog:
         self.topic, self.number = topic, number
         self.entries: list[LogEntry] = []
         self.start = self.end = 0
+        self.leader_epoch = 0
         self.last_gone_ms = -1
         """The newest timestamp of a deleted entry."""
         self._first_offsets: dict[Transaction, int] = {}
@@ -91,6 +92,7 @@ class PartitionLog:
         del self.entries[bisect_left(self.entries, offset, key=_OFFSET) :]
         self._first_offsets = {owner: first for owner, first in self._first_offsets.items() if first < offset}
         self.end = offset
+        self.leader_epoch += 1
 
     def compact(self, before_ms: int, tombstones_before_ms: int) -> None:
         """Of the stable records up to a time, keep the last committed one of each key. Old tombstones go, too."""

@@ -124,7 +124,7 @@ class SimulatedProducer(SimulatedClient):
             topic.setting(f"message.timestamp.{'after' if at_ms > now_ms else 'before'}.max.ms")
         ):
             raise failure(KafkaError.INVALID_TIMESTAMP)
-        message = record(partition=partition, offset=log.end, timestamp=(kind, at_ms))
+        message = record(partition=partition, offset=log.end, timestamp=(kind, at_ms), leader_epoch=log.leader_epoch)
         log.append(at_ms, message, transaction)
         return message
 

@@ -16,8 +16,8 @@ from surecount.config.stored import config_of
 from surecount.engine.spec import MAX_EVENT_TIME_MS, Window
 from surecount.errors import SurecountError
 from surecount.flink.run_ledger import Run
-from surecount.history.deletions.inputs import Trimmed
 from surecount.history.deletions.outputs import DeletedOutputs
+from surecount.history.evidence.input.trimmed import Trimmed
 from surecount.history.runs import Earlier, Runs, differences
 from surecount.journal import advice
 from surecount.journal.entries import Cut, Recount, Span, Void

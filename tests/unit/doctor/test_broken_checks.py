@@ -95,6 +95,7 @@ def run_doctor(monkeypatch, tmp_path):
     monkeypatch.setattr("surecount.cli.doctor.config.load", lambda _: FACTS.pipeline)
     monkeypatch.setattr("surecount.cli.doctor.find_cluster", lambda *_: (SimpleNamespace(free_slots=int), {}))
     monkeypatch.setattr(doctor, "Admin", lambda _, **__: SimpleNamespace(metadata=dict))
+    monkeypatch.setattr(doctor.lost_state, "with_witnesses", lambda facts, _: facts)
     (file := tmp_path / "shop.toml").touch()
 
     def run(*looks, expect):

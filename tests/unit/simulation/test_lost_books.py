@@ -4,7 +4,7 @@ import pytest
 
 from surecount import Client
 from tests.simulation.meter import JANUARY
-from tests.simulation.owner import INLINE, NO_IDS, REBUILD, Owner
+from tests.simulation.owner import FEBRUARY, INLINE, NO_IDS, REBUILD, Owner
 
 
 def test_outputs_without_a_ledger_are_an_alarm(simulate):
@@ -37,7 +37,10 @@ def test_markers_and_adjustments_without_a_journal_are_an_alarm(simulate, ids):
     owner.set_generation(2)
     assert "--accept records_gone" in owner.refusal(*REBUILD)
     owner.rebuild(2, "--accept", "records_gone")
-    assert owner.close_february()[0] == (30 if ids else 9_030)  # only markers tell what was void
+    owner.skip_to("2025-03-03")
+    assert "--accept partial" in owner.refusal("close", *FEBRUARY, "--name", "feb")
+    totals = owner.ask("close", *FEBRUARY, "--name", "feb", "--accept", "partial")["totals"]
+    assert totals["monthly"]["sum"]["amount"] == (30 if ids else 9_030)  # only markers tell what was void
 
 
 def test_a_view_does_not_add_other_topics(simulate):

@@ -5,7 +5,7 @@ The event times of deleted records are unknown. There are two limits for them:
 - *Likely:* they are not much later than the Kafka timestamp of the first record that remains. Earlier windows are
   refused. That record may be of a backfill, though, with an old timestamp.
 - *Certain:* a time by which they had been appended, plus how far an event time may be ahead of that. Up to there, a
-  recount may add to what was counted, but take nothing away.
+  recount may add to what was counted, but take nothing away, and a rebuild proves nothing.
 """
 
 from __future__ import annotations
@@ -13,14 +13,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from surecount import clock
 from surecount.config import Kafka, Pipeline
 from surecount.engine.spec import DAY_MS, MAX_EVENT_TIME_MS, MIN_KAFKA_MS
-from surecount.flink.run_ledger import now_ms
-from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms, timestamps_ahead_ms
+from surecount.history.deletions.event_time_limits import timestamps_ahead_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, first_timestamps, passed_at
-from surecount.history.ledger import moments
+from surecount.history.evidence.input.gaps import Gap
 from surecount.history.log import Offsets
-from surecount.history.runs import Gap, Runs
 from surecount.history.versions import Moment
 from surecount.journal.entries import Cut, offsets
 from surecount.journal.log import Journal
@@ -58,6 +57,18 @@ class Trimmed:
         likely = self.read + AHEAD_MS if self.first is None else self.first + disorder
         return min(likely + max_ahead, certain), certain
 
+    def rebuilt_limit(self, max_ahead: int, ahead_of_append: int | None) -> int:
+        """The limit for a rebuild. It also compares its counts with earlier ones, and so can assume more.
+
+        A topic without a limit for its timestamps is taken to have the usual one. Where retention deletes, a first
+        record that is far younger than it would leave is taken to follow a silence.
+        """
+        assumed = AHEAD_MS + max_ahead if ahead_of_append is None else ahead_of_append
+        _, certain = self.limits(max_ahead, 0, assumed)
+        if self.expired is None:
+            return certain
+        return min(certain, max(self.expired, self.first or 0) + max_ahead + MAX_CLOCK_SKEW_MS)
+
 
 def raw_ends(pipeline: Pipeline, cut: Cut) -> dict[TopicPartition, int]:
     """Up to where a recount reads the raw topics, and with inline deduplication the replay topic."""
@@ -65,31 +76,10 @@ def raw_ends(pipeline: Pipeline, cut: Cut) -> dict[TopicPartition, int]:
     return {at: end for at, end in ends.items() if not (pipeline.has_ingest and at[0] == pipeline.topics.replay)}
 
 
-def deleted_input(
-    pipeline: Pipeline, cut: Cut, lows: Offsets, runs: Runs, journal: Journal
-) -> tuple[tuple[Gap, ...], tuple[Gap, ...]]:
-    """The likely limits, and the certain ones. ``lows`` are the first offsets that Kafka has of the raw partitions."""
-    if pipeline.is_inline:  # a raw topic has the original of each replayed record
-        lows = {at: low for at, low in lows.items() if at[0] != pipeline.topics.replay}
-    configs = Admin(pipeline.kafka).configs({topic for topic, _ in lows})
-    max_ahead = max(source.max_ahead for source in runs.sources(pipeline))
-    gaps = [
-        Gap(MAX_EVENT_TIME_MS, f"{topic} is compacted, so any of its records may be deleted")
-        for topic, config in sorted(configs.items())
-        if "compact" in config.get("cleanup.policy", "")
-    ]
-    doubts = []
-    if any(lows.values()):
-        seen = [*moments(runs.reading), *_journal_moments(pipeline, journal, cut.topic_ids)]
-        trimmed = _trimmed(pipeline.kafka, lows, configs, seen, runs.reading[0].started_ms)
-        ahead = max_ahead_of_append_ms(pipeline, ())
-        ahead = None if ahead is None else ahead + max_ahead - pipeline.source.max_ahead
-        for at, one in trimmed.items():
-            likely, certain = one.limits(max_ahead, pipeline.source.out_of_orderness, ahead)
-            why = f"Kafka has deleted the records of {named(at)} before offset {lows[at]:,}"
-            gaps.append(Gap(likely, why))
-            doubts.append(Gap(certain, why))
-    return tuple(gaps), tuple(doubts)
+def gap_of(partition: TopicPartition, low: int, until: int) -> Gap:
+    """The gap of a partition that begins at the offset ``low``."""
+    why = f"Kafka has deleted the records of {named(partition)} before offset {low:,}"
+    return Gap(until, why, where=f"{named(partition)}@{low}")
 
 
 def deleted_until(
@@ -104,7 +94,7 @@ def deleted_until(
     configs = Admin(pipeline.kafka).configs({topic for topic, _ in lows})
     seen = [*_journal_moments(pipeline, journal, topic_ids)]
     found = {}
-    for at, one in _trimmed(pipeline.kafka, lows, configs, seen, began_ms=0).items():
+    for at, one in trimmed(pipeline.kafka, lows, configs, seen, began_ms={}).items():
         likely, certain = one.limits(max_ahead=0, disorder=0, ahead_of_append=timestamps_ahead_ms([configs[at[0]]]))
         found[at] = min(max(likely, one.expired or 0), certain), certain
     return found
@@ -116,18 +106,26 @@ def _journal_moments(pipeline: Pipeline, journal: Journal, topic_ids: Mapping[st
             yield Moment(entry.at, raw_ends(pipeline, entry.cut))
 
 
-def _trimmed(
-    kafka: Kafka, lows: Offsets, configs: Mapping[str, Mapping[str, str]], seen: Sequence[Moment], began_ms: int
+def trimmed(
+    kafka: Kafka,
+    lows: Offsets,
+    configs: Mapping[str, Mapping[str, str]],
+    seen: Sequence[Moment],
+    began_ms: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, Trimmed]:
+    """Describe the partitions whose first offsets, the ``lows``, are above 0. Raises SurecountError.
+
+    ``began_ms`` is since when the deleted records of each were produced; by default since ever.
+    """
     ranges = topics.offsets(kafka, {topic for (topic, _), low in lows.items() if low})
     ranges = {at: both for at, both in ranges.items() if lows.get(at)}
-    firsts, now = first_timestamps(kafka, ranges), now_ms()
+    firsts, now = first_timestamps(kafka, ranges), clock.now_ms()
     return {
         at: Trimmed(
             firsts[at] if firsts.get(at, -1) in _VALID else None,
             passed_at(seen, at, lows[at], now),
             # A first record with an invalid timestamp does not make a partition an empty one.
-            expired_until(configs[at[0]], began_ms, now) if firsts.get(at, now) in _VALID else None,
+            expired_until(configs[at[0]], began_ms.get(at, 0), now) if firsts.get(at, now) in _VALID else None,
             configs[at[0]].get("message.timestamp.type") == "LogAppendTime",
         )
         for at in ranges

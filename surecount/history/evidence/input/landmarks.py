@@ -1,0 +1,195 @@
+"""Notice that a broker has lost the end of a partition, and has given its offsets to other records.
+
+Offsets and topic ids then look as before. So whoever stores a count also keeps a *landmark*: the digest of the last
+record that it has read. While Kafka has that record, it has all earlier ones that retention has left.
+
+A partition loses its end only when it gets another leader epoch. So a later landmark of the same epoch replaces an
+earlier one at once. Any other does so after the earlier one was looked up.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass, replace
+from hashlib import sha256
+
+from confluent_kafka import Message
+
+from surecount import clock
+from surecount.config import Kafka
+from surecount.errors import SurecountError
+from surecount.history.log import KafkaLog
+from surecount.history.stores import Folder
+from surecount.kafka import topics
+from surecount.kafka.partition import TopicPartition, named
+from surecount.kafka.reader import DeletedError, offset_of, partition_of
+from surecount.versions import version_of
+
+VERSION = 1
+_FOLDER = "landmarks"
+_ATTEMPTS = 3
+
+
+@dataclass(frozen=True)
+class Landmark:
+    """A record that was read. ``epoch`` is its leader epoch, if the broker tells that.
+
+    ``missed_ms`` is when somebody first saw that Kafka no longer has it.
+    """
+
+    topic: str
+    topic_id: str
+    partition: int
+    offset: int
+    epoch: int | None
+    digest: str
+    missed_ms: int | None = None
+
+    @classmethod
+    def of(cls, message: Message, topic_id: str) -> Landmark:
+        """The landmark of a record, in the topic with this id."""
+        position = partition_of(message), offset_of(message)
+        return cls(message.topic() or "", topic_id, *position, epoch_of(message), _digest(message))
+
+    @property
+    def topic_partition(self) -> TopicPartition:
+        """Its partition."""
+        return self.topic, self.partition
+
+    @property
+    def where(self) -> str:
+        """Its partition and its offset, for people."""
+        return f"{named(self.topic_partition)}@{self.offset}"
+
+    @property
+    def problem(self) -> str:
+        """What it means that it is missed."""
+        return (
+            f"{named(self.topic_partition)} has lost its end: Kafka no longer has the record that the audit read at "
+            f"offset {self.offset:,}, and the job skips the records that get the lost offsets"
+        )
+
+
+def epoch_of(message: Message) -> int | None:
+    """The leader epoch of a record, if the broker tells it."""
+    epoch = message.leader_epoch()
+    return None if epoch is None or epoch < 0 else epoch
+
+
+class Landmarks:
+    """The landmarks in a store of subtotals. The methods raise SurecountError.
+
+    A writer adds a file with all that it knows, and deletes those that it has read. So writers need no lock.
+    """
+
+    def __init__(self, store: Folder, kafka: Kafka) -> None:
+        self._folder = store.folder(_FOLDER)
+        self._kafka = kafka
+
+    def advance(self, read: Iterable[Landmark]) -> list[Landmark]:
+        """Add the landmarks of newly read records. Returns the earlier ones that are missed for the first time."""
+        names, known = self._load()
+        newest, superseded = divided([*known, *read])
+        missed = self._missed(superseded)
+        self._save(names, [*_already_missed(known), *missed, *newest])
+        return missed
+
+    def missed(self) -> list[Landmark]:
+        """Look all landmarks up, and return those that are missing in the present topics, also from earlier looks."""
+        names, known = self._load()
+        if not known:
+            return []
+        newest, superseded = divided(known)
+        missed = self._missed([*superseded, *newest])
+        if missed:
+            unmarked = {replace(landmark, missed_ms=None) for landmark in missed}
+            with suppress(SurecountError):  # this user may only read
+                self._save(names, [*_already_missed(known), *missed, *({*newest} - unmarked)])
+        all_missed = [*_already_missed(known), *missed]
+        topic_ids = topics.ids_of(self._kafka, [landmark.topic for landmark in all_missed]) if all_missed else {}
+        return [landmark for landmark in all_missed if topic_ids.get(landmark.topic) == landmark.topic_id]
+
+    def _missed(self, landmarks: Sequence[Landmark]) -> list[Landmark]:
+        """Those whose offset Kafka has given to another record, or does not have yet."""
+        if not landmarks:
+            return []
+        topic_ids = topics.ids_of(self._kafka, [landmark.topic for landmark in landmarks])
+        waiting = [landmark for landmark in landmarks if topic_ids.get(landmark.topic) == landmark.topic_id]
+        missed: list[Landmark] = []
+        with closing(KafkaLog(self._kafka)) as log:
+            while waiting:
+                one_each = {landmark.topic_partition: landmark for landmark in waiting}
+                waiting = [landmark for landmark in waiting if one_each[landmark.topic_partition] is not landmark]
+                with suppress(DeletedError):  # retention has taken one meanwhile, and the next look has the others
+                    missed += _look_up(log, one_each)
+            settings = log.settings({landmark.topic for landmark in missed}) if missed else {}
+        # Compaction takes single records, too. That is another gap.
+        compacted = {topic for topic, config in settings.items() if "compact" in config.get("cleanup.policy", "")}
+        now_ms = clock.now_ms()
+        return [replace(landmark, missed_ms=now_ms) for landmark in missed if landmark.topic not in compacted]
+
+    def _load(self) -> tuple[list[str], list[Landmark]]:
+        """The names of the files, and their landmarks."""
+        for _ in range(_ATTEMPTS - 1):
+            with suppress(SurecountError):  # another writer has replaced a file
+                return self._read(self._folder.files())
+        return self._read(self._folder.files())
+
+    def _read(self, names: list[str]) -> tuple[list[str], list[Landmark]]:
+        landmarks: list[Landmark] = []
+        for name in names:
+            with suppress(ValueError, KeyError, TypeError):  # like a damaged subtotal, it is written again
+                content = json.loads(self._folder.read(name))
+                version_of(content, VERSION, f"{self._folder.uri}/{name}")
+                landmarks += [Landmark(**fields) for fields in content["landmarks"]]
+        return names, landmarks
+
+    def _save(self, replaced: Sequence[str], landmarks: Iterable[Landmark]) -> None:
+        rows = sorted(map(asdict, {*landmarks}), key=str)
+        content = json.dumps({"version": VERSION, "landmarks": rows}).encode()
+        name = f"{sha256(content).hexdigest()[:16]}.json"
+        if name not in replaced:
+            self._folder.write(name, content)
+        for other in replaced:
+            if other != name:
+                self._folder.delete(other)
+
+
+def divided(landmarks: Iterable[Landmark]) -> tuple[list[Landmark], list[Landmark]]:
+    """The last landmark of each partition, and the others for which no later one vouches. Pure."""
+    last_of_epoch: dict[tuple[object, ...], Landmark] = {}
+    for landmark in sorted(landmarks, key=lambda landmark: landmark.offset):
+        if landmark.missed_ms is None:
+            epoch = landmark if landmark.epoch is None else landmark.epoch
+            last_of_epoch[landmark.topic_id, landmark.topic_partition, epoch] = landmark
+    in_order = sorted(last_of_epoch.values(), key=lambda landmark: (landmark.epoch or 0, landmark.offset))
+    newest = {(landmark.topic_id, landmark.topic_partition): landmark for landmark in in_order}
+    superseded = [landmark for landmark in in_order if landmark not in newest.values()]
+    return [*newest.values()], superseded
+
+
+def _already_missed(landmarks: Iterable[Landmark]) -> list[Landmark]:
+    """Each missed landmark once, with the first time."""
+    missed = [landmark for landmark in landmarks if landmark.missed_ms is not None]
+    newest_first = sorted(missed, key=lambda landmark: -(landmark.missed_ms or 0))
+    return [*{replace(landmark, missed_ms=None): landmark for landmark in newest_first}.values()]
+
+
+def _look_up(log: KafkaLog, landmarks: Mapping[TopicPartition, Landmark]) -> list[Landmark]:
+    """Those that Kafka does not have, although retention has not reached them."""
+    begins, ends, stable = log.begins(landmarks), log.ends(landmarks), log.stable(landmarks)
+    kept = {at: landmark for at, landmark in landmarks.items() if landmark.offset >= begins[at]}
+    # The record was committed when it was read. If its offset is not stable now, it has another one.
+    readable = {at: landmark for at, landmark in kept.items() if landmark.offset < min(ends[at], stable[at])}
+    records = log.sample({at: (landmark.offset, landmark.offset + 1) for at, landmark in readable.items()})
+    digests = {at: _digest(messages[0]) for at, messages in records.items() if messages}
+    return [landmark for at, landmark in kept.items() if digests.get(at) != landmark.digest]
+
+
+def _digest(message: Message) -> str:
+    digest = sha256(b"%d %d " % (offset_of(message), message.timestamp()[1]))
+    for part in (message.key(), message.value()):
+        digest.update(b"%d " % len(part or b"") + (part or b""))
+    return digest.hexdigest()[:32]
