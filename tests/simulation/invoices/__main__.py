@@ -77,8 +77,7 @@ def _verdict(outcome: Outcome) -> str:
     if outcome.fault:
         detail = " ".join(outcome.detail.split())
         return f"{outcome.fault}: {detail if len(detail) < 500 else f'{detail[:250]} … {detail[-250:]}'}"
-    is_proven = all(outcome.proven) and len(outcome.proven) == 1 + len(outcome.history.moments) // 2
-    return "right: proven" if is_proven else "right: refused or unproven"
+    return "right: proven" if outcome.is_proven else "right: refused or unproven"
 
 
 def _shortened(failed: Outcome) -> Outcome:

@@ -17,6 +17,8 @@ _ADVISERS = ("audit", "doctor", "status")
 _ASK_FIRST = ("rebuild", "recount", "upgrade", "void")
 _NEED = {"recount": "--from", "close": "--from", "journal": "--restore", "recover": BACKUP}
 """Without this word, a message only mentions the command."""
+_PART = re.compile(r"`surecount close PIPELINE --from (\S+) --to (\S+) --name NAME")
+_BRIDGE = re.compile(r'copy the .* without a zone and with window = "(.*?)" and anchor = "(.*?)"')
 _STEPS = re.compile(r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`")
 
 
@@ -26,6 +28,22 @@ class Cure(NamedTuple):
     words: tuple[str, ...] = ()
     raises_generation: bool = False
     generation: int | None = None
+
+
+class Part(NamedTuple):
+    """Times to bill on their own. They may need a further aggregate, with the settings in ``bridge``."""
+
+    begin: str
+    end: str
+    bridge: dict[str, str] | None
+
+
+def part_in(message: str) -> Part | None:
+    """The times that a message wants closed before those that were asked for, or in their place."""
+    if (part := _PART.search(message)) is None:
+        return None
+    bridge = _BRIDGE.search(message)
+    return Part(part[1], part[2], bridge and {"window": bridge[1], "anchor": bridge[2]})
 
 
 def cures_in(message: str) -> list[Cure]:

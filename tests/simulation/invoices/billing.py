@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from decimal import Decimal
+from hashlib import sha256
 from typing import Any
 
 from tests.simulation.histories.faults import Fault
@@ -23,15 +25,14 @@ _MEASURES = {"min": min, "max": max, "distinct": lambda values: len({*values}), 
 
 @dataclass(eq=False)
 class Period:
-    """A billed month.
+    """A billed month, or a part of one.
 
-    - ``begin`` is the end of the month before, whatever the statement says: each event belongs in one bill.
+    - ``begin`` is the end of the period before, whatever the statement says: each event belongs in one bill.
     - ``rules`` may each have counted its records. An upgrade need not change a closed month, but a rebuild does.
     - It ``is_settled`` if its statement is proven, and no command has refused to list its adjustments since.
     """
 
-    month: int
-    bounds: tuple[str, ...]
+    head: Row
     aggregate: str
     digest: str
     begin: int
@@ -44,7 +45,7 @@ class Period:
 
     @property
     def name(self) -> str:
-        return name_of(self.month)
+        return self.head["name"]
 
     def bill(self, row: Row) -> None:
         numbers = {"count": row["count"], **row["sum"]}
@@ -72,36 +73,36 @@ def _id_of(row: Row) -> object:
 
 
 class Billing:
-    """``records`` are all that were ever sent."""
+    """``records`` are all that were ever sent. ``billed_until`` is None at first, and after a month that stays open."""
 
     def __init__(self, records: Sequence[Record]) -> None:
         self._records = records
-        self.periods: dict[int, Period] = {}
+        self.periods: list[Period] = []
+        self.billed_until: int | None = None
 
-    def take_statement(
-        self, month: int, bounds: tuple[str, ...], digest: str, lines: Sequence[Row], rules: Rules
-    ) -> None:
-        """Bill a statement. Raises Fault if it is proven, and is not what the rules say."""
-        head, aggregate = lines[0], rules.billed["name"]
-        rows = [row for row in lines[1:] if row["aggregate"] == aggregate]
+    def take_statement(self, text: bytes, aggregate: str, rules: Rules) -> Period:
+        """Bill the rows of an aggregate. Raises Fault if the statement is proven, and is not what the rules say."""
+        head, *lines = map(json.loads, text.splitlines())
+        rows = [row for row in lines if row["aggregate"] == aggregate]
         is_proven = not (head["accepted"] or head["audit"]["unproven"])
         begin, end = ms_of(head["from"]), ms_of(head["to"])
-        own_begin = self.periods[month - 1].end if month - 1 in self.periods else begin
-        period = Period(month, bounds, aggregate, digest, own_begin, end, [rules], is_proven, is_proven)
-        self.periods[month] = period
+        own_begin, self.billed_until = self.billed_until or begin, end
+        period = Period(head, aggregate, sha256(text).hexdigest(), own_begin, end, [rules], is_proven, is_proven)
+        self.periods.append(period)
         for row in rows:
             period.bill(row)
         if is_proven:
             unseen = {record for record in self._records if record.is_unseen}
             self._check(f"the statement of {period.name}", period.invoiced, [(begin, end, [rules])], unseen)
             self._check_measures([] if unseen else rows, rules)
+        return period
 
     def note_change(self, rules: Rules) -> None:
-        for period in self.periods.values():
+        for period in self.periods:
             period.rules.append(rules)
 
     def note_rebuild(self, rules: Rules) -> None:
-        for period in self.periods.values():
+        for period in self.periods:
             period.rules = [rules]
 
     def check(self) -> None:
@@ -109,7 +110,7 @@ class Billing:
 
         A record that no job has read yet may be missing: a later list of adjustments can still have it.
         """
-        settled = [period for period in self.periods.values() if period.is_settled]
+        settled = [period for period in self.periods if period.is_settled]
         invoiced = Counter[Line]()
         for period in settled:
             invoiced.update(period.invoiced)

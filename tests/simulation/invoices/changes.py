@@ -60,8 +60,8 @@ CHANGES: dict[str, dict[str, Edits]] = {
     "validation": {
         "lenient": {"source.lenient": True},
         "check": {"source.check": [{"field": "size", "type": "int", "max": 800}]},
-        "required": {"source.check": [{"field": "team", "equals": "cy", "required": False}]},
-        "optional": {"source.check": [{"field": "team", "equals": "dee", "optional": True}]},
+        "required": {"source.check": [{"field": "plan", "equals": "pro", "required": False}]},
+        "optional": {"source.check": [{"field": "plan", "equals": "free", "optional": True}]},
         "max_ahead": {"source.max_ahead": "0 s"},
         "max_value": {"source.max_value": "1 KiB"},
         "format": {"source.format": "json-schema", "source.schema_file": "any.json", "source.decode": None},

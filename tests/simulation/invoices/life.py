@@ -59,7 +59,7 @@ class Life:
             self._void(self._records[1], by_origin=True)
             self.void()
             owner.achieve("backup", FILE, BACKUP)
-        owner.settle([*owner.billing.periods.values()])
+        owner.settle(owner.billing.periods)
         self._catch_up()
         owner.serve()
         self._travel(_noon(2, 10))

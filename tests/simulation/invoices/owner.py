@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 import shutil
 import time
 from collections.abc import Sequence
@@ -12,7 +10,8 @@ from tests.simulation import commands
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
-from tests.simulation.invoices.advice import FILE, Cure, codes_in, cures_in
+from tests.simulation.histories.rules import DAY, ms_of
+from tests.simulation.invoices.advice import FILE, Cure, Part, codes_in, cures_in, part_in
 from tests.simulation.invoices.billing import Billing, Period, name_of
 from tests.simulation.invoices.rules import Rules
 from tests.simulation.pipelines import forget_modules
@@ -35,7 +34,7 @@ class Owner:
         self._world, self._cluster, self.rules, self.billing = world, cluster, rules, billing
         self.generation = self.switched_to = 1
         self.is_truth_whole, self.may_be_refused = True, False
-        self.has_accepted = False
+        self.has_accepted, self.has_proven_all = False, True
         self.story: list[str] = []
         self._cures_left = 0
         self._under_way: list[tuple[str, ...]] = []
@@ -90,6 +89,8 @@ class Owner:
             message = _refusal(done)
             if not self.may_be_refused:
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
+            if part_in(message):  # that is a matter of billing
+                break
             cure = next((cure for cure in cures_in(message) if self._is_new(cure, tried)), None)
             codes = [code for code in codes_in(message) if code not in words] if accepts else []
             if cure is not None and self._cures_left:
@@ -146,33 +147,53 @@ class Owner:
 
     def bill(self, month: int) -> None:
         """Close a month, bill its statement, and settle the adjustments of earlier months. Raises Fault."""
-        earlier = [*self.billing.periods.values()]
-        self._close(month)
+        earlier = [*self.billing.periods]
+        hour = self.rules.billed.get("anchor", "")[10:]
+        whole = Part(f"{name_of(month)}-01{hour}", f"{name_of(month + 1)}-01{hour}", None)
+        if not self._bill_part(whole, name_of(month)):
+            self.billing.billed_until, self.has_proven_all = None, False
         self.settle(earlier)
 
-    def _close(self, month: int) -> None:
-        hour = self.rules.billed.get("anchor", "")[10:]
-        bounds = ("--from", f"{name_of(month)}-01{hour}", "--to", f"{name_of(month + 1)}-01{hour}")
-        closing = ("close", FILE, *bounds, "--name", name_of(month), *_WAIT)
-        if (done := self.achieve(*closing)).code:
-            if self.is_truth_whole:
-                raise Fault("dead end", _refusal(done))
+    def _bill_part(self, part: Part, name: str) -> bool:
+        """Returns whether these times are billed."""
+        aggregate = self._add_bridge(part) if part.bridge else self.rules.billed["name"]
+        chosen = ("--aggregate", aggregate) if self.rules.bridges else ()
+        closing = ("close", FILE, "--from", part.begin, "--to", part.end, "--name", name, *chosen, *_WAIT)
+        done = self.achieve(*closing)
+        if done.code and not self.is_truth_whole and not part_in(_refusal(done)):
             self.rebuild()  # as docs/manual/lost.md says
-            if self.achieve(*closing).code:
-                return
-        text = self._statement(month)
-        if text is None:
-            raise Fault("dead end", f"{name_of(month)} is closed, and cannot be exported")
-        lines = [json.loads(line) for line in text.splitlines()]
-        self.billing.take_statement(month, bounds, hashlib.sha256(text).hexdigest(), lines, self.rules)
-        if self.is_truth_whole and not self.billing.periods[month].is_proven:
-            raise Fault("unproven with the whole truth", "; ".join(lines[0]["audit"]["unproven"]))
+            done = self.achieve(*closing)
+        if done.code and (other := part_in(_refusal(done))) and not name.endswith("-part"):
+            if not self._bill_part(other, f"{name}-part"):
+                return False
+            if ms_of(other.end) - ms_of(other.begin) > 15 * DAY:  # it is the rest of the month
+                return True
+            done = self.achieve(*closing, *("--aggregate", aggregate) * (not chosen))
+        if done.code and self.is_truth_whole:
+            raise Fault("dead end", _refusal(done))
+        if done.code == 0:
+            self._bill_statement(name, aggregate)
+        return done.code == 0
 
-    def _statement(self, month: int) -> bytes | None:
-        file = self._world.folder / "statement.jsonl"
-        file.unlink(missing_ok=True)
-        done = self.achieve("periods", "export", FILE, name_of(month), "--output", file.name)
-        return None if done.code else file.read_bytes()
+    def _add_bridge(self, part: Part) -> str:
+        """The owner keeps the bridge, for the late events of its times."""
+        name = f"bridge{len(self.rules.bridges) + 1}"
+        self.change(
+            self.rules.edited({"bridges": (*self.rules.bridges, {"name": name, **part.bridge})}), rebuilds=False
+        )
+        self.wait_for_jobs()
+        times = ("--from", part.begin, "--to", part.end)
+        self.achieve("recount", FILE, *times, "--aggregate", name, "--reason", "as advised", "--yes")
+        return name
+
+    def _bill_statement(self, name: str, aggregate: str) -> None:
+        file = self._world.folder / f"{name}.jsonl"
+        if (done := self.achieve("periods", "export", FILE, name, "--output", file.name)).code:
+            raise Fault("dead end", f"{name} is closed, and cannot be exported: {_refusal(done)}")
+        period = self.billing.take_statement(file.read_bytes(), aggregate, self.rules)
+        self.has_proven_all &= period.is_proven
+        if self.is_truth_whole and not period.is_proven:
+            raise Fault("unproven with the whole truth", "; ".join(period.head["audit"]["unproven"]))
 
     def settle(self, periods: Sequence[Period]) -> None:
         """Bill the new adjustments of some months, and compare all invoices with the model. Raises Fault."""
@@ -182,7 +203,7 @@ class Owner:
                 self._settle(period)
             if self.switched_to == switched_to:
                 break
-            periods = [*self.billing.periods.values()]
+            periods = self.billing.periods
         self.billing.check()
 
     def _settle(self, period: Period) -> None:
@@ -197,7 +218,8 @@ class Owner:
 
     def _close_again(self, period: Period) -> None:
         """The manual says that a scheduler can safely retry."""
-        done = self.run("close", FILE, *period.bounds, "--name", period.name, *_WAIT, "--json")
+        times = ("--from", period.head["from"], "--to", period.head["to"], "--aggregate", period.aggregate)
+        done = self.run("close", FILE, *times, "--name", period.name, *_WAIT, "--json")
         if done.code:
             return
         closed = done.json()

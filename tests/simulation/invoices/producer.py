@@ -34,6 +34,7 @@ class Producer:
             "customer": ("ada", "bob")[number % 3 == 0],
             "account": ("ada", "bob")[number % 2],
             "team": "cy" if number % 4 else None,
+            "plan": (None, "free", "pro", None)[number % 7 % 4],
             "number": number % 2,
             "env": ("live", "live-eu", "stage")[number % 5 % 3],
             "user": f"user{number}",

@@ -85,7 +85,7 @@ class Rules:
     """``settings`` are those of the pipeline file. The first aggregate is billed.
 
     The transform computes a cost from ``factor`` in its own module, ``surcharge`` in a module that it imports, and
-    ``rate`` in a data file.
+    ``rate`` in a data file. Each of ``bridges`` is a copy of the billed aggregate with these settings, and no zone.
     """
 
     settings: Mapping[str, Any]
@@ -94,6 +94,7 @@ class Rules:
     rate: int = 1
     comment: str = "Prices."
     has_other_tzdata: bool = False
+    bridges: tuple[Mapping[str, str], ...] = ()
 
     @property
     def source(self) -> Mapping[str, Any]:
@@ -130,6 +131,8 @@ class Rules:
         settings = {"kafka": {"bootstrap_servers": servers}, **self.settings}
         if "transform" in self.source:
             settings["source"] = {"files": ["rate.txt"], **self.source}
+        copied = {name: value for name, value in self.billed.items() if name not in ("zone", "running")}
+        settings["aggregate"] = [*settings["aggregate"], *(copied | bridge for bridge in self.bridges)]
         lines = [f'name = "{NAME}"', f"generation = {generation}"]
         for heading, tables in settings.items():
             for table in tables if isinstance(tables, list) else [tables]:

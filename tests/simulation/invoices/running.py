@@ -46,12 +46,12 @@ class History(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """``fault`` is the kind of what was found, or empty. ``proven`` says for each billed month whether it is."""
+    """``fault`` is the kind of what was found, or empty. ``is_proven``: each month has a proven statement."""
 
     history: History
     fault: str
     detail: str
-    proven: list[bool]
+    is_proven: bool
     story: list[str]
 
 
@@ -88,11 +88,11 @@ def _after(
     fault, detail = _attempt(step)
     if fault and life.owner.has_accepted:
         fault += " after --accept"
-    proven = [period.is_proven for period in life.owner.billing.periods.values()]
+    is_proven = life.owner.has_proven_all
     going_on = []
     for history in histories:
         if fault or len(history.moments) == done:
-            yield Outcome(history, fault, detail, proven, life.owner.story)
+            yield Outcome(history, fault, detail, is_proven, life.owner.story)
         else:
             going_on.append(history)
     branches = [(moment, [*same]) for moment, same in groupby(going_on, lambda history: history.moments[done])]

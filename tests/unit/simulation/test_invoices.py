@@ -5,6 +5,7 @@ The group ``invoices`` runs its histories.
 
 from __future__ import annotations
 
+import json
 import tomllib
 from fnmatch import fnmatchcase
 from itertools import product
@@ -122,9 +123,10 @@ def row(count, amount, **more):
     return {"aggregate": "monthly", "key": {"customer": "ada"}, **numbers, **more}
 
 
-def take(billing, month, begin, end, stated, accepted=()):
-    head = {"from": begin, "to": end, "accepted": accepted, "audit": {"unproven": []}}
-    billing.take_statement(month, (), "", [head, stated | {"start": begin, "end": end}], RULES)
+def take(billing, begin, end, stated, accepted=()):
+    head = {"name": "a month", "from": begin, "to": end, "accepted": accepted, "audit": {"unproven": []}}
+    lines = map(json.dumps, (head, stated | {"start": begin, "end": end}))
+    billing.take_statement("\n".join(lines).encode(), "monthly", RULES)
     billing.check()
 
 
@@ -135,7 +137,7 @@ def january(stated, accepted=()):
         record("2025-02-09T00:00:00Z", 900),
     ]
     billing = Billing(records)
-    take(billing, 1, "2025-01-01T00:00:00Z", MIDNIGHT, stated, accepted)
+    take(billing, "2025-01-01T00:00:00Z", MIDNIGHT, stated, accepted)
     return billing, records
 
 
@@ -154,9 +156,9 @@ def test_a_wrong_statement_is_found_unless_it_is_unproven(wrong):
     ids=["overlap", "gap"],
 )
 def test_right_statements_that_do_not_meet_are_found(begin, stated, excess):
-    take(january(row(1, 5))[0], 2, MIDNIGHT, "2025-03-01T00:00:00Z", row(2, 970))
+    take(january(row(1, 5))[0], MIDNIGHT, "2025-03-01T00:00:00Z", row(2, 970))
     with pytest.raises(Fault, match=f"amount of ada {excess}"):
-        take(january(row(1, 5))[0], 2, begin, "2025-03-01T00:00:00Z", stated)
+        take(january(row(1, 5))[0], begin, "2025-03-01T00:00:00Z", stated)
 
 
 def test_a_credit_is_billed_once_by_its_id():
@@ -165,9 +167,9 @@ def test_a_credit_is_billed_once_by_its_id():
     with pytest.raises(Fault, match=r"amount of ada \+5"):
         billing.check()
     for _ in range(2):
-        billing.periods[1].settle([row(-1, -5, id="void-2")])
+        billing.periods[0].settle([row(-1, -5, id="void-2")])
         billing.check()
-    billing.periods[1].settle([row(-1, -5, id="rebuild-3")])
+    billing.periods[0].settle([row(-1, -5, id="rebuild-3")])
     with pytest.raises(Fault, match="amount of ada -5"):
         billing.check()
 
