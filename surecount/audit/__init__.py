@@ -18,12 +18,14 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, cast
 
+from surecount import loaded_code
 from surecount.audit import running_totals
 from surecount.audit.adjustments.books import with_journal
 from surecount.audit.adjustments.log import Log
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Amount, Difference, Kind
 from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
+from surecount.audit.discarding import discard_stored
 from surecount.audit.records.times import NEVER, format_rfc3339
 from surecount.audit.recount import Recount
 from surecount.audit.spools import audit_spools
@@ -90,11 +92,13 @@ def audit(
     - ``views``: databases of a view, to be compared with results and corrections.
     - ``between``: prove only the windows that start from one time to before another, in ms since 1970.
     - ``copies``: also compare the records that share an event id in these windows, as ``close`` does.
-    - ``fresh``: use no stored subtotals, and store none.
+    - ``fresh``: use no stored subtotals, and store none. If it finds a difference, delete those that may hide it.
 
     Raises SurecountError if Kafka does not answer, topics are missing, or a job's offsets keep moving.
     """
     known = history or {}
+    if pipeline.source.functions:
+        loaded_code.reload_changed()
     run = partial(_audit, pipeline, known, bounded, timeout_s, on_progress, [*views], copies)
     earlier = (version.pipeline for past in known.values() for version in past.versions)
     scope = None if between is None else Scope.of(*between, [pipeline, *earlier])
@@ -102,10 +106,13 @@ def audit(
     losses, notes = _of_input(pipeline, known, scope)
     report, has_skipped = run(scope, subtotals)
     if not report.balanced and (has_skipped or (subtotals and subtotals.is_used)):
+        suspected = report.difference_count
         report, _ = run(scope and scope.unindexed, None)
-        if report.balanced and subtotals and subtotals.is_used:
+        if (report.balanced or report.difference_count > suspected) and subtotals and subtotals.is_used:
             subtotals.discard_used()
             notes.append("the stored subtotals did not agree with the topics, and will be counted again")
+    if fresh and not report.balanced:
+        notes += discard_stored(pipeline, known.get("aggregate", NO_PAST), scope, timeout_s)
     if subtotals and subtotals.problem:
         notes.append(f"subtotals are not kept, so the next audit counts again: {subtotals.problem}")
     report = joined([report], losses, notes)

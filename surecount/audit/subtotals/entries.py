@@ -56,10 +56,12 @@ class ProvenEntries:
         for name in self.used:
             self._folder.delete(name)
 
-    def discard_all(self) -> None:
-        """Delete all proofs. Raises SurecountError."""
-        for name in self._folder.files():
+    def discard_all(self) -> int:
+        """Delete all proofs, and return their number. Raises SurecountError."""
+        names = self._folder.files()
+        for name in names:
             self._folder.delete(name)
+        return len(names)
 
     def _name(self, entry: Entry, spans: Sequence[Span]) -> str:
         codes = sorted({*self._rules.codes} - {""})

@@ -238,12 +238,17 @@ class Subtotals:
             self.entries.discard_used()
             self.manifest.remove(self.used)
 
-    def discard(self, ranges: Ranges) -> None:
-        """Delete all proofs, and the files with some of these ranges. Raises SurecountError."""
-        self.entries.discard_all()
-        self.manifest.remove(file.name for file in self.files(ranges))
+    def discard(self, ranges: Ranges) -> bool:
+        """Delete all proofs, and the files with some of these ranges. Returns whether there were any.
+
+        Raises SurecountError.
+        """
+        proofs = self.entries.discard_all()
+        names = [file.name for file in self.files(ranges)]
+        self.manifest.remove(names)
         if self.problem:
             raise SurecountError(self.problem)
+        return bool(proofs or names)
 
     def reset(self) -> None:
         """Forget the problem, and what was used and written, which would pile up in a long run."""

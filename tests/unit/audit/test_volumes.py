@@ -3,7 +3,7 @@
 import random
 import shutil
 from collections import Counter
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from unittest.mock import Mock
 
 import pytest
@@ -17,7 +17,7 @@ from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import rules, upkeep, volumes
 from surecount.audit.subtotals.manifest import LostFileError, checked_json
 from surecount.audit.subtotals.store import Subtotals
-from surecount.errors import DeniedError
+from surecount.errors import DeniedError, SurecountError
 from surecount.flink.storage import Folder
 from surecount.history.versions import ConfigVersion
 from tests.support.stores import HOUR, PIPELINE, RAW, VERSIONS, id_files, offsets_in, opened, search_for, write
@@ -230,6 +230,52 @@ def test_sealed_files_of_another_count_go_after_a_month(folder, tmp_path, monkey
     monkeypatch.setattr(clock, "now_ms", lambda: later)
     upkeep.tidy(store, NOTHING_DELETED)
     assert (len([*tmp_path.rglob("*.zip")]), gaps(opened(folder), 40)) == (20, [])
+
+
+def test_ids_that_only_files_of_another_count_have_stay_until_the_job_forgets_them(folder, tmp_path, monkeypatch):
+    filled(folder, 40)
+    monkeypatch.setattr(rules, "COUNT_VERSION", rules.COUNT_VERSION + 1)
+    store = filled(folder, 42, 40)
+    later = clock.now_ms() + 31 * 24 * HOUR
+    monkeypatch.setattr(clock, "now_ms", lambda: later)
+
+    upkeep.tidy(store, {RAW: 40})
+
+    # The newest id is of hour 41, and ids are needed for three hours.
+    assert [file.ranges[RAW] for file in store.foreign()] == [(38, 40)]
+    assert store.manifest.expired == {RAW: 38}
+
+
+@pytest.mark.parametrize("step", ["open", "read"])
+def test_a_file_that_cannot_be_read_for_a_while_is_not_lost(folder, monkeypatch, step):
+    store, really_opened = filled(folder, 2), Folder.opened
+    (file,) = store.heads()
+
+    @contextmanager
+    def failing(self, name):
+        if step == "open":
+            raise SurecountError("slow down")
+        with really_opened(self, name) as stream:
+            yield Mock(wraps=stream, read=Mock(side_effect=OSError("slow down")))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Folder, "opened", failing)
+        assert store.read(file, with_ids=True) is None and "cannot be read now" in store.problem
+
+    assert store.heads() == [file] and store.read(file, with_ids=True) is not None
+
+
+def test_a_manifest_that_cannot_be_read_is_not_replaced(folder, monkeypatch):
+    stale = filled(folder, 40)
+    upkeep.tidy(opened(folder), {RAW: 4})
+    with monkeypatch.context() as patch, pytest.raises(SurecountError):
+        patch.setattr(Folder, "read", Mock(side_effect=SurecountError("slow down")))
+        stale.manifest.save()
+    assert opened(folder).manifest.expired == {RAW: 4}
+
+
+def test_the_digest_of_a_pipeline_without_code_is_that_of_release_0_4_0():
+    assert rules.Rules(VERSIONS).digests == ["295591d3da1812adee4ad02a47b29dd6"]
 
 
 def test_a_store_without_volumes_keeps_its_files_and_what_has_expired(folder, monkeypatch):

@@ -2,10 +2,12 @@
 
 import random
 import shutil
+from itertools import count
 
 import pytest
 
 from surecount.amend.recount_input import longest
+from surecount.audit.subtotals import needless
 from surecount.engine import id_pieces, ids
 from surecount.history.partitions import apart_from
 from surecount.history.stores import SUBTOTALS
@@ -119,6 +121,19 @@ def test_a_failure_of_the_job_in_a_needless_file_does_not_excuse_one_of_the_reco
 
     assert "1 out_of_memory; the rejects topic has 0 of these" in refusal
     assert read_journal(meter.run.pipeline).entries == ()
+
+
+@pytest.mark.parametrize("source", [FORGETFUL, None], ids=["with ids", "without ids"])
+def test_the_proof_finds_a_record_that_the_recount_has_wrongly_left_out(simulate, monkeypatch, source):
+    meter = january(simulate, source)
+    follow_until(meter, LATER[0])
+    meter.send(7, at="2025-01-10")
+    follow_until(meter, "2025-03-02")
+    monkeypatch.setattr(needless, "meets", lambda _, begin, end, calls=count(): next(calls) == 0)
+
+    meter.command("recount", *JANUARY, *REASON)
+
+    assert "recount_differs" in {one["kind"] for one in meter.ask("audit", expect=1)["differences"]}
 
 
 def test_files_that_have_another_event_time_tell_nothing(simulate):

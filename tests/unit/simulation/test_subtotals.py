@@ -13,10 +13,12 @@ import pytest
 from surecount.amend import void_measures
 from surecount.audit import spill
 from surecount.audit.follow.stored_ids import StoredIds
+from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals import claims, rules, shared_searches, upkeep, volumes
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.explain.search import Steps
 from surecount.explain.trail import Trail
+from surecount.history.evidence.input import landmarks
 from surecount.history.log import KafkaLog
 from surecount.history.stores import SUBTOTALS
 from surecount.kafka import consumer_groups, topics
@@ -62,7 +64,10 @@ def files(meter):
 
 @contextmanager
 def raw_reads(monkeypatch):
-    """Count the raw records that a block reads, by their month. A sample counts as one."""
+    """Count the raw records that a block reads, by their month. A sample counts as one.
+
+    The look-up of a landmark is left out: it reads one record of each partition, whatever the command is asked for.
+    """
     read, poll, runs_of = Counter(), TopicReader.poll, KafkaLog._runs
 
     def counted(run, is_sample=False):
@@ -70,7 +75,15 @@ def raw_reads(monkeypatch):
         read.update(f"{datetime.fromtimestamp(one.timestamp()[1] / 1000, UTC):%Y-%m}" for one in raw)
         return run
 
+    def look_up_uncounted(*arguments, look_up=landmarks._look_up):
+        before = read.copy()
+        missed = look_up(*arguments)
+        read.clear()
+        read.update(before)
+        return missed
+
     with monkeypatch.context() as patch:
+        patch.setattr(landmarks, "_look_up", look_up_uncounted)
         patch.setattr(TopicReader, "poll", lambda *arguments: [*map(counted, poll(*arguments))])
         patch.setattr(
             KafkaLog, "_runs", lambda *arguments, **how: (counted(run, **how) for run in runs_of(*arguments, **how))
@@ -225,6 +238,30 @@ def test_records_before_and_after_an_upgrade_keep_their_rules(meter):
     stored = meter.ask("audit")
     assert stored["subtotals"] == {"stored": 6, "read": 0}
     assert numbers(stored) == numbers(meter.ask("audit", "--fresh"))
+
+
+def test_a_difference_that_fresh_finds_is_found_by_the_next_audit_too(meter, monkeypatch):
+    meter.live_until("2025-01-03")
+    meter.command("void", "--id", "e1", *REASON)
+    meter.ask("audit")
+    proofs = meter.run.stack.savepoints_dir / SUBTOTALS / "shop.aggregate" / "entries"
+    assert files(meter) and [*proofs.iterdir()]
+    monkeypatch.setattr(Truth, "judge_columns", with_other_amount(Truth.judge_columns))
+    assert meter.ask("audit")["balanced"]
+
+    assert any("are deleted" in note for note in meter.ask("audit", "--fresh", expect=1)["notes"])
+
+    assert not files(meter) and not [*proofs.iterdir()]
+    assert not meter.ask("audit", expect=1)["balanced"]
+
+
+def with_other_amount(judge):
+    """Read the first record in another way, as after a change that no digest knows of."""
+
+    def changed(truth, values, *others):
+        return judge(truth, [value.replace(b'"amount": 5', b'"amount": 6') for value in values], *others)
+
+    return changed
 
 
 def test_a_wrong_stored_count_is_no_difference_and_is_replaced(meter, monkeypatch):
