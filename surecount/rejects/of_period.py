@@ -96,7 +96,7 @@ def outstanding(
         recounts = (one for one in journal.recounts for _, first, after in one.spans if first <= times[0] < after)
         if replays.has_passed(reject) and not any(recounted.has_counted(one, reject) for one in recounts):
             continue
-        if not replays.has_passed(reject) and copies.has(reject):
+        if copies.has(reject):
             continue
         found.reasons[reject.reason] += 1
         if reject.reason == reasons.BEYOND_HORIZON:

@@ -164,6 +164,16 @@ def test_a_lower_bound_is_refused_until_a_recount_and_is_never_shown_as_proven(s
     assert '"proven"' not in meter.run.attempt("periods export", "jan").out
 
 
+def test_the_recount_of_one_aggregate_brings_no_doubt_about_old_copies_back(simulate):
+    meter = Meter(simulate, KEPT)
+    event = meter.send(1)
+    leap(meter, "2025-02-02")
+    meter.send(1, at="2025-01-01", id=event)
+    meter.command("rejects replay", "--reason", "beyond_horizon")
+    meter.command("recount", *JANUARY, "--aggregate", "monthly", *REASON)
+    assert meter.close()["proven"]
+
+
 @pytest.mark.parametrize("mode", ["inline", "ingest"])
 def test_a_stopped_job_closes_a_period_or_is_named_at_once(simulate, mode):
     meter = monthly_meter(simulate, mode=mode)
