@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from surecount import clock
-from surecount.amend import close_doubts, recount_plan
+from surecount.amend import close_doubts, close_input, recount_plan
 from surecount.amend.close_books import verdict_of_period
 from surecount.amend.close_doubts import (
     CODES,
@@ -22,6 +22,7 @@ from surecount.amend.close_doubts import (
     VIEW_GAPS,
     Obstacle,
 )
+from surecount.amend.close_input import PeriodInput
 from surecount.amend.close_rules import PeriodRules
 from surecount.amend.period_outputs import read_rows
 from surecount.amend.period_rows import FromView, from_view
@@ -34,9 +35,9 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
 from surecount.audit.view.tables import Contents, Open
 from surecount.config import Pipeline
+from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
-from surecount.history.absent import check_may_amend
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.stopped import backlogs, stopped_jobs
 from surecount.history.deletions.outputs import deleted_outputs
@@ -45,6 +46,7 @@ from surecount.history.generations import own_folder
 from surecount.history.ledger import finished_run
 from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History
+from surecount.journal import receipts
 from surecount.journal.entries import Close, Cut
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_parts, write_statement
@@ -100,6 +102,7 @@ class Candidate(NamedTuple):
     rejects: Outstanding
     obstacle: Obstacle
     rules: PeriodRules
+    of_input: PeriodInput
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -137,9 +140,12 @@ class Closer:
     def _attempt(self, period: Period, *, are_chosen: bool) -> Closed:
         journal = read_journal(self.pipeline)
         if period.name not in journal.periods:
-            journal = self._prepare(period, journal)
+            of_input = close_input.ask(self.pipeline, self.flink, self.history, journal, period)
+            journal = self._prepare(period, journal, of_input)
         if (known := journal.periods.get(period.name)) is not None:
             check_same(period, known, are_chosen=are_chosen)
+            if not self.dry_run:
+                receipts.complete(self.pipeline, journal)
             return Closed(known, False)
         # 1. Take the cut, and read the period up to it.
         cut = self._take_cut(period)
@@ -147,7 +153,7 @@ class Closer:
             obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
             rejects = self._rejects(period, journal)
             rules = PeriodRules(self.pipeline, self.history, journal, period, rejects.reasons, obstacle)
-            candidate = Candidate(period, cut, journal, draft, view, rejects, obstacle, rules)
+            candidate = Candidate(period, cut, journal, draft, view, rejects, obstacle, rules, of_input)
             # 2. Ask for the evidence.
             accepted = self._accepted(self._doubts(candidate))
             # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
@@ -156,10 +162,11 @@ class Closer:
             entry = replace(entry, at=clock.now_ms())
             return Closed(entry if self.dry_run else self._write(journal, entry, draft), True)
 
-    def _prepare(self, period: Period, journal: Journal) -> Journal:
+    def _prepare(self, period: Period, journal: Journal, of_input: PeriodInput) -> Journal:
         """Refuse what needs no cut, and settle voids. Returns the journal after that."""
-        check_may_amend(self.pipeline, self.flink, journal)
         check_fits(period)
+        if of_input.is_stuck:
+            check_accepted(of_input.doubts, self.accept, anyway="close it as it is", error=RefusedError)
         if self.dry_run or not journal.voids:
             return journal
         self.on_step("settling voids")
@@ -206,7 +213,7 @@ class Closer:
         """Whether the records that were counted are all that Kafka ever had for the period."""
         yield from close_doubts.of_view(candidate.view)
         yield from close_doubts.of_rejects(candidate.rejects, candidate.obstacle)
-        yield from close_doubts.of_rebuild(candidate.period, candidate.journal)
+        yield from candidate.of_input.doubts
 
     def _rules(self, candidate: Candidate) -> Iterator[Doubt]:
         """Whether one set of rules has counted the period."""
@@ -288,7 +295,7 @@ class Closer:
         if proven.differences:
             differences = "; ".join(map(str, proven.differences[:3]))
             raise RefusedError(f"the continuous audit finds a difference: {differences}", _VIEW_FIX if view else "")
-        unproven = report.unproven_in(*between, proven.judged | proven.entries)
+        unproven = [*candidate.of_input.unproven, *report.unproven_in(*between, proven.judged | proven.entries)]
         if view is not None:
             # Kafka may lack both the input and the outputs of a window, which the audit then does not see.
             lacking = self._lacking(period, entry.cut, journal)
@@ -376,6 +383,8 @@ def _of_audit(report: Report, candidate: Candidate) -> Iterator[Doubt]:
         fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
         cause, first_step = candidate.rules.explain_difference()
         problems = filter(None, [f"the audit finds a difference: {report.summary()}", cause])
+        if not is_of_view and REBUILD not in fix:
+            fix += f"; if a difference stays, outputs are lost: {REBUILD}"
         raise RefusedError("; ".join(problems), "; ".join(filter(None, ["see `surecount audit`", first_step, fix])))
     if not report.balanced:
         problem = f"the audit finds a difference outside the period: {report.summary()}"

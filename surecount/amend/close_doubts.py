@@ -13,6 +13,7 @@ from surecount.engine.reasons import BEYOND_HORIZON
 from surecount.engine.spec import Window
 from surecount.history.evidence import exact, once
 from surecount.history.evidence.doubts import Doubt
+from surecount.history.evidence.input.gaps import RECORDS_GONE
 from surecount.journal.advice import recount_command
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal
@@ -29,7 +30,7 @@ UNSETTLED = exact.UNSETTLED
 PARTIAL = exact.PARTIAL
 MIXED_RULES = "mixed_rules"
 _OF_CAUSES = (UNSETTLED, LEFT_OPEN, VIEW_GAPS, OTHER_WINDOWS, TOO_OLD, PARTIAL, MIXED_RULES, once.COPIES, once.OVERLAP)
-CODES = tuple(dict.fromkeys([*_OF_CAUSES, *map(exact.code_of, MARKS)]))
+CODES = tuple(dict.fromkeys([*_OF_CAUSES, RECORDS_GONE, *map(exact.code_of, MARKS)]))
 """What ``--accept`` takes. A new kind of mark brings its own code."""
 
 Obstacle = Callable[[Sequence[Span]], str | None]
@@ -73,14 +74,6 @@ def of_recounts(period: Period, journal: Journal, obstacle: Obstacle) -> Iterato
         (recount, span), *_ = left
         problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
         yield Doubt(LEFT_OPEN, f"{problem}, which were open then", recount_fix([span for _, span in left], obstacle))
-
-
-def of_rebuild(period: Period, journal: Journal) -> Iterator[Doubt]:
-    """The windows that this generation has counted without all their raw records."""
-    switch = journal.switch
-    if switch is not None and switch.lacks_until is not None and period.begin <= switch.lacks_until:
-        problem = f"{switch.id} lacked raw records until {shown(switch.lacks_until // 1000 * 1000, period.zone)}"
-        yield Doubt(PARTIAL, problem, f"restore these records, {REBUILD}")
 
 
 def of_view(view: FromView | None) -> Iterator[Doubt]:

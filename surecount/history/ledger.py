@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from surecount.config import Job, Pipeline
+from surecount.config.generations import REBUILD
 from surecount.config.retired import retired, with_topics
 from surecount.errors import SurecountError
 from surecount.flink.metrics import note_failed_commits
@@ -23,6 +24,18 @@ from surecount.kafka.markers import may_be_markers
 from surecount.kafka.record_limits import limits_of
 
 
+class LostRunError(SurecountError):
+    """A run has started from a snapshot of one that the ledger no longer has."""
+
+
+def whole_lineage(runs: Sequence[Run]) -> list[Run]:
+    """The last run, and those that it descends from. Raises LostRunError."""
+    try:
+        return lineage(runs)
+    except SurecountError as error:
+        raise LostRunError(error.message, f"restore the run ledger; or {REBUILD}", exit_code=1) from error
+
+
 def history(pipeline: Pipeline, flink: Flink, *, notes_commits: bool = True) -> History:
     """Read the past of each job that has runs.
 
@@ -34,7 +47,7 @@ def history(pipeline: Pipeline, flink: Flink, *, notes_commits: bool = True) -> 
     for job, ledger in ledgers.items():
         if notes_commits and (running := flink.running(job.name)):
             note_failed_commits(flink, ledger, running.id)
-    lineages = {job: lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
+    lineages = {job: whole_lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
     found = {
         job.short_name: replace(past(pipeline, job, runs), runs=runs, savepoints=folders.savepoints)
         for job, runs in lineages.items()

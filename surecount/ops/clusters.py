@@ -11,7 +11,7 @@ from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.rest import Flink
 from surecount.history.generations import current
-from surecount.history.ledger import assumed_history, history
+from surecount.history.ledger import LostRunError, assumed_history, history
 from surecount.history.retired import with_retired
 from surecount.history.versions import History
 from surecount.history.zones import with_rules_of_job
@@ -98,4 +98,5 @@ def cluster_and_history(
         return cluster, history(pipeline, cluster)
     except SurecountError as error:
         on_note(f"the run ledger cannot be read, so the audit ignores changes by upgrades: {error.message}")
-        return None, assumed_history(pipeline)
+        # A cluster that answers is asked again, for the evidence on input.
+        return cluster if isinstance(error, LostRunError) else None, assumed_history(pipeline)

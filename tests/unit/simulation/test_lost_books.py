@@ -49,3 +49,30 @@ def test_a_view_does_not_add_other_topics(simulate):
     owner.edit("[topics]\n", '[topics]\nresults = "shop.results2"\n')
     owner.command("topics", "--apply")
     assert "other topics would be added" in owner.refusal("view", "--once")
+
+
+@pytest.mark.parametrize("run", ["000001", "000002"], ids=["first run", "present run"])
+def test_a_ledger_that_has_lost_a_run_is_an_alarm(simulate, run):
+    owner = Owner(simulate, has_past=False)
+    owner.send(1)
+    owner.command("stop")
+    owner.command("start")
+    owner.skip_to("2025-02-03")
+    for file in owner.cluster.installation.stack.savepoints_dir.glob(f"surecount-ledger/*/{run}-*"):
+        file.unlink()
+    assert "run_ledger" in owner.failed_checks()
+    assert "surecount rebuild" in owner.refusal("close", *JANUARY, "--name", "jan")
+    owner.rebuild()
+    closed = owner.close()
+    assert (closed["accepted"], closed["audit"]["unproven"]) == ([], [])
+
+
+def test_a_job_without_a_ledger_can_have_an_unproven_close(simulate):
+    owner = Owner(simulate, NO_IDS, has_past=False)
+    owner.send(1)
+    owner.skip_to("2025-02-03")
+    owner.lose_state()
+    assert "--accept records_gone" in owner.refusal("close", *JANUARY, "--name", "jan")
+    closed = owner.close("--accept", "records_gone")
+    assert closed["totals"]["monthly"]["sum"] == {"amount": 1}
+    assert "no run ledger" in closed["audit"]["unproven"][0]

@@ -16,6 +16,7 @@ from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger, is_of_a_ledger
 from surecount.flink.snapshots import Folders
 from surecount.history.evidence.input.memories import ViewMemory
+from surecount.history.ledger import LostRunError, whole_lineage
 from surecount.history.log import KafkaLog
 from surecount.journal import receipts
 from surecount.journal.generations import check_current
@@ -67,14 +68,23 @@ def unexplained_outputs(pipeline: Pipeline, flink: Flink | None) -> str | None:
 
 
 def lost_ledger(pipeline: Pipeline, flink: Flink) -> str | None:
-    """Name the outputs of jobs that the run ledger does not know. Raises SurecountError.
+    """Name the outputs or the runs of jobs that the run ledger does not know. Raises SurecountError.
 
     A relay is left out: no number rests on its ledger, and it may run on another cluster.
     """
     savepoints = Folders.of(flink).savepoints
     for job in pipeline.jobs:
         ledger = Ledger(savepoints, job.name)
-        if job.is_relay or ledger.known():
+        if job.is_relay:
+            continue
+        running = flink.running(job.name)  # first: a run is recorded before its job starts
+        if known := ledger.known():
+            if running and is_of_a_ledger(job.name, running.id) and running.id not in known:
+                return f"{job.name} runs as job {running.id}, but the run ledger has lost that run"
+            try:
+                whole_lineage(ledger.runs())
+            except LostRunError:
+                return f"{job.name} continues a run that the run ledger has lost"
             continue
         ends = topics.offsets(pipeline.kafka, topics.existing(pipeline.kafka, job.outputs))
         written = sorted({topic for (topic, _), (_, end) in ends.items() if end})

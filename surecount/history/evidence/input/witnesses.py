@@ -124,7 +124,8 @@ class Witnesses:
         for view in in_order(self.views, self.recovered_ms):
             topic_ids = topics.ids_of(self.pipeline.kafka, outputs)
             ends = ends_of(self.pipeline.kafka, [*topic_ids])
-            lost = [*remembered.recreated([view], topic_ids), *remembered.shortened([view], topic_ids, ends)]
+            deleted_too = dict.fromkeys(outputs, "") | topic_ids
+            lost = [*remembered.recreated([view], deleted_too), *remembered.shortened([view], topic_ids, ends)]
             why = f"{view.witness} has read outputs that Kafka no longer has"
             until = latest_event_ms(view.at_ms, self.max_ahead_ms)
             gaps += [replace(gap, until=until, why=f"{why}, in {gap.where}", hint=VIEW_FIX) for gap in lost[:1]]
