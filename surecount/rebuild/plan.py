@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from surecount import clock
-from surecount.amend.void_request import NOT_FOUND, RECORDS_GONE
+from surecount.amend.void_request import RECORDS_GONE
 from surecount.config import Pipeline
 from surecount.doctor.formatting import first_few
 from surecount.engine.times import to_rfc3339
@@ -37,7 +37,7 @@ class Plan:
     """What a rebuild of ``pipeline`` will do. ``old`` is the current generation, as far as it is known.
 
     - ``offsets``: the size of the raw topics. ``old_jobs``: the jobs of earlier generations that run.
-    - ``void_ids``: all that the job has to know. ``unexplained``: those of them that only markers tell.
+    - ``carried``: the voids that it keeps out.
     - ``lost_journal``: a trace of an entry that the journal lacks.
     """
 
@@ -47,13 +47,16 @@ class Plan:
     offsets: int
     old_jobs: tuple[str, ...]
     periods: tuple[str, ...]
-    void_ids: tuple[EventId, ...]
-    unexplained: tuple[EventId, ...]
     carried: voids.Carried
     gaps: tuple[Gap, ...]
     lost_journal: str | None
     at_ms: int = 0
     """When it was made."""
+
+    @property
+    def void_ids(self) -> tuple[EventId, ...]:
+        """All that the job has to know from its start."""
+        return self.carried.ids
 
     @property
     def lacks_until(self) -> int | None:
@@ -85,9 +88,7 @@ class Plan:
                 "could be proven"
             )
             yield RECORDS_GONE, problem, "run `surecount journal PIPELINE --restore BACKUP` first"
-        if self.carried.not_found:
-            problem = f"void records cannot be found again, and may count: {first_few(self.carried.not_found)}"
-            yield NOT_FOUND, problem, "`surecount explain` shows their present origins, to void them after the rebuild"
+        yield from self.carried.doubts
 
     def check(self, accept: Collection[str]) -> None:
         """Raise SurecountError unless all doubts are accepted."""
@@ -120,12 +121,11 @@ def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
     old = of_generation(pipeline, journal.of_generation(journal.current), flink)
     own = [run for job in pipeline.jobs for run in runs_of(pipeline.name, pipeline.generation, flink, str(job))[:1]]
     _check_own_topics(pipeline, old, is_begun=bool(own))
-    unexplained = voids.unexplained_ids(pipeline, journal)
+    carried = voids.carried(pipeline, journal, flink)
     lost = lost_journal(old, journal, views=memories_of(pipeline))
-    if unexplained and lost is None:
-        lost = f"{pipeline.topics.replay} voids {len(unexplained):,} ids that the journal does not have"
+    if carried.unexplained and lost is None:
+        lost = f"{pipeline.topics.replay} voids {len(carried.unexplained):,} ids that the journal does not have"
     ranges = [both for kafka, names in raw_topics(pipeline) if names for both in topics.offsets(kafka, names).values()]
-    fitting = [event_id for event_id in journal.void_ids if len(event_id) == len(pipeline.source.id_fields)]
     return Plan(
         pipeline=pipeline,
         old=old,
@@ -133,9 +133,7 @@ def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
         offsets=sum(end - low for low, end in ranges),
         old_jobs=tuple(job.name for job in jobs.earlier_jobs(pipeline, flink)),
         periods=tuple(journal.periods),
-        void_ids=(*fitting, *unexplained),
-        unexplained=tuple(unexplained),
-        carried=voids.carried(pipeline, journal),
+        carried=carried,
         gaps=tuple(_gaps(pipeline, old, flink, journal, own)),
         lost_journal=lost,
         at_ms=clock.now_ms(),

@@ -89,11 +89,6 @@ def carried(pipeline: Pipeline, journal: Journal, flink: Flink | None = None) ->
     )
 
 
-def unexplained_ids(pipeline: Pipeline, journal: Journal) -> list[EventId]:
-    """The ids of the void markers that no entry has. Raises SurecountError."""
-    return [marker.event_id for marker in unexplained_markers(pipeline, journal)]
-
-
 def _sharing_ids(
     raw: RawTopics, present: Reading, void: Mapping[Origin, RawRecord], void_ids: Collection[EventId]
 ) -> Iterator[Origin]:

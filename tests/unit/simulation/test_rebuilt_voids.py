@@ -147,7 +147,7 @@ def test_a_record_that_would_share_its_new_id_with_a_void_one_is_named(simulate)
     assert carried(owner).not_found == ("shop.in:0:1",)
 
 
-@pytest.mark.parametrize("loss", ["lose_state", "mirror"])
+@pytest.mark.parametrize("loss", [None, "lose_state", "mirror"])
 def test_voids_of_earlier_releases_need_the_ledger_or_a_rebuild_by_their_rule(simulate, monkeypatch, loss):
     write_voids_as_released(monkeypatch)
     owner = with_void_copies(simulate)
@@ -162,6 +162,15 @@ def test_voids_of_earlier_releases_need_the_ledger_or_a_rebuild_by_their_rule(si
     owner.edit('event_id = "id"', BY_ORDER)
     owner.rebuild(generation)
     assert total(owner) == 3
+
+
+def test_ids_that_only_markers_tell_are_carried_to_another_rule(simulate):
+    owner = with_void_copies(simulate)
+    owner.world.kafka.delete_topic("shop.journal")
+    owner.edit('event_id = "id"', BY_ORDER)
+    assert owner.rebuild(2, "--accept", "records_gone")["plan"]["void_origins"] == 4
+    owner.skip_to("2025-02-03")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [3]
 
 
 def test_a_digest_of_release_0_4_0_still_finds_its_record(simulate, monkeypatch):

@@ -13,6 +13,7 @@ from surecount.view.handover import RightsError
 from surecount.view.layout import Generation
 from surecount.view.store import Store
 from surecount.view.switch_trial import check_views
+from tests.simulation.owner import REBUILD, Owner
 from tests.support.postgres import PASSWORD, needs_postgres
 from tests.support.view_batches import batch_of, ends, record
 
@@ -198,6 +199,24 @@ def test_rows_do_not_move_to_the_name_of_a_table_with_other_rights(site):
 
     with pytest.raises(RightsError, match=r"per_customer_2 would be in .*per_customer, which has other rights"):
         site.check(site.pipeline(key=["customer", "zone"]))
+
+
+@pytest.mark.parametrize("view", ["postgres"], indirect=True)
+def test_both_rebuilds_refuse_before_they_start(simulate, postgres, view):
+    owner = Owner(simulate, has_past=False)
+    owner.edit('store = "sqlite:///shop.db"', f'store = "{view["store"]}"\npassword_env = "{view["password_env"]}"')
+    owner.command("view", "--once")
+    with postgres.connect() as connection:
+        connection.execute("CREATE POLICY own ON shop.monthly USING (customer = current_user)")
+    owner.edit('key = ["customer"]', 'key = ["env"]')
+
+    refusals = [owner.refusal("view", "--rebuild")]
+    owner.set_generation(2)
+    refusals.append(owner.refusal(*REBUILD))
+
+    assert all("cannot keep the policy own of shop.monthly" in refusal for refusal in refusals)
+    assert [job.graph.name for job in owner.cluster.running] == ["shop.aggregate"]
+    assert postgres.rows("SELECT nspname FROM pg_namespace WHERE starts_with(nspname, 'shop~')") == []
 
 
 def test_a_database_that_cannot_be_asked_does_not_stop_a_rebuild(site, monkeypatch):
