@@ -98,7 +98,7 @@ CHANGES: dict[str, dict[str, Edits]] = {
     "time": {
         "field": {"source.event_time": {"field": "ordered", "unit": "s"}},
         "text": {"source.event_time": {"field": "text", "unit": "rfc3339", "zone_name": True}},
-        "zone": {"source.event_time": {"field": "clock", "format": "%d.%m.%Y %H:%M:%S", "zone": "Europe/Berlin"}},
+        "zone": {"source.event_time": {"field": "clock", "format": "%d.%m.%Y %H:%M:%S", "zone": "Europe/Paris"}},
     },
     "ids": {
         "unique": IDS | {"source.event_id": ["customer", "id"]},

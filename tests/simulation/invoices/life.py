@@ -188,12 +188,13 @@ class Life:
         self._catch_up()
 
     def _install_tzdata(self) -> None:
-        """In the new release, only Berlin has other rules."""
+        """In the new release, Berlin and Paris are 5:45 ahead of UTC. Helsinki stays as it is."""
         folder = write_tzdata(self._world.folder / "packages", "2099a")
         helsinki = resources.files("tzdata").joinpath("zoneinfo/Europe/Helsinki")
         shutil.copy(str(helsinki), folder / "tzdata/zoneinfo/Europe")
+        shutil.copy(folder / "tzdata/zoneinfo/Europe/Berlin", folder / "tzdata/zoneinfo/Europe/Paris")
         with (folder / "tzdata/zones").open("a") as names:
-            names.write("Europe/Helsinki\n")
+            names.write("Europe/Helsinki\nEurope/Paris\n")
         self._installs.enter_context(installed(folder))
 
     def lose(self, loss: Loss) -> None:

@@ -15,7 +15,7 @@ from tests.simulation.invoices.rules import Rules
 
 ITEMS = ("count", "amount", "cost")
 """The lines of an invoice."""
-_OTHER_BERLIN = timezone(timedelta(hours=5, minutes=45))
+_IN_OTHER_TZDATA = timezone(timedelta(hours=5, minutes=45))
 _UNITS = {"ms": 1, "s": 1_000}
 _LIMITS = {"0 s": 0, "1 min": 60_000, "1 KiB": 1 << 10, "1 MiB": 1 << 20}
 _CONDITIONS = {
@@ -116,7 +116,7 @@ class _Reader:
         field = self._source["event_time"]
         value = self._raw(field)
         if "format" in field:
-            zone = _OTHER_BERLIN if self._rules.has_other_tzdata else ZoneInfo(field["zone"])
+            zone = _IN_OTHER_TZDATA if self._rules.has_other_tzdata else ZoneInfo(field["zone"])
             return round(datetime.strptime(value, field["format"]).replace(tzinfo=zone).timestamp() * 1_000)
         if field["unit"] == "rfc3339":
             return round(datetime.fromisoformat(value.partition("[")[0]).timestamp() * 1_000)
