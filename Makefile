@@ -14,7 +14,7 @@ ARCHIVES := java/target/archives/.made
 PREPARE := $(MAKE) --silent --no-print-directory --jobs=2 CHECK_MACHINE="$(PYTHON) deploy/wheel/jars.py"
 INSTALL := $(BIN)/python deploy/install.py
 
-.PHONY: help setup docs dist demo bench chaos histories interleavings test test-all test-long test-fast test-containers soak lint lock images clean
+.PHONY: help setup docs dist demo bench chaos histories invoices interleavings test test-all test-long test-fast test-containers soak lint lock images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -42,6 +42,9 @@ chaos: setup ## breaks things on purpose for 10 minutes, and judges every record
 histories: setup ## simulated years with kills, against a plain model: make histories ARGS="1-1000"
 	@$(BIN)/python -m tests.simulation.histories $(ARGS)
 
+invoices: setup ## bill a simulated meter through changes and losses: make invoices ARGS="seeds 1-300"
+	@$(BIN)/python -m tests.simulation.invoices $(or $(ARGS),singles --processes 0)
+
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)
 
@@ -61,6 +64,7 @@ test-long: setup ## of those, only the tests that take minutes each: failover, t
 
 soak: setup ## hundreds of kills of spools, views and their servers, and network faults; before a release
 	@$(BIN)/python -m pytest tests/cluster tests/job tests/hosts tests/containers -m soak $(ARGS)
+	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices pairs --processes 0)
 
 test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak
 	@$(BIN)/python -m pytest tests/containers -m soak -v -x --durations 0 $(ARGS)

@@ -50,7 +50,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     os.environ.update(LESS_CPU)
     if options.plant:
-        planted.plant(options.plant)
+        planted.plant(planted.FAULTS[options.plant])
     from tests.simulation.histories import plan, running  # after planting
 
     if options.seeds:

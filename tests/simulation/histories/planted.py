@@ -70,9 +70,9 @@ FAULTS = {
 }
 
 
-def plant(name: str) -> None:
+def plant(fault: Planted) -> None:
     """Call this before the module is imported."""
-    fault, get_code = FAULTS[name], SourceFileLoader.get_code
+    get_code = SourceFileLoader.get_code
     assert fault.module not in sys.modules
 
     def changed_code(loader: SourceFileLoader, module: str) -> CodeType | None:

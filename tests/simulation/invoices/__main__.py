@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from tests.simulation.histories.planted import plant
+from tests.simulation.invoices.planted import FAULTS
 from tests.simulation.invoices.rules import MODES
 from tests.support.environment import LESS_CPU
 
@@ -33,6 +35,7 @@ def _parser() -> argparse.ArgumentParser:
     shared.add_argument("--log", type=Path, help="note each outcome in this file, and skip the histories that it has")
     shared.add_argument("--shard", default="1/1", metavar="K/N", help="run the K-th of N parts")
     shared.add_argument("--processes", type=int, default=1, help="0 for one on each core; default: 1")
+    shared.add_argument("--plant", choices=FAULTS, help="take one kind of evidence out of the product")
     parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
     for name, text in (("singles", "each action"), ("pairs", "each ordered pair of kinds of actions")):
@@ -100,7 +103,9 @@ def main(arguments: Sequence[str]) -> int:
     if options.processes != 1:
         return _in_processes(options.processes or os.cpu_count() or 1, arguments)
     os.environ.update(LESS_CPU)
-    from tests.simulation.invoices import running
+    if options.plant:
+        plant(FAULTS[options.plant])
+    from tests.simulation.invoices import running  # after planting
 
     shard, shards = map(int, options.shard.split("/"))
     logged = _logged(options.log)

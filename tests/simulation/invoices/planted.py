@@ -1,0 +1,20 @@
+"""For each kind of evidence, a fault that takes it away, and a history whose invoice is then wrong."""
+
+from __future__ import annotations
+
+from tests.simulation.histories.planted import Planted
+
+_EVIDENCE = "surecount.history.evidence"
+
+FAULTS = {
+    "input": Planted(f"{_EVIDENCE}.input.landmarks", "digests.get(at) != landmark.digest", "False"),
+    "rules": Planted(f"{_EVIDENCE}.rules", "CODE: self.code,", 'CODE: "",'),
+    "once": Planted(f"{_EVIDENCE}.once", "if overlaps:", "if False:"),
+    "exact": Planted(f"{_EVIDENCE}.exact", "if rows:", "if False:"),
+}
+FINDERS = {
+    "input": "inline raw_end.cut none",
+    "rules": "no_voids code.transform none",
+    "once": "inline none calendar.east.rebuilt",
+    "exact": "inline none late.straggler",
+}
