@@ -157,7 +157,7 @@ def _has_changed(loaded: _Loaded) -> bool:
 
 
 def _forget_modules(loaded: _Loaded) -> None:
-    files = {str(path) for path in loaded.paths.values()}
+    files = {str(path) for path in loaded.paths.values() if path.exists()}
     for name, module in [*sys.modules.items()]:
         # Not by getattr, which would load a lazy module.
         if type(module) is ModuleType and name != "__main__" and vars(module).get("__file__") in files:

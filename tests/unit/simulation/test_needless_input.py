@@ -129,7 +129,8 @@ def test_the_proof_finds_a_record_that_the_recount_has_wrongly_left_out(simulate
     follow_until(meter, LATER[0])
     meter.send(7, at="2025-01-10")
     follow_until(meter, "2025-03-02")
-    monkeypatch.setattr(needless, "meets", lambda _, begin, end, calls=count(): next(calls) == 0)
+    files_asked = count()
+    monkeypatch.setattr(needless, "meets", lambda *_: next(files_asked) == 0)
 
     meter.command("recount", *JANUARY, *REASON)
 
