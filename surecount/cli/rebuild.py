@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from typing import Annotated
 
@@ -14,10 +14,13 @@ from surecount import clock, config
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.doctor.formatting import first_few, rough_duration
+from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.journal.entries import Kept, Restated
 from surecount.local.stack import DEFAULT_DIRECTORY
 from surecount.periods.rows import numbers_of
-from surecount.rebuild import switching
+from surecount.rebuild import causes, switching
+from surecount.rebuild.differences import CLOSED, Difference
 from surecount.rebuild.observer import Observer
 from surecount.rebuild.plan import Plan
 from surecount.rebuild.switching import Options, Rebuilt
@@ -35,7 +38,8 @@ def rebuild(
         int | None, typer.Option(min=1, help="Run this many subtasks; default: as the old generation.")
     ] = None,
     accept: Annotated[
-        list[str] | None, typer.Option(metavar="CODE", help="Rebuild despite a refusal: records_gone, not_found.")
+        list[str] | None,
+        typer.Option(metavar="CODE", help="Rebuild despite a refusal: records_gone, not_found, unexplained."),
     ] = None,
     timeout: Annotated[str, typer.Option(help="Wait this long for a checkpoint; the backlog has no limit.")] = "2 min",
     as_json: AsJson = False,
@@ -45,7 +49,7 @@ def rebuild(
     """Count a new generation from the raw topics, prove it, and switch to it.
 
     First raise `generation` in the pipeline file. Void events stay out, and statements do not change. The old
-    generation answers until the switch; then its jobs are stopped.
+    generation answers until the switch, which stops its jobs.
 
     If the command is killed, run it again: it continues.
     """
@@ -60,6 +64,10 @@ def rebuild(
     terminal = _Terminal(is_quiet=as_json, asks=asks)
     try:
         done = switching.rebuild(loaded, pipeline, cluster, environment, options, terminal)
+    except SurecountError:
+        if as_json and terminal.found is not None:  # the differences say why
+            print_json(terminal.found.to_dict())
+        raise
     finally:
         terminal.end_step()
     if as_json:
@@ -82,6 +90,7 @@ class _Terminal(Observer):
         self._step = ""
         self._first: tuple[float, int] | None = None
         self._told_s = 0.0
+        self.found: Rebuilt | None = None
 
     def end_step(self) -> None:
         self._shown.close()
@@ -110,8 +119,11 @@ class _Terminal(Observer):
     def planned(self, plan: Plan) -> None:
         self._print(_plan(plan))
 
-    def confirm(self, found: Rebuilt) -> None:
+    def compared(self, found: Rebuilt) -> None:
+        self.found = found
         self._print(_differences(found))
+
+    def confirm(self, found: Rebuilt) -> None:
         if self._asks:
             typer.confirm(f"switch to generation {found.generation}? Otherwise its jobs keep running", abort=True)
 
@@ -130,7 +142,7 @@ def _plan(plan: Plan) -> Iterator[str]:
     if plan.periods:
         yield f"  keeps the statements of {first_few(plan.periods)}; what differs becomes their adjustments"
     if plan.old_jobs:
-        yield f"  stops {', '.join(plan.old_jobs)} after the switch"
+        yield f"  stops {', '.join(plan.old_jobs)} at the switch"
     yield "  other programs that read the outputs have to move, and to start from nothing:"
     yield from (f"    {old} → {new}" for old, new in plan.moved_topics.items())
     yield from (f"  ! {problem}" for _, problem, _ in plan.doubts())
@@ -138,19 +150,50 @@ def _plan(plan: Plan) -> Iterator[str]:
 
 def _differences(found: Rebuilt) -> Iterator[str]:
     yield found.verdict or ""
+    for difference in found.differences:
+        yield from _of_windows(difference)
+    before, after = (found.rejects.get(side) for side in ("before", "after"))
+    if before or after:
+        yield f"rejects: {_of_rejects(before)} → {_of_rejects(after)}"
     for period in found.periods:
-        differing = {name: totals for name, totals in period.totals.items() if totals["rows"]}
-        if not period.totals:
-            yield f"period {period.name} is not compared: its aggregates have changed"
-        elif not differing:
-            yield f"period {period.name}: {', '.join(period.totals)} as in its statement"
-        for name, totals in differing.items():
-            yield f"period {period.name}: {totals['rows']:,} rows of {name} differ, by {numbers_of(totals)}"
-    for one in found.from_old:
-        compared = (
-            f"{one.aggregate}: {one.differing:,} of {one.windows:,} closed windows differ from the old generation"
-        )
-        yield f"{compared}: {numbers_of(one.old)} → {numbers_of(one.new)}" if one.differing else compared
+        yield from _of_period(period, found.kept[period.name])
+    if found.lacks_until is not None:
+        yield f"the windows that start until {to_rfc3339(found.lacks_until)} are incomplete, and get no adjustments"
+
+
+def _of_windows(difference: Difference) -> Iterator[str]:
+    named = f"{difference.aggregate}, {difference.windows} windows"
+    before, after = (numbers and numbers_of(numbers) for numbers in (difference.before, difference.after))
+    if before is None:
+        yield f"{named}: {after}; nothing remembers what they had"
+    elif not difference.causes:
+        yield f"{named}: {after}, as before"
+    else:
+        yield f"{named}: {before} → {after or 'not counted'}"
+    for cause, windows in difference.causes.items():
+        how_many = f", in {windows:,} of {difference.compared:,} windows" if difference.windows == CLOSED else ""
+        rules = f" ({', '.join(difference.rules)})" if cause == causes.RULES else ""
+        yield f"  {causes.IN_WORDS[cause]}{rules}{how_many}"
+    if difference.unknown and before is not None:
+        yield f"  without {difference.unknown:,} windows that nothing remembers"
+
+
+def _of_rejects(by_reason: Mapping[str, int] | None) -> str:
+    if by_reason is None:
+        return "unknown"
+    return ", ".join(f"{count:,} {reason}" for reason, count in by_reason.items()) or "none"
+
+
+def _of_period(period: Restated, kept: Kept) -> Iterator[str]:
+    differing = {name: totals for name, totals in period.totals.items() if totals["rows"]}
+    if not period.totals:
+        yield f"period {period.name} is not compared: its aggregates have changed"
+    elif not differing:
+        yield f"period {period.name}: {', '.join(period.totals)} get no new adjustments"
+    for name, totals in differing.items():
+        yield f"period {period.name}: {totals['rows']:,} rows of {name} differ, by {numbers_of(totals)}"
+    for name, why in kept.forgotten.items():
+        yield f"  the adjustments of {name} stay incomplete, and get no new rows from this rebuild: {why}"
 
 
 def _outcome(done: Rebuilt) -> Iterator[str]:

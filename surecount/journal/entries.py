@@ -18,7 +18,7 @@ _GENERATIONS_VERSION = 2
 """The version of an entry with a generation above 1, fingerprints, or sections. All releases read the others."""
 _EVIDENCE_VERSION = 3
 """The version of an entry with any of ``_EVIDENCE_MEMBERS``. It leaves out those that are empty."""
-_EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of")
+_EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of", "kept", "shortfalls")
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -229,7 +229,7 @@ class Close(_Entry):
 
 @dataclass(frozen=True, kw_only=True)
 class Restated:
-    """How a generation differs from the statement of the period ``name``.
+    """How a generation differs from the statement of the period ``name``, with its adjustments so far.
 
     - ``totals``: by aggregate, the rows that differ, and the differences of their counts and sums. An aggregate that
       the generation lacks, or has with another key, is left out.
@@ -242,13 +242,35 @@ class Restated:
     parts: dict[str, Any] = field(default_factory=dict)
 
 
+@dataclass(frozen=True)
+class Kept:
+    """The old generation's adjustments of a period. They are the first ``rows`` of its :class:`Restated`.
+
+    ``forgotten`` says by aggregate why there may have been more. Its differences are then not in the period's list.
+    """
+
+    rows: int = 0
+    forgotten: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Shortfall:
+    """Some ``windows`` ``had`` at least so many records before a rebuild, which ``lacks`` so many of them."""
+
+    windows: Span
+    had: int
+    lacks: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class Rebuild(_Entry):
     """The switch: from here on, its generation answers for the pipeline.
 
     - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger. ``code``: as for a recount.
     - ``restated``: its differences at the cut from each period that was closed before.
+    - ``kept``: by period. Release 0.4.0 kept nothing, and its differences are from the statement alone.
     - ``lacks_until``: Kafka had deleted raw records with event times up to this one. None if it had all.
+    - ``shortfalls``: where that has shown in the numbers. Later generations cannot see it in those of this one.
     - ``replayed``: rejected records that it has voided, since a replay had sent them again.
     - ``not_found``: what earlier voids have taken out, and this generation may count.
     - ``audit``, ``accepted``: as for a closed period.
@@ -259,7 +281,9 @@ class Rebuild(_Entry):
     config: dict[str, Any] = field(repr=False)
     zones: dict[str, Any] = field(default_factory=dict, repr=False)
     restated: tuple[Restated, ...] = ()
+    kept: dict[str, Kept] = field(default_factory=dict)
     lacks_until: int | None = None
+    shortfalls: tuple[Shortfall, ...] = ()
     replayed: tuple[Origin, ...] = ()
     not_found: tuple[str, ...] = ()
     audit: dict[str, Any] = field(default_factory=dict)

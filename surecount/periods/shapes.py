@@ -52,6 +52,21 @@ def has_key_of(aggregate: Aggregate, key: Mapping[str, Any]) -> bool:
     )
 
 
+def covers(aggregate: Aggregate, stated: Mapping[str, Any] | None) -> bool:
+    """Whether an aggregate has the key, the windows and all measures of the shape in a statement."""
+    shape = shape_of(aggregate)
+    return (
+        stated is not None
+        and {**stated["window"], "text": ""} == {**shape["window"], "text": ""}
+        and _types(stated["key"]) == _types(shape["key"])
+        and {*_types(stated["measures"])} <= {*_types(shape["measures"])}
+    )
+
+
+def _types(fields: Iterable[Mapping[str, Any]]) -> list[tuple[object, ...]]:
+    return [(field.get("kind"), field["name"], field["type"], field["scale"]) for field in fields]
+
+
 def _described(field: Field) -> dict[str, Any]:
     return {"name": field.name, "type": field.type, "scale": field.scale, "optional": field.optional}
 

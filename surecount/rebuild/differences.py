@@ -1,188 +1,235 @@
-"""How the new generation differs from the statements of closed periods, and from the old generation."""
+"""Compare the new generation with all that is remembered of the old one, and explain each difference.
+
+Closed windows are compared one by one, over all keys. The open windows of an aggregate are compared as one, since only
+the audit's books have their numbers in the new generation.
+"""
 
 from __future__ import annotations
 
-import tempfile
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import closing
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from hashlib import sha256
-from itertools import groupby, islice
-from typing import IO, Any
+from functools import reduce
+from typing import Any, NamedTuple
 
-from surecount.amend.period_outputs import read_rows
+from surecount.audit.books.report import Books, Report
 from surecount.config import Pipeline
-from surecount.engine.spec import MAX_EVENT_TIME_MS, Aggregate
-from surecount.history.log import KafkaLog, OnProgress
-from surecount.history.runs import Gap
-from surecount.journal.entries import Close, Cut, Restated, Span, offsets
-from surecount.journal.log import Journal
-from surecount.journal.parts import read_statement, write_statement
-from surecount.kafka import topics
-from surecount.kafka.reader import Ranges
-from surecount.periods import later, restated, rows
-from surecount.periods.bounds import Period
-from surecount.periods.rows import Totals
-from surecount.periods.shapes import shape_of
-from surecount.periods.statement import Draft
+from surecount.engine import window_bounds
+from surecount.engine.spec import MAX_EVENT_TIME_MS, NEVER, Aggregate
+from surecount.history.evidence.continuous import Unseen
+from surecount.history.evidence.rules import AGGREGATE, CODE, GenerationChanges
+from surecount.history.versions import History
+from surecount.journal.entries import Cut, Span
+from surecount.outputs.totals import Total, read_sums
+from surecount.periods import rows
+from surecount.rebuild.causes import NOTHING, RULES, Circumstances, KeyChanges, Pair, Remembered, causes_of, hull
+from surecount.rebuild.memory import AUDIT, Memory, read_outputs
+from surecount.rebuild.witness import TopicWitness
+from surecount.rejects.of_period import Outstanding
 
-ByWindow = dict[tuple[str, int, int], Totals]
-"""The count and the sums of all keys, by aggregate, start and end."""
+CLOSED, OPEN, ALL = "closed", "open", "all"
+TOPICS = "topics"
+"""Stands among the changed rules for other raw topics."""
 
 
 @dataclass(frozen=True)
-class FromOld:
-    """An aggregate in the ``windows`` that both generations have closed: how many differ, and the totals of each."""
+class Difference:
+    """The ``closed`` or the ``open`` windows of an aggregate, or ``all`` if they have other bounds now.
+
+    - ``before``, ``after``: their count and sums. ``before`` is None if nothing remembers them, and ``after`` if the
+      aggregate is gone. Closed windows that nothing remembers are in neither, and are counted as ``unknown``.
+    - ``compared``: the number of windows; the open ones are one. ``causes``: how many of them differ, by cause.
+    - ``rules``: the parts of the rules that have changed. ``sources``: what remembers ``before``.
+    """
 
     aggregate: str
-    windows: int
-    differing: int
-    old: Mapping[str, Any]
-    new: Mapping[str, Any]
+    windows: str
+    before: Mapping[str, Any] | None
+    after: Mapping[str, Any] | None
+    compared: int
+    unknown: int
+    causes: Mapping[str, int]
+    rules: Sequence[str]
+    sources: Sequence[str]
 
 
-class Restating:
-    """The differences from the statements at a cut, in temporary files. Close it at the end."""
+class Explained(NamedTuple):
+    """The differences for people, all windows that were compared, and the cause for each that differs."""
 
-    def __init__(self, pipeline: Pipeline, journal: Journal, cut: Cut, lacks_until: int | None) -> None:
-        self._pipeline, self._cut = pipeline, cut
-        self._closes = [*journal.periods.values()]
-        self._after_ms = -1 if lacks_until is None else lacks_until
-        self._files: dict[str, IO[bytes]] = {}
-        self.periods: list[Restated] = []
+    differences: list[Difference]
+    pairs: list[Pair]
+    causes: dict[Span, str]
 
-    def close(self) -> None:
-        """Delete the files."""
-        for file in self._files.values():
-            file.close()
 
-    def compare(self, on_progress: OnProgress, timeout_s: float) -> None:
-        """Read the outputs once, and each statement. Raises SurecountError."""
-        aggregates = {one.name: one for close in self._closes for one in comparable(self._pipeline, close)}
-        with closing(Draft(aggregates.values())) as draft:
-            if aggregates:
-                begin, end = min(close.begin for close in self._closes), max(close.end for close in self._closes)
-                whole = Period("", begin, end, "UTC", tuple(aggregates.values()))
-                draft.add(read_rows(self._pipeline, whole, self._cut, on_progress, timeout_s))
-            self.periods = [self._of_period(close, draft) for close in self._closes]
+class Comparison:
+    """The new generation at a cut, beside the ``memory`` from before that cut. The methods raise SurecountError.
 
-    def stored(self) -> tuple[Restated, ...]:
-        """Write the rows to the topic of periods. Only the switch makes them valid. Raises SurecountError."""
-        return tuple(self._stored(one) if one.digest else one for one in self.periods)
+    ``changes`` compares the rules of both. ``history`` is that of the new generation.
+    """
 
-    def _of_period(self, close: Close, draft: Draft) -> Restated:
-        totals = {aggregate.name: Totals(aggregate) for aggregate in comparable(self._pipeline, close)}
-        begin = max(close.begin, self._after_ms + 1)
-        stated = (
-            line
-            for line in islice(read_statement(self._pipeline, close), 1, None)
-            if _aggregate_of(line) in totals and rows.bounds_of(rows.split(line)[1])[0] >= begin
+    def __init__(
+        self, pipeline: Pipeline, cut: Cut, history: History, memory: Memory, changes: GenerationChanges
+    ) -> None:
+        self._pipeline, self._cut, self._memory, self._changes = pipeline, cut, memory, changes
+        self._aggregates = pipeline.spec().by_name
+        self.has_same_input = _has_same_input(history, memory)
+        self._has_more_topics = len(_raw_topics(pipeline)) > len(_raw_topics(pipeline) & _raw_topics(memory.old)) > 0
+        self.windows = read_outputs(pipeline, cut).windows
+        """The outputs of the new generation. Of an open window, they have only its voids."""
+
+    def risen(self) -> list[Span]:
+        """The closed windows that have more records than is remembered."""
+        return [
+            window
+            for window, total in self.windows.items()
+            if window.end <= self._cut.closed_until
+            if (before := self._memory.of(window)) is not None and total.count > before.total.count
+        ]
+
+    def explain(
+        self,
+        report: Report,
+        keys: Mapping[Span, KeyChanges],
+        too_old: Outstanding,
+        witness: TopicWitness,
+        known: Circumstances,
+    ) -> Explained:
+        """Compare each aggregate. The ``report`` is of an audit after the cut."""
+        self._remember_open_windows(witness)
+        remembered = _by_aggregate(self._memory.windows)
+        counted = _by_aggregate(self.windows)
+        explained = Explained([], [], {})
+        for books in report.books:
+            aggregate = self._aggregates[name := books.aggregate]
+            rest = self._rest(aggregate, remembered[name])
+            closed = sorted({window for window in (*remembered[name], *counted[name]) if window.begin < rest.begin})
+            pairs = [*self._pairs(closed, keys)]
+            after = self._counted_after(closed, books)
+            last = self._pair_of_rest(rest, remembered[name], after, too_old)
+            causes = causes_of([*pairs, *last], known, witness)
+            explained.pairs.extend([*pairs, *last])
+            explained.causes.update(causes)
+            is_all = not all(_fits(aggregate, window) for window in remembered[name])
+            if not is_all:
+                whole = _sum(self.windows.get(window, NOTHING) for window in closed)
+                explained.differences.append(self._difference(aggregate, CLOSED, pairs, causes, whole, len(closed)))
+            explained.differences.append(self._difference(aggregate, ALL if is_all else OPEN, last, causes, after, 1))
+        for name in sorted(remembered.keys() - self._aggregates.keys()):
+            explained.differences.append(self._of_dropped(name, remembered[name]))
+        return explained
+
+    def _remember_open_windows(self, witness: TopicWitness) -> None:
+        """The audit can apply other settings than the file has, but only the present code."""
+        changed = {name: self._changed(Span(name, 0, MAX_EVENT_TIME_MS)) for name in self._aggregates}
+        without_totals = [aggregate.name for aggregate in self._memory.old.aggregate if aggregate.running is None]
+        names = [name for name in without_totals if changed.get(name) and CODE not in changed[name]]
+        self._memory.offer(witness.open_windows(names), AUDIT, Unseen((), ()))
+
+    def _rest(self, aggregate: Aggregate, remembered: Iterable[Span]) -> Span:
+        """The windows that are compared as one. If the old windows had other bounds, these are all."""
+        begin = window_bounds.start(aggregate.window, max(0, self._cut.closed_until))
+        for window in remembered:
+            if not _fits(aggregate, window):
+                return Span(aggregate.name, NEVER, MAX_EVENT_TIME_MS)
+            if window.end == MAX_EVENT_TIME_MS:
+                begin = min(begin, window.begin)
+        return Span(aggregate.name, begin, MAX_EVENT_TIME_MS)
+
+    def _pairs(self, closed: Iterable[Span], keys: Mapping[Span, KeyChanges]) -> Iterator[Pair]:
+        for window in closed:
+            if (before := self._memory.of(window)) is not None:
+                pair = Pair(window, before, self.windows.get(window, NOTHING), keys.get(window, KeyChanges()))
+                yield pair._replace(has_other_rules=pair.differs and bool(self._changed(window)))
+
+    def _counted_after(self, closed: Iterable[Span], books: Books) -> Total:
+        """All that the audit has counted, less the closed windows. It may have later records of these, too."""
+        accounts = {"results": books.results, "corrections": books.corrections, "open": books.open}
+        whole = _sum(Total(count, 0, read_sums({"sum": books.sums[name]})) for name, count in accounts.items())
+        after = whole.minus(_sum(self.windows.get(window, NOTHING) for window in closed))
+        return after if after.count else NOTHING
+
+    def _pair_of_rest(self, rest: Span, remembered: Iterable[Span], after: Total, too_old: Outstanding) -> list[Pair]:
+        """Its span is that of the windows that are remembered. There is no pair without any."""
+        if not (windows := [window for window in remembered if window.begin >= rest.begin]):
+            return []
+        before = reduce(Remembered.plus, (self._memory.windows[window] for window in windows))
+        lacking = too_old.too_old.get(rest.aggregate)
+        pair = Pair(
+            hull(windows),
+            replace(before, is_exact=False),
+            after,
+            has_other_rules=bool(self._changed(rest)),
+            too_old=too_old.reasons.total() if lacking and lacking.end > rest.begin else 0,
         )
-        rebuilt = (line for name in sorted(totals) for line in draft.sorted_lines(name, begin, close.end))
-        file = self._files[close.name] = tempfile.TemporaryFile()  # noqa: SIM115
-        digest = sha256()
-        for row in restated.differences(stated, rebuilt):
-            totals[row["aggregate"]].add(row | {"late": 0})
-            digest.update(line := rows.dumps(row) + b"\n")
-            file.write(line)
-        summary = {name: {"rows": one.rows, **_numbers(one)} for name, one in totals.items()}
-        return Restated(name=close.name, totals=summary, digest=digest.hexdigest() if file.tell() else "")
+        return [pair]
 
-    def _stored(self, period: Restated) -> Restated:
-        file = self._files[period.name]
-        file.seek(0)
-        return replace(period, parts=write_statement(self._pipeline, file, period.digest))
+    def _changed(self, windows: Span) -> tuple[str, ...]:
+        return (*self._changes.of_windows(windows).parts, *[TOPICS] * self._has_more_topics)
 
+    def _difference(
+        self,
+        aggregate: Aggregate,
+        kind: str,
+        pairs: Sequence[Pair],
+        causes: Mapping[Span, str],
+        whole: Total,
+        windows: int,
+    ) -> Difference:
+        """``whole`` is the total of all ``windows``, also of those that nothing remembers."""
+        by_rules = [pair.window for pair in pairs if causes.get(pair.window) == RULES]
+        return Difference(
+            aggregate.name,
+            kind,
+            before=_numbers(_sum(pair.before.total for pair in pairs), aggregate) if pairs or not windows else None,
+            after=_numbers(_sum(pair.after for pair in pairs) if pairs else whole, aggregate),
+            compared=len(pairs),
+            unknown=windows - len(pairs),
+            causes=dict(Counter(causes[pair.window] for pair in pairs if pair.window in causes)),
+            rules=self._changed(hull(by_rules)) if by_rules else (),
+            sources=sorted({source for pair in pairs for source in pair.before.sources}),
+        )
 
-def comparable(pipeline: Pipeline, close: Close) -> list[Aggregate]:
-    """The aggregates that have the key, the windows and the measures of a period."""
-    return [one for one in pipeline.spec().aggregates if _covers(one, close.aggregates.get(one.name))]
-
-
-def _covers(aggregate: Aggregate, stated: Mapping[str, Any] | None) -> bool:
-    shape = shape_of(aggregate)
-    return (
-        stated is not None
-        and {**stated["window"], "text": ""} == {**shape["window"], "text": ""}
-        and _types(stated["key"]) == _types(shape["key"])
-        and {*_types(stated["measures"])} <= {*_types(shape["measures"])}
-    )
-
-
-def _types(fields: Iterable[Mapping[str, Any]]) -> list[tuple[object, ...]]:
-    return [(field.get("kind"), field["name"], field["type"], field["scale"]) for field in fields]
-
-
-def _aggregate_of(line: bytes) -> str:
-    return line.split(b'"', 4)[3].decode()
+    def _of_dropped(self, name: str, windows: Sequence[Span]) -> Difference:
+        before = reduce(Remembered.plus, (self._memory.windows[window] for window in windows))
+        numbers = _numbers(before.total, self._memory.old.spec().by_name.get(name))
+        return Difference(name, ALL, numbers, None, 1, 0, {RULES: 1}, (AGGREGATE,), sorted(before.sources))
 
 
-def by_window(pipeline: Pipeline, ranges: Ranges) -> ByWindow:
-    """Add up results, corrections and adjustments. Raises SurecountError."""
-    aggregates = pipeline.spec().by_name
-    totals: ByWindow = {}
-    for _, output in later.outputs(pipeline, ranges, [Span(name, 0, MAX_EVENT_TIME_MS) for name in aggregates]):
-        window = output["aggregate"], rows.ms_of(output["start"]), rows.ms_of(output["end"])
-        if window not in totals:
-            totals[window] = Totals(aggregates[window[0]])
-        totals[window].add(output | {"late": 0})
-    return totals
+def _fits(aggregate: Aggregate, window: Span) -> bool:
+    """Whether an aggregate has a window, or a span of all windows from some start on."""
+    ends = window_bounds.end(aggregate.window, window.begin), MAX_EVENT_TIME_MS
+    return window.begin == window_bounds.start(aggregate.window, window.begin) and window.end in ends
 
 
-def outputs_at(pipeline: Pipeline, cut: Cut) -> Ranges:
-    """The results and corrections before a cut."""
-    ends = offsets(cut.outputs)
-    return {at: (low, ends[at]) for at, low in KafkaLog(pipeline.kafka).begins(ends).items()}
+def _by_aggregate(windows: Iterable[Span]) -> defaultdict[str, list[Span]]:
+    by_aggregate: defaultdict[str, list[Span]] = defaultdict(list)
+    for window in windows:
+        by_aggregate[window.aggregate].append(window)
+    return by_aggregate
 
 
-def from_old(old: Pipeline, new: ByWindow, closed_until: int) -> list[FromOld]:
-    """Compare counts and sums with the old generation, as far as Kafka has its outputs. Raises SurecountError."""
-    names = [old.topics.results, old.topics.corrections]
-    if len(topics.existing(old.kafka, names)) < len(names):
-        return []
-    kept = KafkaLog(old.kafka).bounds(topics.offsets(old.kafka, names))
-    before = by_window(old, kept)
-    # Only a result shows that the old job has closed a window. A void may have adjusted an open one.
-    until = min(closed_until, max((end for (*_, end), one in before.items() if one.count > 0), default=0))
-    since = min((start for _, start, _ in before), default=0) + 1 if any(low for low, _ in kept.values()) else 0
-    shared = {name for name, *_ in before} & {name for name, *_ in new}
-    windows = sorted(one for one in {*before, *new} if one[0] in shared and since <= one[1] and one[2] <= until)
-    return [_compared(name, [*own], before, new) for name, own in groupby(windows, lambda window: window[0])]
+def _sum(totals: Iterable[Total]) -> Total:
+    return reduce(Total.joined, totals, NOTHING)
 
 
-def _compared(name: str, windows: list[tuple[str, int, int]], old: ByWindow, new: ByWindow) -> FromOld:
-    def numbers(totals: ByWindow, window: tuple[str, int, int]) -> tuple[int, dict[str, Any]]:
-        one = totals.get(window)
-        return (one.count, {field: value for field, value in one.sums.items() if value}) if one else (0, {})
-
-    def whole(totals: ByWindow) -> dict[str, Any]:
-        aggregate = next(one.aggregate for window, one in totals.items() if window[0] == name)
-        return _numbers(Totals.of_all(aggregate, (totals[window] for window in windows if window in totals)))
-
-    differing = sum(numbers(old, window) != numbers(new, window) for window in windows)
-    return FromOld(name, len(windows), differing, whole(old), whole(new))
+def _numbers(total: Total, aggregate: Aggregate | None) -> dict[str, Any]:
+    """An empty total has the sums of its aggregate. One of the old generation may have others."""
+    fields = {field.name: field for field in (aggregate.sums if aggregate else ())}
+    sums = total.members()["sum"] if total.count else {}
+    for name, field in fields.items():
+        if not total.count or (name in sums and field.type == "float"):
+            sums[name] = rows.spelled(total.sums.get(name, 0), field)
+    return {"count": total.count, "sum": sums}
 
 
-def _numbers(totals: Totals) -> dict[str, Any]:
-    return {"count": totals.count, "sum": totals.to_dict()["sum"]}
+def _raw_topics(pipeline: Pipeline) -> set[str]:
+    return {topic for pathway in pipeline.pathways for topic in pathway.topics}
 
 
-def missing_beginning(pipeline: Pipeline, journal: Journal, cut: Cut, new: ByWindow) -> Iterator[Gap]:
-    """Find a copy of the raw topics that begins later than a statement. It starts at offset 0, and so looks whole."""
-    firsts: defaultdict[str, int] = defaultdict(lambda: cut.closed_until)
-    for name, start, _ in new:
-        firsts[name] = min(start, firsts[name])
-    raw = cut.read.keys() - {pipeline.topics.replay}
-    for close in journal.periods.values():
-        if any(cut.topic_ids.get(topic, "") == close.cut.topic_ids.get(topic) for topic in raw):
-            continue
-        names = {one.name for one in comparable(pipeline, close) if close.begin < firsts[one.name]}
-        earlier: defaultdict[str, int] = defaultdict(int)
-        for line in islice(read_statement(pipeline, close), 1, None) if names else ():
-            if (name := _aggregate_of(line)) in names and rows.bounds_of(rows.split(line)[1])[0] < firsts[name]:
-                earlier[name] += rows.loads(line)["count"]
-        taken = [one for void in journal.earlier_voids if void.number > close.number for one in void.taken]
-        for name, count in earlier.items():
-            if count > sum(one.event_time < firsts[name] for one in taken):
-                yield Gap(firsts[name], f"period {close.name} has records of {name} from before the raw topics begin")
+def _has_same_input(history: History, memory: Memory) -> bool:
+    """Whether the old generation is known to have read the very topics that the new one reads, and no copies."""
+    present = {topic: topic_id for past in history.values() for topic, topic_id in past.topic_ids.items()}
+    known = [past.topic_ids for past in memory.history.values()] + [entry.cut.topic_ids for entry in memory.journal.own]
+    earlier = {topic: {ids[topic] for ids in known if topic in ids} for topic in _raw_topics(memory.old)}
+    read = {topic: ids for topic, ids in earlier.items() if ids}
+    return bool(read) and all(present.get(topic) and ids == {present[topic]} for topic, ids in read.items())

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from surecount.rebuild.outcome import Rebuilt
     from surecount.rebuild.plan import Plan
-    from surecount.rebuild.switching import Rebuilt
 
 
 class Observer:
@@ -29,5 +29,8 @@ class Observer:
     def planned(self, plan: Plan) -> None:
         """The plan is made; nothing is started yet."""
 
+    def compared(self, found: Rebuilt) -> None:
+        """The differences are known. A refusal follows if one of its doubts is not accepted."""
+
     def confirm(self, found: Rebuilt) -> None:
-        """The generation is proven, and its differences are known. Raise to prevent the switch."""
+        """The generation is proven, and its differences are explained. Raise to prevent the switch."""

@@ -3,48 +3,44 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import closing
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
-from surecount import clock
-from surecount.amend import recount
 from surecount.amend.void import Voiding
 from surecount.amend.void_request import MOST_REASON, NOT_FOUND, RECORDS_GONE, Request
-from surecount.amend.weights import Weights
-from surecount.audit import audit
 from surecount.config import Pipeline
-from surecount.engine import window_bounds
-from surecount.engine.spec import MAX_EVENT_TIME_MS
-from surecount.engine.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.flink.accepted import ACCEPTABLE
 from surecount.flink.code import check_decode
 from surecount.flink.rest import Flink
-from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.evidence.doubts import check_accepted
 from surecount.history.generations import runs_of
 from surecount.history.ledger import history
-from surecount.journal import advice
-from surecount.journal.entries import Cut, Entry, Origin, Rebuild, Restated, Span
+from surecount.journal.entries import Cut, Entry, Origin, Rebuild
 from surecount.journal.generations import check_not_outdated
 from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided, read_journal
 from surecount.journal.writing import OvertakenError, append, retried
 from surecount.kafka import topics
 from surecount.kafka.patterns import resolved
-from surecount.rebuild import differences, voids
-from surecount.rebuild.differences import FromOld, Restating
+from surecount.rebuild import cuts, voids
+from surecount.rebuild.causes import UNEXPLAINED
 from surecount.rebuild.jobs import Jobs, earlier_jobs
+from surecount.rebuild.memory import Memory
 from surecount.rebuild.observer import Observer
+from surecount.rebuild.outcome import Rebuilt as Rebuilt
+from surecount.rebuild.outcome import from_old
 from surecount.rebuild.plan import Plan, plan
+from surecount.rebuild.proving import Proof, Prover
+from surecount.rebuild.recounts import Recounts
+from surecount.rebuild.restating import Restating
 from surecount.rebuild.same_rules import check_same_rules
-from surecount.rejects.of_period import outstanding
+from surecount.view import places
 from surecount.view.fill import shapes
 from surecount.view.switch_trial import check_views
 
-_OWN_CODES = RECORDS_GONE, NOT_FOUND
-_AGAIN = "nothing was switched; run the same command again, which continues"
+_OWN_CODES = RECORDS_GONE, NOT_FOUND, UNEXPLAINED
 
 
 @dataclass(frozen=True)
@@ -61,38 +57,12 @@ class Options:
     timeout_s: float = 120.0
 
 
-@dataclass(frozen=True)
-class Rebuilt:
-    """The outcome of a rebuild. ``id`` names its entry; it is None before the switch, and after a dry run.
+class _Head(NamedTuple):
+    """What a switch rests on: the journal so far, a cut, and the rejects that were voided for their replays."""
 
-    - ``plan``: None if the generation was the current one already.
-    - ``periods``, ``from_old``: how it differs from the statements, and from the old generation.
-    - ``verdict``: that of the audit. ``stopped``: the old jobs that this command has stopped.
-    """
-
-    generation: int
-    plan: Plan | None = None
-    periods: Sequence[Restated] = ()
-    from_old: Sequence[FromOld] = ()
-    verdict: str | None = None
-    id: str | None = None
-    is_new: bool = False
-    stopped: Sequence[str] = ()
-    dry_run: bool = False
-
-    def to_dict(self) -> dict[str, Any]:
-        """The JSON object of ``--json``."""
-        return {
-            "id": self.id,
-            "generation": self.generation,
-            "changed": self.is_new,
-            "dry_run": self.dry_run,
-            "plan": self.plan and self.plan.to_dict(),
-            "verdict": self.verdict,
-            "periods": {period.name: period.totals for period in self.periods},
-            "from_old": [*map(asdict, self.from_old)],
-            "stopped": [*self.stopped],
-        }
+    journal: Journal
+    cut: Cut
+    replayed: tuple[Origin, ...]
 
 
 def rebuild(
@@ -116,7 +86,7 @@ def check_options(options: Options) -> None:
     if any("\ud800" <= character <= "\udfff" for character in options.reason):
         raise SurecountError("--reason is not UTF-8")
     if unknown := [code for code in options.accept if code not in (*_OWN_CODES, *ACCEPTABLE)]:
-        hint = f"a rebuild has {' and '.join(_OWN_CODES)}, and the codes of `surecount start`"
+        hint = f"a rebuild has {', '.join(_OWN_CODES)}, and the codes of `surecount start`"
         raise SurecountError(f"--accept {unknown[0]}: no such code", hint)
 
 
@@ -124,9 +94,12 @@ class _Rebuild:
     def __init__(self, jobs: Jobs, options: Options) -> None:
         self._jobs, self._options, self._to = jobs, options, jobs.observer
         self._pipeline, self._flink = jobs.pipeline, jobs.flink
-        self._proof: tuple[tuple[Entry, ...], dict[str, Any]] | None = None
-        """The last verdict, after the entries of this generation that it covers."""
-        self._confirmed: Rebuilt | None = None
+        self._prover = Prover(jobs, options.timeout_s)
+        self._proof: Proof | None = None
+        self._confirmed: tuple[Proof, list[str]] | None = None
+        """The proof that the user has agreed to, and the periods that were closed then."""
+        self._notes: list[str] = []
+        self._stopped: list[str] = []
 
     def run(self) -> Rebuilt:
         self._to.step("planning")
@@ -144,10 +117,19 @@ class _Rebuild:
         if self._options.dry_run:
             return Rebuilt(self._pipeline.generation, planned, dry_run=True)
         planned.check(self._options.accept)
-        of_start = [code for code in self._options.accept if code not in _OWN_CODES]
-        self._jobs.count(planned.carried.ids, self._parallelism(planned), of_start)
+        self._count(planned)
         replays = voids.Replays(planned.pipeline, planned.old, journal)
         return self._finish(retried(lambda: self._attempt(planned, journal, replays), self._to.note))
+
+    def _count(self, planned: Plan) -> None:
+        of_start = [code for code in self._options.accept if code not in _OWN_CODES]
+        self._jobs.count(planned.carried.ids, self._parallelism(planned), of_start)
+
+    def _note(self, text: str) -> None:
+        """Tell a note once, and keep it for the outcome."""
+        if text not in self._notes:
+            self._notes.append(text)
+            self._to.note(text)
 
     def _journal(self) -> Journal:
         journal = read_decided(self._pipeline)
@@ -167,7 +149,17 @@ class _Rebuild:
             )
         check_same_rules(self._pipeline, self._jobs.file, self._flink, journal)
         verdict = switch.audit.get("verdict")
-        return Rebuilt(generation, None, switch.restated, (), verdict, switch.id, dry_run=self._options.dry_run)
+        return Rebuilt(
+            generation,
+            None,
+            switch.restated,
+            (),
+            verdict,
+            switch.id,
+            dry_run=self._options.dry_run,
+            kept=switch.kept,
+            lacks_until=switch.lacks_until,
+        )
 
     def _check_not_repeated(self, switch: Rebuild) -> None:
         """Refuse to answer a new request with an earlier rebuild, unless that has old jobs left to stop."""
@@ -198,47 +190,87 @@ class _Rebuild:
             planned.check(self._options.accept)
         replayed = replays.originals({*planned.carried.origins})
         self._take_out(planned, replayed)
-        self._take_in_old_events(planned)
-        journal = self._journal()
-        if journal.switch is not None or _of_others(journal) != _of_others(before):
-            raise OvertakenError("another command has written to the journal meanwhile")
+        recounts = Recounts(self._jobs, planned.lacks_until, self._options.timeout_s, self._note)
+        recounts.take_in_old_events(self._journal())
+        while True:
+            journal = self._journal()
+            if journal.switch is not None or _of_others(journal) != _of_others(before):
+                raise OvertakenError("another command has written to the journal meanwhile")
+            self._to.step("reading the old generation")
+            old = places.located(planned.old, self._jobs.file)
+            memory = Memory(old, journal.of_generation(old.generation), self._note)
+            if self._proof is None or self._proof.entries != journal.own:
+                self._proof = None
+                memory.ask_all(self._flink, self._options.timeout_s)
+            with Restating(self._pipeline, old, memory.journal) as restating:
+                cut = self._cut(planned, journal)
+                self._to.step("comparing")
+                restating.compare(cut, self._to.progress, self._options.timeout_s)
+                self._proof = self._proof or self._prover.prove(journal, memory, restating, cut, recounts)
+                if self._proof is not None:
+                    head = _Head(journal, cut, tuple(replayed))
+                    return self._switch(planned, self._proof, restating, head, replays)
 
-        cut = self._cut(journal)
-        self._to.step("comparing")
-        totals = differences.by_window(self._pipeline, differences.outputs_at(self._pipeline, cut))
-        lacking = differences.missing_beginning(self._pipeline, journal, cut, totals)
-        planned = replace(planned, gaps=(*planned.gaps, *lacking))
-        planned.check(self._options.accept)
-        with closing(Restating(self._pipeline, journal, cut, planned.lacks_until)) as restating:
-            restating.compare(self._to.progress, self._options.timeout_s)
-            from_old = self._from_old(planned.old, totals, cut)
-            verdict = self._audit(journal)
-            found = Rebuilt(self._pipeline.generation, planned, restating.periods, from_old, verdict["verdict"])
-            if self._confirmed is None or self._confirmed.periods != found.periods:
-                self._to.confirm(found)
-                self._confirmed = found
-            self._to.step("switching")
-            run = runs_of(self._pipeline.name, self._pipeline.generation, self._flink)[-1]
-            entry = Rebuild(
-                **journal.next_head(),
-                cut=cut,
-                reason=self._options.reason,
-                config=run.config,
-                zones=run.zones,
-                code=run.code.digest,
-                restated=restating.stored(),
-                lacks_until=planned.lacks_until,
-                replayed=tuple(replayed),
-                not_found=planned.carried.not_found,
-                audit=verdict,
-                accepted=tuple(self._options.accept),
-            )
+    def _cut(self, planned: Plan, journal: Journal) -> Cut:
+        """A cut with all records that the old generation has counted so far."""
+        if any(job.is_relay for job in self._pipeline.jobs):  # a cut does not wait for them
+            self._count(planned)
+        return cuts.after_periods(self._jobs, journal, self._options.timeout_s)
 
-        def check_no_replay() -> None:
+    def _switch(
+        self, planned: Plan, proof: Proof, restating: Restating, head: _Head, replays: voids.Replays
+    ) -> Rebuilt:
+        """Show the differences, refuse or ask, and write the entry."""
+        outcomes = restating.outcomes(proof.findings.lacks_until)
+        found = Rebuilt(
+            self._pipeline.generation,
+            planned,
+            periods=[outcome.restated for outcome in outcomes],
+            kept={outcome.restated.name: outcome.kept for outcome in outcomes},
+            from_old=from_old(proof.differences),
+            differences=proof.differences,
+            rejects=proof.rejects,
+            doubts=proof.findings.doubts,
+            lacks_until=proof.findings.lacks_until,
+            verdict=proof.audit["verdict"],
+            notes=tuple(self._notes),
+        )
+        if self._confirmed != (asked := (proof, [*found.kept])):
+            self._to.compared(found)
+            check_accepted(found.doubts, self._options.accept, anyway="rebuild")
+            self._to.confirm(found)
+            self._confirmed = asked
+
+        def check_unchanged() -> None:
             if replays.has_more():
                 raise OvertakenError("`surecount rejects replay` has sent records meanwhile")
+            if restating.has_grown():
+                problem = f"generation {planned.old.generation} has corrected a closed period meanwhile"
+                raise OvertakenError(problem, f"stop its jobs, if they run on another cluster; {cuts.AGAIN}")
 
-        append(self._pipeline, journal, entry, check=check_no_replay)
+        # Billing may settle whatever the old jobs write until the switch. So they stop first, and all of it is kept.
+        if outcomes:
+            self._stopped += self._jobs.stop_earlier()
+            check_unchanged()
+        self._to.step("switching")
+        run = runs_of(self._pipeline.name, self._pipeline.generation, self._flink)[-1]
+        entry = Rebuild(
+            **head.journal.next_head(),
+            cut=head.cut,
+            reason=self._options.reason,
+            config=run.config,
+            zones=run.zones,
+            code=run.code.digest,
+            restated=tuple(map(restating.stored, outcomes)),
+            kept=dict(found.kept),
+            lacks_until=found.lacks_until,
+            shortfalls=proof.findings.shortfalls,
+            replayed=head.replayed,
+            not_found=planned.carried.not_found,
+            audit=proof.audit,
+            accepted=tuple(self._options.accept),
+        )
+        append(self._pipeline, head.journal, entry, check=check_unchanged)
         return replace(found, id=entry.id, is_new=True)
 
     def _take_out(self, planned: Plan, replayed: Sequence[Origin]) -> None:
@@ -261,122 +293,8 @@ class _Rebuild:
             )
             voiding.void(request, wait_s=0)
 
-    def _take_in_old_events(self, planned: Plan) -> None:
-        """Recount the windows with events that were too old for deduplication. An earlier recount may have had them."""
-        pipeline, jobs = self._pipeline, self._jobs
-        aggregates, too_old = pipeline.spec().by_name, list[Span]()
-        if pipeline.deduplicates:
-            begin = 0 if planned.lacks_until is None else planned.lacks_until + 1
-            rejects = outstanding(
-                pipeline, self._journal(), [*aggregates.values()], begin, MAX_EVENT_TIME_MS, only_too_old=True
-            )
-            too_old = [*rejects.too_old.values()]
-        if too_old:  # a recount takes only closed windows
-            self._cut_after(max(_last_past_end(pipeline, span) for span in too_old), too_old)
-        by_range: dict[tuple[int, int], list[str]] = {}
-        for name, begin, end in too_old:
-            by_range.setdefault((begin, window_bounds.end(aggregates[name].window, end - 1)), []).append(name)
-        for (begin, end), names in by_range.items():
-            self._to.step("recounting events that came too late")
-            options = recount.Options(
-                to_rfc3339(begin),
-                to_rfc3339(end),
-                "events that came too late for a rebuild",
-                names,
-                timeout_s=self._options.timeout_s,
-                is_rebuilding=True,
-            )
-            try:
-                done = recount.recount(
-                    pipeline, jobs.file, self._flink, jobs.environment, options, recount.Observer(self._to.note)
-                )
-            except OvertakenError:
-                raise
-            except SurecountError as error:
-                self._to.note(f"events of {', '.join(names)} were too old, and are not recounted: {error.message}")
-                continue
-            for span in done.plan.left_open:
-                self._to.note(
-                    f"{advice.named(span)} is still open, and lacks events that were too old; "
-                    f"once it is closed, run `{advice.recount_command(span)}`"
-                )
-
-    def _cut(self, journal: Journal) -> Cut:
-        """A cut at which the windows of all closed periods are closed."""
-        pipeline, periods = self._pipeline, journal.periods.values()
-        spans = [
-            Span(one.name, close.begin, close.end)
-            for close in periods
-            for one in differences.comparable(pipeline, close)
-        ]
-        end = max((span.end for span in spans), default=0)
-        if (cut := self._cut_after(end, spans)).closed_until < end:
-            raise SurecountError(
-                f"a closed period ends at {to_rfc3339(end)}, but generation {pipeline.generation} still has its last "
-                "windows open",
-                f"they close when a later record comes; {_AGAIN}",
-                exit_code=1,
-            )
-        return cut
-
-    def _cut_after(self, time_ms: int, spans: Sequence[Span]) -> Cut:
-        """A cut at which windows are closed up to a time, or else the last one of a limited wait."""
-        pipeline = self._pipeline
-        # With a silent partition, the watermark begins to move only when that counts as idle.
-        deadline = clock.monotonic() + (4 * pipeline.source.idle_after + 6 * pipeline.checkpoint.interval) / 1000
-        while True:
-            self._to.step("waiting for a checkpoint")
-            cut = take_cut(
-                pipeline,
-                Weights,
-                flink=self._flink,
-                history=history(pipeline, self._flink),
-                spans=spans or [Span(pipeline.aggregate[0].name, 0, 0)],
-                timeout_s=self._options.timeout_s,
-                on_note=self._to.note,
-            )
-            if time_ms <= cut.closed_until or clock.monotonic() > deadline:
-                return cut
-            clock.sleep(pipeline.checkpoint.interval / 1000)
-
-    def _from_old(self, old: Pipeline, totals: differences.ByWindow, cut: Cut) -> list[FromOld]:
-        """The old generation may be broken in any way. That must not prevent its replacement."""
-        try:
-            return differences.from_old(old, totals, cut.closed_until)
-        except SurecountError as error:
-            self._to.note(f"generation {old.generation} is not compared: {error.message}")
-            return []
-
-    def _audit(self, journal: Journal) -> dict[str, Any]:
-        """Prove the generation, unless it is proven with these entries."""
-        if self._proof is not None and self._proof[0] == journal.own:
-            return self._proof[1]
-        self._to.step("auditing")
-        pipeline, timeout_s = self._pipeline, self._options.timeout_s
-        past = history(pipeline, self._flink)
-        # The generation's continuous audit will store the subtotals.
-        report = audit(pipeline, history=past, timeout_s=timeout_s, on_progress=self._to.progress, fresh=True)
-        if not report.balanced:
-            if self._journal().entries != journal.entries:
-                raise OvertakenError("another command has written to the journal during the audit")
-            raise SurecountError(
-                f"the audit of generation {pipeline.generation} finds a difference: {report.summary()}",
-                _AGAIN,
-                exit_code=1,
-            )
-        verdict = {"verdict": report.verdict(), "unproven": report.unproven(), "notes": [*report.notes]}
-        self._proof = journal.own, verdict
-        return verdict
-
     def _finish(self, rebuilt: Rebuilt) -> Rebuilt:
-        return rebuilt if rebuilt.dry_run else replace(rebuilt, stopped=self._jobs.stop_earlier())
-
-
-def _last_past_end(pipeline: Pipeline, span: Span) -> int:
-    """The end of the last window of a span that is over by the clock."""
-    window = pipeline.spec().by_name[span.aggregate].window
-    open_from = window_bounds.start(window, clock.now_ms() - pipeline.source.out_of_orderness)
-    return min(span.end, open_from)
+        return rebuilt if rebuilt.dry_run else replace(rebuilt, stopped=[*self._stopped, *self._jobs.stop_earlier()])
 
 
 def _of_others(journal: Journal) -> list[Entry]:

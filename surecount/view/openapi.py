@@ -196,6 +196,7 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
     row["adjustment"] = {"type": "object", "description": text, "properties": {"id": _TEXT, "reason": _TEXT}}
     if not single:  # with `adjustments`, the rows are corrections
         row |= {"late_by_ms": _COUNT, "partition": _COUNT, "offset": _COUNT, "at": {"type": ["string", "null"]}}
+        row["id"] = {**_TEXT, "description": "with `adjustments`: names the row forever, so that it is settled once"}
     rows = {"type": "array", "items": {"type": "object", "properties": row, "additionalProperties": False}}
     parts = {"rows": rows, "as_of": _AS_OF, "next": {"type": ["string", "null"]}, "covers": _COVERS}
     notes = {"type": "array", "items": _TEXT, "description": "why measures are null or not exact, and how to ask"}

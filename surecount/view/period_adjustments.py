@@ -1,4 +1,8 @@
-"""List what came for a period since it was closed: from Kafka, and from the view where Kafka has deleted it."""
+"""List what came for a period since it was closed.
+
+The rows of earlier generations are those that the switches have stored. Those of the current one are from Kafka, and
+from the view where Kafka has deleted them.
+"""
 
 from __future__ import annotations
 
@@ -11,37 +15,38 @@ from typing import Any
 
 from surecount.config import Pipeline
 from surecount.engine.reasons import BEYOND_HORIZON
+from surecount.engine.times import to_rfc3339
 from surecount.history.deletions.outputs import deleted_from
+from surecount.history.evidence import continuous
 from surecount.history.generations import of_generation
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.journal.entries import Close, Span, offsets
 from surecount.journal.log import Journal
 from surecount.kafka.partition import named
-from surecount.kafka.reader import offset_of, partition_of
 from surecount.outputs.measures import KINDS, REMAINDER
 from surecount.outputs.totals import read_sums
 from surecount.outputs.values import format_ms, moment, ms_of
 from surecount.periods import later, restated, rows
 from surecount.periods.rows import Totals
-from surecount.periods.shapes import has_key_of
+from surecount.periods.shapes import covers, has_key_of
 from surecount.rejects.of_period import outstanding
 from surecount.spreadsheet import Cell
 from surecount.view import period_source
 from surecount.view.database import UnavailableError
 from surecount.view.period_answers import Adjustments, as_of
+from surecount.view.period_corrections import cause_of, from_kafka, has_deleted_ones, has_read, with_id
 from surecount.view.period_store import key_of, read_for
 from surecount.view.queries import BadQueryError, Query
 from surecount.view.snapshots import Answer, Range
 from surecount.view.spans import local_time
 
 Row = dict[str, Any]
-Place = tuple[int, int, int]
-"""What sorts rows: start, partition and offset."""
+Place = tuple[int, int, int, int]
+"""What sorts rows: start, generation, partition and offset. A switch does not move a row."""
 
 _SLACK = 10_000
 _REPLACED = [name for name, kind in KINDS.items() if not kind.is_additive]
-_COMPARE = "to see all that has changed, compare `surecount query` with `surecount query --period`"
 
 
 def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Callable[[], Journal]) -> Adjustments:
@@ -52,29 +57,30 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     span = Span(query.aggregate.name, begin, close.end if query.until is None else ms_of(query.until))
     seen = journal()
     seen = seen.of_generation(seen.current)
-    if seen.current != pipeline.generation:
+    problem = continuous.why_incomplete(seen, close, span)
+    if seen.current == pipeline.generation:
+        problem = problem or _why_not_counted(pipeline, close, span.aggregate)
+    else:
         pipeline = of_generation(pipeline, seen, None)
     switch = seen.switch if close.generation < seen.current else None
-    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after))
-    remarks, problem = [], None
+    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after, seen.current))
+    remarks = [*continuous.remarks(seen, close, span.aggregate)]
     if since.is_another:
-        problem = (
+        problem = problem or (
             f"{pipeline.topics.corrections} is another topic than when the period was closed, as after a recovery. So "
             "only those adjustments of recounts and voids are listed that it has, and no late records"
         )
     elif since.deleted:
-        listing, problem = _from_view(pipeline, span, since, listing)
+        listing, lacking = _from_view(pipeline, span, since, listing)
+        problem = problem or lacking
         if listing.totals.rows:
             remarks.append("rows that Kafka has deleted are from the view, which lacks replaced values and some times")
-    if switch is not None:
-        problem = problem or restated.why_incomplete(switch, close.name, span)
-        for row in restated.adjustments(pipeline, switch, close.name, span):
-            listing.add(row)
-    for message, output in later.outputs(pipeline, since.kept, [span]):
-        number = int(output["adjustment"]["id"].rpartition("-")[2]) if "adjustment" in output else 0
-        if not since.is_another or number > (switch or close).number:
-            at = format_ms(message.timestamp()[1])
-            listing.add(output | {"at": at, "partition": partition_of(message), "offset": offset_of(message)})
+    for earlier in continuous.switches_of(seen, close):
+        for generation, row, is_listed in restated.stored_rows(pipeline, earlier, close):
+            if is_listed and span.has(row["aggregate"], rows.ms_of(row["start"])):
+                listing.add(with_id(row, generation), generation)
+    for row in from_kafka(pipeline, since, (switch or close).number, [span]):
+        listing.add(row, pipeline.generation)
     if span.aggregate not in close.aggregates and not switch and _had_outputs(pipeline, close, span, seen):
         problem = problem or f"the statement lacks {span.aggregate}, which may have had numbers at that time"
     frozen = _of_statement(pipeline, close, query, span)
@@ -82,7 +88,7 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     if now.marked["without_sum"]:
         remarks.append("some rows lack a sum that an upgrade has added or removed; the totals leave them out")
     if problem is not None:
-        remarks.append(f"the list may be incomplete: {problem}; {_COMPARE}")
+        remarks.append(f"the list may be incomplete: {problem}; {_settle_by_totals(close)}")
     rejected = 0
     if pipeline.deduplicates:
         rejected = outstanding(pipeline, seen, [query.aggregate], *span[1:], only_too_old=True).reasons.total()
@@ -97,7 +103,10 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
         "now": None if problem else _numbers(now),
     }
     # Read last, so that it has the entry of each adjustment.
-    page, more = listing.page({entry.id: format_ms(entry.at) for entry in journal().entries})
+    newest = journal()
+    if newest.current != seen.current:  # the old generation may have written rows that the switch has not kept
+        return read_adjustments(pipeline, close, query, journal)
+    page, more = listing.page({entry.id: format_ms(entry.at) for entry in newest.entries})
     version = sha256(repr((close.digest, page, more, totals, remarks)).encode()).hexdigest()[:16]
     positions = {named(at): end for at, (_, end) in sorted(since.kept.items())}
     return Adjustments(
@@ -119,11 +128,11 @@ class _Listing:
     def __post_init__(self) -> None:
         self.totals = Totals(self.query.aggregate)
 
-    def add(self, row: Row) -> None:
+    def add(self, row: Row, generation: int) -> None:
         if not _has_key(self.query, row["key"]):
             return
         self.totals.add(row | {"late": row["count"]})
-        place = rows.ms_of(row["start"]), row["partition"], row["offset"]
+        place = rows.ms_of(row["start"]), generation, row["partition"], row["offset"]
         if self.after is None or place > self.after:
             self._rows.append((place, row))
             if len(self._rows) > 2 * self.query.limit + _SLACK:
@@ -145,12 +154,13 @@ def _has_key(query: Query, key: Mapping[str, Any]) -> bool:
     return has_key_of(query.aggregate, key) and (not query.key or query.key.items() <= key_of(key).items())
 
 
-def _place(after: str | None) -> Place | None:
+def _place(after: str | None, current: int) -> Place | None:
+    """The positions of earlier releases have no generation."""
     if after is None:
         return None
-    if (match := re.fullmatch(r"(-?\d{1,18})_(-?\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
+    if (match := re.fullmatch(r"(-?\d{1,18})(?:_(\d{1,18}))?_(-?\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
         raise BadQueryError("after: not a position in these rows", "copy `next` from the page before")
-    return int(match[1]), int(match[2]), int(match[3])
+    return int(match[1]), int(match[2] or current), int(match[3]), int(match[4])
 
 
 def _listed(output: Row, times: Mapping[str, str]) -> Row:
@@ -170,16 +180,15 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
         listing = _Listing(empty.query, empty.after)
         try:
             with period_source.opened(pipeline.name, setting) as source:
-                ids = {position.topic_id for at, position in source.positions.items() if at in since.deleted}
-                if ids - {since.topic_id}:
-                    problems.append(f"the {store} store has read another topic of this name")
+                if not has_read(source, pipeline.topics.corrections, since.topic_id):
+                    problems.append(f"the {store} store has not read this topic")
                     continue
                 for row in source.corrections(empty.query.aggregate, span.begin, span.end, since.deleted):
-                    listing.add(row)
+                    listing.add(with_id(row, pipeline.generation), pipeline.generation)
         except UnavailableError as error:
             problems.append(f"the {store} store does not answer ({error.message})")
             continue
-        if _has_all(source, span, since):
+        if has_deleted_ones(source, span.begin, since):
             return listing, None
         problems.append(f"the {store} store does not have all of them")
         best = max(best, listing, key=lambda candidate: candidate.totals.rows)
@@ -187,12 +196,26 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
     return best, f"Kafka has deleted the offsets of {gone}, and {' and '.join(problems)}"
 
 
-def _has_all(source: period_source.Source, span: Span, since: later.Since) -> bool:
-    return source.kept_since <= span.begin and all(
-        at in source.positions
-        and source.positions[at].next_offset >= high
-        and not any(gap.is_of(at) and gap.first_offset < high and gap.last_offset >= low for gap in source.missing)
-        for at, (low, high) in since.deleted.items()
+def _why_not_counted(pipeline: Pipeline, close: Close, name: str) -> str | None:
+    """Late records reach the list only while the pipeline has the aggregate of the statement."""
+    stated, present = close.aggregates.get(name), pipeline.spec().by_name.get(name)
+    if stated is None:
+        return None
+    if present is not None and covers(present, stated | {"measures": _sums_of(stated)}):
+        return None
+    return f"the pipeline no longer has {name} with the key, the windows and the sums of the statement"
+
+
+def _sums_of(shape: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [measure for measure in shape["measures"] if KINDS[measure["kind"]].is_additive]
+
+
+def _settle_by_totals(close: Close) -> str:
+    command = f"surecount close PIPELINE --from {to_rfc3339(close.begin)} --to {to_rfc3339(close.end)} --name NAME"
+    return (
+        "to see all that has changed, compare `surecount query` with `surecount query --period`; to settle by totals, "
+        f"run `{command}`, bill that statement less all that you have billed for {close.name}, and from then on "
+        "settle the adjustments of the new period only"
     )
 
 
@@ -235,10 +258,10 @@ def sheet(query: Query, answer: Answer) -> tuple[list[str], Iterable[list[Cell]]
     def cells() -> Iterator[list[Cell]]:
         for row in answer.rows:
             numbers = [row["count"], *map(row["sum"].get, sums)]
-            cause = [_cause(row), row.get("adjustment", {}).get("reason"), row["at"], _replaced(row) or None]
-            yield [row["start"], row["end"], *row["key"].values(), *numbers, *cause]
+            cause = [cause_of(row), row.get("adjustment", {}).get("reason"), row["at"], _replaced(row) or None]
+            yield [row["start"], row["end"], *row["key"].values(), *numbers, *cause, row["id"]]
 
-    return [*heads, "cause", "reason", "at", "replaced"], cells()
+    return [*heads, "cause", "reason", "at", "replaced", "id"], cells()
 
 
 def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list[Cell]]]:
@@ -247,7 +270,7 @@ def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list
     texts = ["start", *(field.name for field in query.aggregate.key), "cause", "reason", "at"]
     cells: list[list[Cell]] = [
         [
-            local_time(row["start"], query.zone_name), *row["key"].values(), _cause(row),
+            local_time(row["start"], query.zone_name), *row["key"].values(), cause_of(row),
             row.get("adjustment", {}).get("reason", "-"),
             local_time(f"{row['at'][:19]}Z", query.zone_name) if row["at"] else "-",
             *([_replaced(row) or "-"] if has_replaced else []), row["count"], *map(row["sum"].get, sums),
@@ -261,10 +284,6 @@ def _sums_in(query: Query, answer: Answer) -> list[str]:
     """Those of the period, and those that an upgrade has added since."""
     later_ones = (name for row in answer.rows for name in row["sum"])
     return [*dict.fromkeys([*(field.name for field in query.aggregate.sums), *later_ones])]
-
-
-def _cause(row: Row) -> str:
-    return str(row["adjustment"]["id"]) if "adjustment" in row else "late"
 
 
 def _replaced(row: Row) -> str:

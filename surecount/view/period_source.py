@@ -12,6 +12,7 @@ from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false
 from surecount import config
 from surecount.engine.spec import Aggregate
 from surecount.engine.times import to_rfc3339
+from surecount.journal.entries import Span
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
 from surecount.outputs.measures import KINDS, MARKS, Part, typed_part
@@ -26,7 +27,7 @@ from surecount.view.records import Missing, shown_key
 from surecount.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 
 _LONGEST_S = 6 * 3_600
-_ROWS_AT_ONCE = 5_000
+_STREAMED = {"yield_per": 5_000}
 
 
 @dataclass(frozen=True)
@@ -65,12 +66,31 @@ class Source:
                 row |= total.members() | {LATE_BY: stored[LATE_BY]}
             yield row | {"partition": stored["partition"], "offset": stored["kafka_offset"]}
 
+    def totals(self) -> Iterator[tuple[Span, Total]]:
+        """Counts and sums that add up to those of each window: over all keys if it is closed, and else by key."""
+        for entry in read_entries(self._connection, self._tables).values():
+            running = [self._tables.running(entry)] if entry.running else []
+            for table in (self._tables.all_keys(entry), *running):
+                for stored in self._connection.execute(select(table), execution_options=_STREAMED).mappings():
+                    sums = {name: stored[column] for name, column in entry.sums.items() if stored[column] is not None}
+                    window = Span(entry.shape.aggregate, ms_of(stored[START]), ms_of(stored[END]))
+                    yield window, Total(stored[COUNT], 0, sums)
+
+    def adjusting_entries(self) -> set[str]:
+        """The ids of the entries whose adjustments it has."""
+        ids: set[str] = set()
+        for entry in read_entries(self._connection, self._tables).values():
+            if entry.adjustment:
+                column = self._tables.corrections(entry).c[entry.adjustment[0]]
+                ids.update(self._connection.scalars(select(column).where(column.is_not(None)).distinct()))
+        return ids
+
     def _entry(self, aggregate: Aggregate) -> Entry | None:
         return home_of(shape_of(aggregate), read_entries(self._connection, self._tables))
 
     def _stored(self, table: Table, begin: int, end: int, *more: ColumnElement[bool]) -> Iterator[RowMapping]:
         rows = select(table).where(table.c[START] >= format_ms(begin), table.c[START] < format_ms(end), *more)
-        yield from self._connection.execute(rows, execution_options={"yield_per": _ROWS_AT_ONCE}).mappings()
+        yield from self._connection.execute(rows, execution_options=_STREAMED).mappings()
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from typing import Any
 
 from surecount import clock
 from surecount.config import Pipeline
-from surecount.journal.entries import Close
+from surecount.journal.entries import Close, Recount
 from surecount.journal.log import Journal
 from surecount.journal.parts import read_statement
 from surecount.journal.reading import read_journal
@@ -109,8 +109,8 @@ class Periods:
         """Whether an aggregate of the pipeline file was recounted in a period since it was closed."""
         return aggregate in self._pipeline.spec().by_name and any(
             span.aggregate == aggregate and span.begin < close.end and close.begin < span.end
-            for recount in self._read().recounts
-            if recount.number > close.number
+            for recount in self._read().entries[close.number :]
+            if isinstance(recount, Recount)
             for span in recount.spans
         )
 

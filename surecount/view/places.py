@@ -35,6 +35,12 @@ def sqlite_files(pipeline: Pipeline) -> list[Path]:
     return [path for setting in stores_of(pipeline).values() if (path := _path(pipeline.name, setting)) is not None]
 
 
+def is_absent(pipeline: str, setting: Store) -> bool:
+    """Whether a database is a SQLite file that does not exist, as before the first view."""
+    path = _path(pipeline, setting)
+    return path is not None and not os.path.exists(path)  # noqa: PTH110
+
+
 def located(pipeline: Pipeline, file: Path, *, above: bool = True) -> Pipeline:
     """Return the pipeline of ``file`` with the SQLite files that :func:`find` finds."""
 

@@ -33,6 +33,8 @@ class Desk:
         self.deletions = Deletions(stage)
         self.is_view_new = False
         """Whether the view's database was made after Kafka had deleted outputs."""
+        self.forgotten: set[str] = set()
+        """The periods whose corrections were lost before a rebuild could keep them."""
 
     @property
     def database(self) -> Path:

@@ -137,6 +137,7 @@ class Questions:
             if later["complete"] and waits:
                 raise Fault("adjustments are complete although events are rejected", later)
             lacks_offsets = self._desk.is_view_new and self._deletions.has_lost(CORRECTIONS, end)
+            lacks_offsets = lacks_offsets or name in self._desk.forgotten
             has_old = any(begin <= self._model.events[one]["ts"] < end for one in self._model.were_too_old)
             if not (later["complete"] or lacks_offsets or has_old or self._deletions.is_doubted(REJECTS, begin)):
                 raise Fault("adjustments are incomplete without a cause", later)

@@ -10,6 +10,7 @@ from random import Random
 
 from surecount import config
 from surecount.kafka.admin import Admin
+from tests.simulation.histories.deletions import CORRECTIONS
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.producer import Producer
@@ -34,9 +35,13 @@ class Rebuilds:
             return self._expect_refusal()
         cause = random.choice(["lose_state", "mirror", "rules"])
         desk.counts[f"rebuild after {cause}"] += 1
+        if cause == "mirror" or (desk.is_view_new and desk.deletions.has_lost(CORRECTIONS)):
+            desk.forgotten |= {entry["name"] for entry in desk.ask("journal") if entry["kind"] == "close"}
         if cause != "rules":
             getattr(stage, cause)()
             self._find_origins(rules)
+            if not {*self._model.rules.envs} <= {*rules.envs}:
+                rules = self._after_a_plain_rebuild(rules)
         if troubled(*_REBUILD)[0].code != 0:
             stage.settle()
             desk.must(*_REBUILD)
@@ -49,6 +54,15 @@ class Rebuilds:
         self._count_again(rules)
         desk.is_view_new = False
         return None
+
+    def _after_a_plain_rebuild(self, rules: Rules) -> Rules:
+        """After a loss, a narrower filter could hide missing records. So the earlier rules come first."""
+        self._desk.write_file(replace(self._model.rules, generation=rules.generation))
+        self._desk.must(*_REBUILD)
+        self._desk.stage.generation = rules.generation
+        self._desk.stage.settle()
+        self._desk.write_file(rules := replace(rules, generation=rules.generation + 1))
+        return rules
 
     def _expect_refusal(self) -> None:
         done = self._desk.run(*_REBUILD)

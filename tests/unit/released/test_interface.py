@@ -30,6 +30,7 @@ MOVED_FIELDS: dict[str, tuple[str, ...]] = {
     "surecount.audit.follow.database": ("surecount.audit.follow.shelf",),
     "surecount.cli.doctor": ("surecount.doctor.findings",),
     "surecount.engine.window_log": ("surecount.engine.window_manifest",),
+    "surecount.rebuild.switching": ("surecount.rebuild.outcome",),
     "surecount.view.statements": ("surecount.view.measure_columns",),
     "surecount.view.tables": ("surecount.view.entries",),
 }
