@@ -307,7 +307,7 @@ def replace_main(connection: Connection, spare: Tables, main: Namespace, aside: 
     if aside is not None:
         drop(connection, Tables(aside))
     if main.schema is not None:
-        _replace_in_schema(connection, spare, Tables(main), aside and aside.schema)
+        _replace_in_schema(connection, spare, Tables(main), aside.schema if aside else None)
         return
     if aside is None:
         drop(connection, Tables(main))
