@@ -105,6 +105,9 @@ def audit(
     subtotals = None if fresh else Subtotals.of(pipeline, known.get("aggregate", NO_PAST))
     losses, notes = _of_input(pipeline, known, scope)
     report, has_skipped = run(scope, subtotals)
+    if not report.balanced and scope and report.copies and report.copies.firsts_from < scope.records_ms:
+        # A recount has taken out copies of records that were skipped, and its proof needs these.
+        report, has_skipped = run(replace(scope, records_ms=report.copies.firsts_from), subtotals)
     if not report.balanced and (has_skipped or (subtotals and subtotals.is_used)):
         suspected = report.difference_count
         report, _ = run(scope and scope.unindexed, None)

@@ -40,6 +40,7 @@ class CopyBooks:
     - ``other_window``: further ones that differ only in their window
     - ``is_complete``: false if Kafka may have deleted records that would have to be compared
     - ``recount_from``: a recount from this time on reads both records of each id that counts twice
+    - ``firsts_from``: the earliest Kafka timestamp of a record for whose sake a recount has taken a copy out
     """
 
     dropped: int
@@ -48,6 +49,7 @@ class CopyBooks:
     other_window: Cases
     is_complete: bool
     recount_from: int = FOREVER
+    firsts_from: int = FOREVER
 
     def to_dict(self) -> dict[str, Any]:
         """The JSON object in a statement. It has no examples, as these quote records."""

@@ -96,6 +96,7 @@ class CopyCheck:
         self._other_values = _Found()
         self._other_window = _Found()
         self._recount_from = FOREVER
+        self._firsts_from = FOREVER
 
     def take(self, version: int, runs: Sequence[Run], judged: Judged, ids: Rows, origins: Origins) -> None:
         """Add records, with the verdicts of the version that has read them."""
@@ -140,8 +141,11 @@ class CopyCheck:
         self.dropped += len(dropped.rows)
         self._other_values.add(shared.records, dropped.only(has_other_values))
         # A recount is the cure for an id that counts twice. The copy that it takes out is in another window, of course.
-        has_other_window = shared.differ_in("windows", dropped) & ~shared.are_taken_out(dropped)
+        is_taken_out = shared.are_taken_out(dropped)
+        has_other_window = shared.differ_in("windows", dropped) & ~is_taken_out
         self._other_window.add(shared.records, dropped.only(has_other_window & ~has_other_values))
+        firsts = shared.records["timestamp"][dropped.counting[is_taken_out]]
+        self._firsts_from = int(firsts.min(initial=self._firsts_from))
 
     def _note_counted_twice(self, shared: SharedIds) -> None:
         horizon_ms = self._truth.spec.horizon_ms
@@ -159,7 +163,9 @@ class CopyCheck:
             cases = [self._cases(found, log) for found in (self._counted_twice, self._other_values, self._other_window)]
         counted_twice, other_values, other_window = cases
         is_complete = not (lost or flow.outputs_deleted)
-        return CopyBooks(self.dropped, counted_twice, other_values, other_window, is_complete, self._recount_from)
+        return CopyBooks(
+            self.dropped, counted_twice, other_values, other_window, is_complete, self._recount_from, self._firsts_from
+        )
 
     def _have_ids(self, version: int, present: Judged) -> Mask:
         if not (self._id_texts and self._versions[version].has_earlier_ids):

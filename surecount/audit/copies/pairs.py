@@ -125,7 +125,7 @@ class SharedIds:
 
     def are_taken_out(self, pairs: Pairs) -> Mask:
         """Whether deduplication has passed the record of each pair of :meth:`dropped`, and a recount has not."""
-        return self._is_kept[pairs.rows]
+        return np.array(self._is_kept[pairs.rows])
 
     def differ_in(self, digest: str, pairs: Pairs) -> Mask:
         """Whether the record of each pair has another digest than every record of its id that counts."""

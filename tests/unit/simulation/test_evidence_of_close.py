@@ -125,7 +125,7 @@ def test_a_snapshot_that_repeats_billed_rows_is_refused_until_a_recount(simulate
     refusal = meter.refusal("close", *MARCH, "--name", "mar")
     assert f"{len(rows) + 1} ids count twice" in refusal and "--accept copies" in refusal
     do_as_told(meter, refusal)
-    meter.command("close", *MARCH, "--name", "mar")
+    assert "did not agree" not in meter.command("close", *MARCH, "--name", "mar")
     assert billed(meter) == {"jan": rows.get("january", 0), "feb": 10, "mar": 100}
 
 
