@@ -381,11 +381,11 @@ def _of_audit(report: Report, candidate: Candidate) -> Iterator[Doubt]:
     if not report.balanced and report.differences_in(period.begin, period.end):
         is_of_view = any(books.differences for books in report.views)
         fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
-        cause, first_step = candidate.rules.explain_difference()
+        cause, fix = ("", fix) if is_of_view else candidate.rules.explain(report.differences, fix)
         problems = filter(None, [f"the audit finds a difference: {report.summary()}", cause])
         if not is_of_view and REBUILD not in fix:
             fix += f"; if a difference stays, outputs are lost: {REBUILD}"
-        raise RefusedError("; ".join(problems), "; ".join(filter(None, ["see `surecount audit`", first_step, fix])))
+        raise RefusedError("; ".join(problems), f"see `surecount audit`; {fix}")
     if not report.balanced:
         problem = f"the audit finds a difference outside the period: {report.summary()}"
         yield Doubt(OTHER_WINDOWS, problem, "see `surecount audit`")

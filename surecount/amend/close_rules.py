@@ -6,13 +6,23 @@ from collections.abc import Collection, Iterator, Sequence
 
 from surecount import loaded_code
 from surecount.amend.close_doubts import MIXED_RULES, PARTIAL, TOO_OLD, Obstacle, recount_fix
+from surecount.audit import Difference
 from surecount.code_digests import are_different
 from surecount.config import Pipeline
+from surecount.config.generations import REBUILD
 from surecount.engine import window_bounds
 from surecount.engine.reasons import DECODE_FAILED, TRANSFORM_FAILED
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.rules import SCHEMA, OtherRules, Rules, code_of_jobs, other_rules
-from surecount.history.versions import History
+from surecount.history.evidence.rules import (
+    EVENT_TIME,
+    SCHEMA,
+    OtherRules,
+    Rules,
+    code_of_jobs,
+    had_other_event_time,
+    other_rules,
+)
+from surecount.history.versions import NO_PAST, History
 from surecount.journal.entries import Span
 from surecount.journal.log import Journal
 from surecount.periods.bounds import Period, shown
@@ -38,6 +48,8 @@ class PeriodRules:
         obstacle: Obstacle,
     ) -> None:
         self._pipeline = pipeline
+        self._history = history
+        self._journal = journal
         self._period = period
         self._reasons = reasons
         self._obstacle = obstacle
@@ -66,11 +78,30 @@ class PeriodRules:
         if lacking := [other for other in certain if other.is_partial]:
             yield self._doubt(PARTIAL, lacking, "or one of its measures did not exist")
         if mixed := [other for other in certain if not other.is_partial]:
-            parts = dict.fromkeys(part for other in mixed for part in other.difference.changed)
-            doubt = self._doubt(MIXED_RULES, mixed, f"was counted by other rules ({', '.join(parts)})")
-            if SCHEMA in parts:
+            doubt = self._doubt(MIXED_RULES, mixed, f"was counted by other rules ({', '.join(_parts(mixed))})")
+            if SCHEMA in _parts(mixed):
                 doubt = doubt._replace(fix=f"{doubt.fix}, but only if the present schema reads the earlier records")
             yield doubt
+        if had_other_event_time(self._pipeline, self._history, self._period.begin):
+            yield from self._of_closed_periods()
+
+    def _of_closed_periods(self) -> Iterator[Doubt]:
+        """An event that has moved between this period and a closed one would be in no bill, or in two."""
+        names = {aggregate.name for aggregate in self._period.aggregates}
+        closes = self._journal.periods.values()
+        closed = [Span(name, close.begin, close.end) for close in closes for name in names & close.aggregates.keys()]
+        others = self._by_other_event_time(closed)
+        if others and self._obstacle([other.span for other in others]):
+            # Kafka lacks the records of old periods. The last one before this period still has to be right.
+            last_end = max((span.end for span in closed if span.end <= self._period.begin), default=0)
+            others = self._by_other_event_time([span for span in closed if span.end >= last_end])
+        if others:
+            what = "had another event time, so events may have moved to or from a closed period"
+            yield self._doubt(MIXED_RULES, others, what)
+
+    def _by_other_event_time(self, spans: Sequence[Span]) -> list[OtherRules]:
+        others = other_rules(self._pipeline, self._history, self._journal, spans)
+        return [other for other in others if EVENT_TIME in other.difference.changed]
 
     def after_audit(self, *, has_all_records: bool) -> Iterator[Doubt]:
         """The doubts about code that are left after an audit without a difference in the period."""
@@ -85,13 +116,18 @@ class PeriodRules:
             # The audit believes such rejects, since a function may fail for a passing cause.
             yield self._doubt(MIXED_RULES, changed, "was counted by other code, which may have failed on valid records")
 
-    def explain_difference(self) -> tuple[str, str]:
-        """A likely cause of a difference that the audit has found, and a step before the recount. Both may be empty."""
+    def explain(self, differences: Sequence[Difference], recount: str) -> tuple[str, str]:
+        """A likely cause of the audit's differences, which may be empty, and their fix, by default ``recount``."""
         if self._has_other_code_here:
-            return "the jobs run other code than the pipeline file has beside it", _DEPLOY
+            return "the jobs run other code than the pipeline file has beside it", f"{_DEPLOY}; then {recount}"
+        versions = [version for job in ("ingest", "aggregate") for version in self._history.get(job, NO_PAST).versions]
+        has_changed = len({version.code for version in versions}) > 1
+        if has_changed and any(not difference.start for difference in differences):
+            # A recount replaces the numbers of windows, but not what the jobs have rejected, dropped or passed on.
+            return "an upgrade has changed your code, which now chooses other records", REBUILD
         if changed := [other for other in self._others if other.is_code_only]:
-            return self._problem(changed, "was counted by other code"), ""
-        return "", ""
+            return self._problem(changed, "was counted by other code"), recount
+        return "", recount
 
     def _doubt(self, code: str, others: Sequence[OtherRules], what: str) -> Doubt:
         if any(other.until_ms is None for other in others):
@@ -109,3 +145,7 @@ class PeriodRules:
     def _whole_windows(self, span: Span) -> Span:
         window = self._pipeline.spec().by_name[span.aggregate].window
         return span._replace(end=window_bounds.end(window, span.end - 1))
+
+
+def _parts(others: Sequence[OtherRules]) -> list[str]:
+    return [*dict.fromkeys(part for other in others for part in other.difference.changed)]

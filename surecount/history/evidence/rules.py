@@ -13,12 +13,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property
 from hashlib import sha256
-from itertools import zip_longest
+from itertools import pairwise, zip_longest
 from typing import Any, NamedTuple
 
 from surecount.config import Pipeline
 from surecount.config.stored import pipeline_of
-from surecount.engine.spec import MAX_EVENT_TIME_MS, NEVER, Aggregate, Field, Spec
+from surecount.engine.spec import MAX_EVENT_TIME_MS, NEVER, Aggregate, EventTime, Field, Spec
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.versions import NO_PAST, ConfigVersion, History
 from surecount.journal.entries import Close, Rebuild, Recount, Span
@@ -29,7 +29,8 @@ Parts = Mapping[str, str]
 """The digest of each part of an aggregate's rules, by its name. Each measure is a part, too, such as ``sum bytes``."""
 
 SOURCE, SCHEMA, CODE, KEY, WINDOW, WHERE = "source", "schema", "code", "key", "window", "where"
-_MIXING = (SOURCE, SCHEMA, CODE, KEY, WINDOW, WHERE)
+EVENT_TIME = "event time"
+_MIXING = (SOURCE, EVENT_TIME, SCHEMA, CODE, KEY, WINDOW, WHERE)
 """An upgrade that changes one of these parts leaves windows with records by both rules."""
 FORMAT, ZONE, HORIZON, OTHER_FIELDS = "format", "zone rules", "horizon", "fields of other aggregates"
 _FROM_NOW_ON = (FORMAT, ZONE, HORIZON, OTHER_FIELDS)
@@ -37,6 +38,8 @@ _FROM_NOW_ON = (FORMAT, ZONE, HORIZON, OTHER_FIELDS)
 AGGREGATE = "aggregate"
 """Stands for all parts of an aggregate that did not exist."""
 
+UNRECORDED = "unknown settings before the run ledger began"
+"""Stands for all parts, in the windows that a job without a run ledger may have counted."""
 _ALL_TIME = NEVER, MAX_EVENT_TIME_MS
 _DIGITS = 16
 
@@ -77,7 +80,10 @@ class Rules:
         """The parts that all aggregates share. Neither the address of a registry nor the layout of state is a rule."""
         spec, schemas = self.spec, self.spec.schemas
         return {
-            SOURCE: _digest(replace(spec, aggregates=(), buckets=0, horizon_ms=0, schemas=None)),
+            SOURCE: _digest(
+                replace(spec, aggregates=(), buckets=0, horizon_ms=0, schemas=None, event_time=EventTime())
+            ),
+            EVENT_TIME: _digest(spec.event_time),
             SCHEMA: _digest(schemas and schemas.schema, schemas and schemas.message),
             FORMAT: _digest(spec.format.kind),
             CODE: self.code,
@@ -161,13 +167,15 @@ def latest_event_ms(pipeline: Pipeline, until_ms: int | None) -> int:
 class Counting(NamedTuple):
     """The numbers of ``span`` may have records that a job or a recount has counted by ``rules``.
 
-    ``until_ms`` is the time of the upgrade that has ended these rules, or None.
+    ``until_ms`` is the time of the upgrade that has ended these rules, or None. Unless the counting
+    ``is_recorded``, a job without a run ledger has done it, and its ``rules`` are assumed.
     """
 
     span: Span
     rules: Rules
     until_ms: int | None
     is_behind_ingest: bool = False
+    is_recorded: bool = True
 
 
 def countings(pipeline: Pipeline, history: History, journal: Journal, spans: Sequence[Span]) -> Iterator[Counting]:
@@ -185,7 +193,7 @@ def countings(pipeline: Pipeline, history: History, journal: Journal, spans: Seq
             reached = _clipped(spans, NEVER, latest_event_ms(version.pipeline, until_ms) + 1)
             recounts = [recount for recount in journal.recounts if until_ms and recount.at >= until_ms]
             for span in _not_recounted(reached, recounts):
-                yield Counting(span, rules, until_ms, is_behind_ingest)
+                yield Counting(span, rules, until_ms, is_behind_ingest, version.is_recorded)
     yield from _of_recounts(pipeline, history, journal, spans)
 
 
@@ -197,8 +205,9 @@ def _of_recounts(pipeline: Pipeline, history: History, journal: Journal, spans: 
         if not (own := _not_recounted(asked, journal.recounts[number + 1 :])):
             continue
         # Entries of earlier releases do not name their code. A recount was refused unless it had that of the job.
-        code = recount.code or _version_at(history["aggregate"].versions, recount.at).code
-        rules = Rules.of(pipeline_of(recount.config, recount.zones, pipeline, recount.id), code)
+        of_job = _version_at(history["aggregate"].versions, recount.at)
+        stored = pipeline_of(recount.config, recount.zones, pipeline, recount.id)
+        rules = Rules.of(stored, recount.code or of_job.code)
         upgrades = [version.began_ms for version in versions if version.began_ms and version.began_ms > recount.at]
         for span in own:
             yield Counting(span, rules, max(upgrades, default=None))
@@ -240,10 +249,26 @@ def other_rules(
     """
     code = code_of_jobs(history) if code is None else code
     present = {behind: Rules.of(pipeline, code or "", behind_ingest=behind) for behind in (False, True)}
-    for span, rules, until_ms, is_behind_ingest in countings(pipeline, history, journal, spans):
+    for span, rules, until_ms, is_behind_ingest, is_recorded in countings(pipeline, history, journal, spans):
         difference = present[is_behind_ingest].since_upgrade(rules, span.aggregate, has_rejects=has_rejects)
+        if not is_recorded:
+            difference = difference._replace(changed=(*difference.changed, UNRECORDED))
         if difference.names:
             yield OtherRules(span, until_ms, difference)
+
+
+def had_other_event_time(pipeline: Pipeline, history: History, since_ms: int) -> bool:
+    """Whether a job has read records by another event time, which may concern windows from ``since_ms`` on.
+
+    A recount moves such an event between these windows and any others, so both need one.
+    """
+    present = pipeline.spec().event_time
+    for job in ("ingest", "aggregate"):
+        for version, later in pairwise(history.get(job, NO_PAST).versions):
+            is_reached = since_ms <= latest_event_ms(version.pipeline, later.began_ms)
+            if is_reached and version.pipeline.spec().event_time != present:
+                return True
+    return False
 
 
 class Changed(NamedTuple):

@@ -13,7 +13,7 @@ from surecount.history.evidence.rules import GenerationChanges
 from surecount.journal.reading import read_journal
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY
-from tests.simulation.owner import INGEST, INLINE, REBUILD, Owner
+from tests.simulation.owner import FEBRUARY, INGEST, INLINE, REBUILD, Owner
 from tests.support.examples import full_suite_only
 
 pytestmark = full_suite_only
@@ -119,6 +119,38 @@ def test_records_on_which_the_earlier_code_has_failed_need_a_recount(simulate):
     assert "may have failed on valid records" in biller.refusal(*CLOSE)
     biller.command("recount", *JANUARY, *REASON)
     assert biller.proven_total() == 80
+
+
+def test_code_that_accepts_other_records_needs_a_rebuild(simulate):
+    biller = Biller(simulate, tariff=TARIFF.replace("FACTOR))", 'pc.if_else(pc.equal(rows["units"], 7), None, 10)))'))
+    biller.send(7)
+    biller.deploy("tariff.py", TARIFF)
+    biller.skip_to("2025-02-03")
+
+    refusal = biller.refusal(*CLOSE)
+    assert "`surecount rebuild PIPELINE" in refusal and "surecount recount" not in refusal
+    biller.rebuild()
+    assert biller.proven_total() == 80
+
+
+def test_another_event_time_needs_a_recount_of_the_closed_period_too(simulate):
+    owner = Owner(simulate, has_past=False)
+    skip_with_both_times(owner, "2025-02-03")
+    owner.close()
+    owner.send(7, ordered=ms_of("2025-01-31T23:00:00Z"))
+    owner.upgrade('field = "ts"', 'field = "ordered"')
+    skip_with_both_times(owner, "2025-03-03")
+    owner.command("recount", *FEBRUARY, *REASON)
+
+    refusal = owner.refusal("close", *FEBRUARY, "--name", "feb")
+    assert "may have moved" in refusal and "--from 2025-01-01T00:00:00Z" in refusal
+    assert owner.ask("recount", *JANUARY, *REASON)["adjustments"] == 2
+    assert owner.ask("close", *FEBRUARY, "--name", "feb")["accepted"] == []
+
+
+def skip_with_both_times(owner, date):
+    owner.world.advance(ms_of(f"{date}T12:00:00Z") - owner.world.now_ms)
+    owner.send(0, customer="clock", ordered=owner.world.now_ms)
 
 
 def test_subtotals_and_proofs_hold_only_for_the_code_that_has_counted_them(simulate):
