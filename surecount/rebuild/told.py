@@ -99,7 +99,8 @@ class Told:
         return later.since(self._old, self._base) if exists else _GONE
 
     def _is_deleted(self, row: Row) -> bool:
-        return row["offset"] < self._since.deleted.get((self._old.topics.corrections, row["partition"]), (0, 0))[1]
+        _, first_kept = self._since.deleted.get((self._old.topics.corrections, row["partition"]), (0, 0))
+        return bool(row["offset"] < first_kept)
 
     def _read_views(self, by_id: Sorted[tuple[str, int, bytes]]) -> Iterator[period_source.Source]:
         """Add the rows of each database that has read the topic of that time, and yield it."""

@@ -10,14 +10,14 @@ from typing import Any
 from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false, or_, select
 
 from surecount import config
-from surecount.engine.spec import Aggregate
+from surecount.engine.spec import Aggregate, Field
 from surecount.engine.times import to_rfc3339
 from surecount.journal.entries import Span
 from surecount.kafka.partition import TopicPartition
 from surecount.kafka.reader import Ranges
 from surecount.outputs.measures import KINDS, MARKS, Part, typed_part
 from surecount.outputs.totals import Total
-from surecount.outputs.values import format_ms, ms_of, shown_text
+from surecount.outputs.values import format_ms, ms_of, shown_text, typed
 from surecount.view.database import Database
 from surecount.view.entries import home_of, shape_of
 from surecount.view.layout import check_version, read_entries
@@ -69,10 +69,12 @@ class Source:
     def totals(self) -> Iterator[tuple[Span, Total]]:
         """Counts and sums that add up to those of each window: over all keys if it is closed, and else by key."""
         for entry in read_entries(self._connection, self._tables).values():
+            fields = {name: Field(name, *known) for name, known in entry.types.items()}  # type: ignore[arg-type]
             running = [self._tables.running(entry)] if entry.running else []
             for table in (self._tables.all_keys(entry), *running):
                 for stored in self._connection.execute(select(table), execution_options=_STREAMED).mappings():
                     sums = {name: stored[column] for name, column in entry.sums.items() if stored[column] is not None}
+                    sums |= {name: typed(sums[name], fields[name]) for name in sums.keys() & fields.keys()}
                     window = Span(entry.shape.aggregate, ms_of(stored[START]), ms_of(stored[END]))
                     yield window, Total(stored[COUNT], 0, sums)
 
