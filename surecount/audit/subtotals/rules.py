@@ -51,7 +51,7 @@ class Rules:
         These files are of an earlier version of the count, or of other code that the job has run.
         """
         codes = {"", *(version.code for version in self.versions)}  # 0.4.0 named no code
-        digests = {}
+        digests: dict[str, int] = {}
         count_versions = range(_SAME_IDS_SINCE, COUNT_VERSION + 1)
         for number, count_version, left_out in product(range(len(self.versions)), count_versions, ((), _LATER_FIELDS)):
             of_settings = self._digest(number, count_version, left_out)
