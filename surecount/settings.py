@@ -313,6 +313,9 @@ class Security(TypedDict, total=False):
     """Certificate of the client."""
     key_file: str | PathLike[str] | None
     """Private key of the client's certificate."""
+    token_command: Array[str] | None
+    """With `OAUTHBEARER`, in place of `token_url`: a program and its arguments. It runs wherever a client logs in, and
+    prints a JSON object with `token`, and `expires_at` in ms since 1970."""
 
 
 class Sink(TypedDict, total=False):

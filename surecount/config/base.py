@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
 from typing import Any, ClassVar
 
 from pydantic import (
@@ -19,6 +23,22 @@ STORED = "stored"
 """The context in which the settings of an earlier run are validated."""
 
 _OUT_OF_RANGE = {"greater_than", "greater_than_equal", "less_than", "less_than_equal"}
+_FOLDER: ContextVar[Path | None] = ContextVar("folder", default=None)
+
+
+@contextmanager
+def files_in(folder: Path) -> Iterator[None]:
+    """Find the files that settings name by relative paths in this folder, and not in the working directory."""
+    token = _FOLDER.set(folder)
+    try:
+        yield
+    finally:
+        _FOLDER.reset(token)
+
+
+def folder_of_files() -> Path | None:
+    """The folder of :func:`files_in`. None if the settings are not from a file."""
+    return _FOLDER.get()
 
 
 def is_stored(info: ValidationInfo) -> bool:

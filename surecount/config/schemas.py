@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, Self
 
 from pydantic import model_validator
 
-from surecount.config.base import Model
+from surecount.config.base import Model, folder_of_files
+from surecount.config.base import files_in as files_in  # a released name
 from surecount.config.security import FilePath, Username, Variable, matching
 from surecount.engine.spec import PathUses, Spec
 from surecount.registry import schemas
 
-_FOLDER: ContextVar[Path | None] = ContextVar("folder", default=None)
 _IMPORT = re.compile(r"""//[^\n]*|/\*.*?\*/|\bimport\s+(?:public\s+|weak\s+)?["']([^"'\n]+)["']\s*;""", re.DOTALL)
 _URL = matching(
     r"https?://([A-Za-z0-9._-]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[\w.~:/+%-]*)?",
@@ -109,16 +106,6 @@ def _uses(spec: Spec) -> PathUses:
     return frozenset((*given.items(), *((parts, use) for parts, use in paths if parts not in given)))
 
 
-@contextmanager
-def files_in(folder: Path) -> Iterator[None]:
-    """Read a relative ``schema_file`` from this folder, and not from the working directory."""
-    token = _FOLDER.set(folder)
-    try:
-        yield
-    finally:
-        _FOLDER.reset(token)
-
-
 def with_content(source: dict[str, Any]) -> dict[str, Any]:
     """Add to the settings of a source the content of its schema file, and of the files that this imports.
 
@@ -127,7 +114,7 @@ def with_content(source: dict[str, Any]) -> dict[str, Any]:
     name = source.get("schema_file")
     if not isinstance(name, str) or source.get("schema_text") is not None:
         return source
-    path = (_FOLDER.get() or Path()) / name
+    path = (folder_of_files() or Path()) / name
     text, imports = _read(path), dict[str, str]()
     if source.get("format") == "protobuf":
         _add_imports(text, path.parent, imports, set())

@@ -5,12 +5,14 @@ It names the files and environment variables that hold secrets, and never holds 
 
 from __future__ import annotations
 
+import os
 import re
+from pathlib import Path
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field, model_validator
 
-from surecount.config.base import Model
+from surecount.config.base import Model, folder_of_files
 
 Protocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 Mechanism = Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
@@ -27,9 +29,10 @@ def matching(pattern: str, message: str) -> AfterValidator:
     return AfterValidator(check)
 
 
+_VARIABLE_FOLDER = r"\$\{[A-Z_][A-Z0-9_]*\}/"
 # ASCII only: how a JVM decodes other characters depends on the machine's locale.
 _PATH = matching(
-    r"(/|\$\{[A-Z_][A-Z0-9_]*\}/)[ -~]+",
+    rf"(/|{_VARIABLE_FOLDER})[ -~]+",
     "must be an absolute path in ASCII; it may begin with a variable, like ${CREDENTIALS}/kafka, if the path "
     "differs between this machine and Flink's",
 )
@@ -57,6 +60,25 @@ def _extensions(value: dict[str, str]) -> dict[str, str]:
     return value
 
 
+def _command(words: list[str]) -> list[str]:
+    """Check a program with its arguments. Files beside the pipeline file get absolute paths: Flink runs elsewhere."""
+    if not words or not words[0]:
+        raise ValueError('must be a program and its arguments, like ["python", "token.py"]')
+    if (folder := folder_of_files()) is not None:
+        words = [os.path.abspath(folder / word) if _is_file_in(folder, word) else word for word in words]  # noqa: PTH100
+    if not all(word.isascii() and word.isprintable() for word in words):
+        raise ValueError("must be printable ASCII, and so must the paths of its files")
+    if any(word.startswith("${") and not re.match(_VARIABLE_FOLDER, word) for word in words):
+        raise ValueError("a variable can only begin a path, like ${SCRIPTS}/token.py")
+    return words
+
+
+def _is_file_in(folder: Path, word: str) -> bool:
+    """A plain word, such as ``token`` in ``["vault", "token"]``, is no path, even if a file has that name."""
+    is_relative_path = not word.startswith("/") and ("." in word or "/" in word)
+    return is_relative_path and os.path.isfile(folder / word)  # noqa: PTH113  # Path raises for a long word
+
+
 FilePath = Annotated[str, _PATH]
 Variable = Annotated[str, _VARIABLE]
 Username = Annotated[str, _USERNAME]
@@ -66,10 +88,10 @@ _UNSUPPORTED = {
 }
 _SECURITY_PROPERTIES = ("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl.", "config.providers")
 _OF_PASSWORDS = ("password_file", "password_env")
-_OF_TOKENS = (
-    "token_url", "client_id", "client_secret_file", "client_secret_env", "scope", "extensions", "token_ca_file",
-    "client_encoding",
+_OF_TOKEN_SERVER = (
+    "token_url", "client_id", "client_secret_file", "client_secret_env", "scope", "token_ca_file", "client_encoding",
 )  # fmt: skip
+_OF_TOKENS = (*_OF_TOKEN_SERVER, "extensions", "token_command")
 
 
 class Security(Model):
@@ -111,6 +133,9 @@ class Security(Model):
     """Certificate of the client."""
     key_file: FilePath | None = None
     """Private key of the client's certificate."""
+    token_command: Annotated[list[str], AfterValidator(_command)] | None = None
+    """With `OAUTHBEARER`, in place of `token_url`: a program and its arguments. It runs wherever a client logs in, and
+    prints a JSON object with `token`, and `expires_at` in ms since 1970."""
 
     @model_validator(mode="before")
     @classmethod
@@ -133,7 +158,10 @@ class Security(Model):
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        if self.uses_sasl:
+        if self.uses_sasl and self.uses_tokens and self.token_command:
+            if given := self._given(*_OF_PASSWORDS, *_OF_TOKEN_SERVER):
+                raise ValueError(f"{' and '.join(given)}: not with token_command, which makes the tokens itself")
+        elif self.uses_sasl:
             self._check_login()
         elif given := self._given("mechanism", "username", *_OF_PASSWORDS, *_OF_TOKENS):
             raise ValueError(f"{' and '.join(given)}: only with protocol SASL_SSL or SASL_PLAINTEXT")
@@ -154,7 +182,8 @@ class Security(Model):
             if given := self._given(*_OF_TOKENS):
                 raise ValueError(f"{' and '.join(given)}: only with mechanism OAUTHBEARER")
         if missing := [name for name in needed if not self._given(name)]:
-            raise ValueError(f"{who} needs {' and '.join(missing)}")
+            other_way = ", or token_command" if "token_url" in missing else ""
+            raise ValueError(f"{who} needs {' and '.join(missing)}{other_way}")
         places = (f"{self.secret_name}_file", f"{self.secret_name}_env")
         if len(given := self._given(*places)) != 1:
             raise ValueError(f"{who} needs {' or '.join(places)}; {'both are' if given else 'neither is'} given")
@@ -171,7 +200,7 @@ class Security(Model):
 
     @property
     def uses_tokens(self) -> bool:
-        """Whether clients log in with tokens of a token server."""
+        """Whether clients log in with tokens, of a token server or of a command."""
         return self.mechanism == "OAUTHBEARER"
 
     @property

@@ -95,6 +95,10 @@ def _of_pipeline(name: str, generation: int, flink: Flink, kafka: Kafka | None) 
         return
     pipeline = runs[-1].pipeline() if runs else _with_default_names(name, generation)
     pipeline = pipeline.model_copy(update={"kafka": kafka}) if kafka else pipeline
+    if kafka is None and pipeline.kafka.security and pipeline.kafka.security.token_command:
+        # Whoever can write the ledger must not choose a program that `status` runs.
+        yield Finding("unknown", f"{name} logs in by a command, so only `surecount doctor PIPELINE` checks its journal")
+        return
     journal = read_journal(pipeline, if_allowed=True)
     if generation < journal.current:
         return

@@ -14,7 +14,9 @@ from confluent_kafka.admin import AdminClient
 
 from surecount.config import Kafka
 from surecount.errors import SurecountError
-from surecount.kafka.security import for_librdkafka
+from surecount.kafka import token_command
+from surecount.kafka.refusals import error_of
+from surecount.kafka.security import TOKEN_COMMAND, for_librdkafka
 
 log = logging.getLogger("surecount.kafka")
 """The log of all clients. Without it, librdkafka writes to stderr."""
@@ -39,15 +41,27 @@ in_use = Makers(Consumer, Producer, AdminClient)
 
 
 def consumer(config: Mapping[str, Any]) -> Consumer:
-    return in_use.consumer(dict(config), logger=log)
+    return in_use.consumer(_with_login(config), logger=log)
 
 
 def producer(config: Mapping[str, Any]) -> Producer:
-    return in_use.producer(dict(config), logger=log)
+    return in_use.producer(_with_login(config), logger=log)
 
 
 def admin(config: Mapping[str, Any]) -> AdminClient:
-    return in_use.admin(dict(config), logger=log)
+    return in_use.admin(_with_login(config), logger=log)
+
+
+def _with_login(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the callback for ``token_command``. Raises NoBrokerError or LoginError if the command gives no token."""
+    if TOKEN_COMMAND not in config:
+        return dict(config)
+    # Without a token, the client's constructor would wait for 10 s, and then fail without a reason.
+    try:
+        token_command.for_client(config[TOKEN_COMMAND])
+    except token_command.NoTokenError as error:
+        raise error_of(error.problem) from None
+    return {**config, "oauth_cb": token_command.for_client}
 
 
 def properties(kafka: Kafka) -> dict[str, str]:
@@ -61,7 +75,7 @@ def properties(kafka: Kafka) -> dict[str, str]:
             "set kafka.bootstrap_servers instead",
         )
     config = for_librdkafka(kafka)
-    _check_properties(tuple(config.items()))
+    _check_properties(tuple((name, value) for name, value in config.items() if name != TOKEN_COMMAND))
     return config
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -12,7 +13,7 @@ from surecount import clock
 from surecount.config import Kafka
 from surecount.kafka import clients, kept
 from surecount.kafka.membership import Witness
-from surecount.kafka.refusals import is_refused_login
+from surecount.kafka.refusals import LoginError, NoBrokerError, is_refused_login
 from surecount.kafka.renewal import Renewal, file_contents
 
 
@@ -30,7 +31,9 @@ class Link:
         self._made_s = clock.monotonic()
         self._renewal = Renewal(kafka)
         self._client: Any = None
-        self.connect()
+        self.has_failed = True
+        with suppress(LoginError, NoBrokerError):  # of a token command; the first request reports it
+            self.connect()
 
     @classmethod
     def take(cls, kafka: Kafka) -> Link:

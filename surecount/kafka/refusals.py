@@ -15,9 +15,10 @@ from confluent_kafka import KafkaError
 
 from surecount.config import Kafka
 from surecount.errors import DeniedError, SurecountError
+from surecount.kafka import token_command
 from surecount.kafka.rights import Kind, Right, principal
 from surecount.kafka.security import for_librdkafka
-from surecount.kafka.token_server import token_problem
+from surecount.kafka.token_server import Problem, token_problem
 
 _KINDS: dict[int, Kind] = {
     KafkaError.TOPIC_AUTHORIZATION_FAILED: "topic",
@@ -32,7 +33,7 @@ _ALL_RIGHTS = "`surecount acls PIPELINE` prints all rights that a pipeline needs
 
 
 class NoBrokerError(SurecountError):
-    """No broker of the cluster answers, the cluster has no controller, or its token server is down."""
+    """No broker of the cluster answers, the cluster has no controller, or its token server or command fails."""
 
 
 class RefusedError(DeniedError):
@@ -41,6 +42,11 @@ class RefusedError(DeniedError):
 
 class LoginError(RefusedError):
     """The cluster or the token server refuses the login, or is not trusted. That may pass while secrets rotate."""
+
+
+def error_of(problem: Problem) -> LoginError | NoBrokerError:
+    """The error for a missing token. A problem that may pass counts as an outage."""
+    return (NoBrokerError if problem.may_pass else LoginError)(problem.message, problem.hint)
 
 
 def lacks_right(error: KafkaError | None) -> bool:
@@ -80,6 +86,8 @@ def mend_of(cause: str) -> str:
     """
     if "AuthorizationException" in cause:
         return f"`surecount doctor PIPELINE` names the right that the jobs' user lacks; {_ALL_RIGHTS}"
+    if "the token command" in cause:
+        return "run kafka.security.token_command on Flink's machines, as Flink's user; its files must be there, too"
     if "the token server at" in cause:
         return "Flink's machines must reach kafka.security.token_url, and have the client secret and token_ca_file"
     if any(name in cause for name in ("SaslAuthenticationException", "SslAuthenticationException", "SSLHandshake")):
@@ -95,10 +103,13 @@ def connection_refusal(kafka: Kafka, reported: Sequence[KafkaError]) -> LoginErr
     """
     # Without a token, librdkafka does not even connect. It reports nothing while the token server is silent.
     lacks_token = not reported or any(_NO_TOKEN.search(error.str()) for error in reported)
-    if lacks_token and (problem := token_problem(kafka)):
-        return (NoBrokerError if problem.may_pass else LoginError)(problem.message, problem.hint)
+    command = kafka.security.token_command if kafka.security else None
+    if lacks_token and (problem := token_command.problem_of(command) if command else token_problem(kafka)):
+        return error_of(problem)
     for error in reported:
         if error.code() in _LOGIN_REFUSED and not _NO_TOKEN.search(error.str()):
+            if command:
+                token_command.forget(command)
             return _login_refusal(kafka, error.str())
         if error.code() == KafkaError._SSL and (why := _tls_problem(kafka, error.str())):
             return LoginError(
@@ -114,6 +125,8 @@ def _login_refusal(kafka: Kafka, text: str) -> LoginError:
     security = kafka.security
     if security is None or not security.uses_sasl:
         hint = "add kafka.security to the pipeline file"
+    elif security.token_command:
+        hint = "the brokers must accept the tokens of kafka.security.token_command; check its arguments and credentials"
     elif security.uses_tokens:
         hint = "the brokers must accept the issuer and audience of the token; check kafka.security.scope and extensions"
     else:

@@ -84,6 +84,8 @@ def principal(kafka: Kafka) -> str:
     security = kafka.security
     if security is None or not (security.uses_sasl or security.cert_file):
         return "User:ANONYMOUS"
+    if security.token_command and not security.username:
+        return "User:(the subject of the tokens)"
     return f"User:{security.username or security.client_id or f'(the subject of {security.cert_file})'}"
 
 

@@ -7,6 +7,7 @@ the same rules as this module does for librdkafka.
 
 from __future__ import annotations
 
+import json
 import re
 import ssl
 import stat
@@ -21,6 +22,8 @@ from surecount.errors import SurecountError
 
 # Kafka's client insists on the name of a login module. SaslLogin.java loads none.
 _JAAS = "surecount.SaslLogin required;"
+TOKEN_COMMAND = "sasl.oauthbearer.config"
+"""The property that librdkafka keeps for a callback. It has ``token_command`` and ``extensions`` as a JSON object."""
 _CONVERT = "the Java client takes PKCS#8 without a passphrase: openssl pkcs8 -topk8 -nocrypt -in {} -out NEW_FILE"
 # Key types in PKCS#8 that Kafka's Java client supports: RSA, EC, DSA.
 _KEY_TYPES = (
@@ -50,6 +53,8 @@ def for_java(kafka: Kafka) -> dict[str, str]:
     references = security.model_dump(exclude={"protocol", "mechanism"}, exclude_none=True)
     if security.extensions:
         references["extensions"] = _extensions(security)
+    if security.token_command:
+        references["token_command"] = json.dumps(security.token_command)
     return found | {f"surecount.security.{name}": value for name, value in references.items()}
 
 
@@ -63,7 +68,10 @@ def for_librdkafka(kafka: Kafka) -> dict[str, str]:
     if security is None:
         return found
     found["security.protocol"] = security.protocol
-    if security.uses_tokens:
+    if security.token_command:
+        found["sasl.mechanism"] = "OAUTHBEARER"
+        found[TOKEN_COMMAND] = json.dumps({"command": security.token_command, "extensions": security.extensions})
+    elif security.uses_tokens:
         found |= _token_properties(security)
     elif security.uses_sasl:
         found["sasl.mechanism"] = security.mechanism or ""

@@ -42,7 +42,7 @@ def token_problem(kafka: Kafka) -> Problem | None:
     The result contains neither the secret nor a token.
     """
     security = kafka.security
-    if security is None or not security.uses_tokens:
+    if security is None or not security.token_url:
         return None
     config, server = for_librdkafka(kafka), f"the token server at {security.token_url}"
     try:

@@ -24,6 +24,7 @@ from surecount.config import Kafka
 from surecount.errors import SurecountError
 from surecount.kafka import clients
 from surecount.kafka.admin import Admin
+from surecount.kafka.refusals import LoginError, NoBrokerError
 
 Offsets = list[tuple[Any, list[ClientPartition]]]
 """Consumer group metadata (``Consumer.consumer_group_metadata()``), each with the offsets to commit for the group."""
@@ -149,6 +150,10 @@ class TransactionalProducer:
                 raise SurecountError(
                     f"a transactional producer cannot use these kafka.properties: {clients.reason(error)}"
                 ) from error
+            except (LoginError, NoBrokerError) as error:  # the token command fails, which may pass like an outage
+                self._check_patience(error.message)
+                clock.sleep(_STEP_S)
+                continue
             try:
                 self._call(self._producer.init_transactions)
             except KafkaException as failure:

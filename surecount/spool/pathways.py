@@ -71,7 +71,7 @@ class Route:
         """Whether the cluster answers soon."""
         try:
             clients.admin({**clients.properties(self.kafka)}).list_topics(timeout=_ANSWER_S)
-        except KafkaException:
+        except (KafkaException, SurecountError):
             return False
         return True
 

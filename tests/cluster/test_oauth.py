@@ -1,7 +1,8 @@
-"""Jobs on a stock Flink log in with tokens. ``test_secrets.py`` has the other tests of tokens."""
+"""Jobs log in with tokens: on a stock Flink, and from a command. ``test_secrets.py`` has the other tests of tokens."""
 
 from __future__ import annotations
 
+import re
 import subprocess
 import time
 from collections.abc import Iterator
@@ -13,13 +14,17 @@ from surecount import config
 from surecount.cli.clusters import find_cluster
 from surecount.config import Kafka
 from surecount.flink.transactions import ask
-from surecount.kafka import consumer_groups, topics
+from surecount.kafka import consumer_groups, token_command, topics
+from surecount.kafka.admin import Admin
+from surecount.kafka.refusals import LoginError
 from surecount.local.prerequisites import find_java
 from surecount.local.stack import Stack
 from surecount.ops.submit import submit
 from surecount.waiting import wait_until
-from tests.support import oauth
+from tests.cluster.test_secrets import read_files, rest_answers
+from tests.support import msk, oauth
 from tests.support.class_loaders import remove_socket
+from tests.support.commands import run_for
 from tests.support.oauth import TokenServer
 from tests.support.pipelines import PIPELINE, Running, running_stack, send
 from tests.support.stock_flink import JOBMANAGER, TASKMANAGER, stock_flink
@@ -37,7 +42,7 @@ def tokens(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TokenServer]:
 def stack(
     tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest, tokens: TokenServer
 ) -> Iterator[Stack]:
-    """A stack whose broker validates tokens, and has a user with PLAIN. Flink logs at DEBUG."""
+    """A stack whose broker validates JWTs and the tokens of MSK, and has a user with PLAIN. Flink logs at DEBUG."""
     plain = {
         "sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER,PLAIN",
         "listener.name.clients.plain.sasl.jaas.config": (
@@ -45,7 +50,11 @@ def stack(
         ),
     }
     stack = Stack(tmp_path_factory.mktemp("oauth"), is_owned=True)
-    with pytest.MonkeyPatch.context() as patch, oauth.brokers(tokens, plain) as settings:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        msk.brokers(tmp_path_factory.mktemp("validator")) as validator,
+        oauth.brokers(tokens, plain | validator) as settings,
+    ):
         patch.setenv("ROOT_LOG_LEVEL", "DEBUG")
         with running_stack(stack, request, settings, secure=True):
             yield stack
@@ -91,6 +100,54 @@ def test_jobs_with_their_own_class_loaders_log_in_side_by_side_and_leave_no_logi
         finally:
             for pid in pids:
                 remove_socket(pid)
+
+
+def test_a_job_and_commands_log_in_with_the_msk_example_and_outlive_a_broken_command(
+    stack: Stack, tmp_path: Path
+) -> None:
+    def pipeline_in(region: str) -> Running:
+        file = tmp_path / f"{region}.toml"
+        file.write_text(
+            f'name = "msk"\n[kafka]\nbootstrap_servers = "{stack.bootstrap_servers}"\n[kafka.security]\n'
+            f'protocol = "SASL_SSL"\nmechanism = "OAUTHBEARER"\nca_file = "{stack.kafka.security.ca_file}"\n'
+            f'token_command = ["python", "token_of_admin.py", "{region}"]\n{PIPELINE.replace("NAME", "msk")}'
+        )
+        return Running(config.load(file), file, stack)
+
+    msk.write_script(tmp_path)
+    with pytest.raises(LoginError, match=r"refuses the login of .*invalid_token"):
+        Admin(pipeline_in("us-east-1").pipeline.kafka).metadata()
+    run = pipeline_in(msk.REGION)
+    kept = Admin(run.pipeline.kafka)
+    topics.ensure_source(run.pipeline, 1)
+    topics.ensure_outputs(run.pipeline)
+    assert "msk.in" in kept.metadata().topics
+    send(run, 10, int(time.time() * 1000))
+    job = run.submit()
+    _wait_for_offset(run, 10)
+    assert run.failures(job) == []
+
+    def causes() -> str:
+        return " ".join(failure.cause for failure in run.flink.failures(job, 16))
+
+    (tmp_path / "broken").touch()
+    send(run, 10, int(time.time() * 1000), kafka=stack.kafka_as_admin)
+    wait_until(lambda: "prints no JSON object" in causes(), 240, "the job to fail without a token", seen=causes)
+    send(run, 10, int(time.time() * 1000), kafka=stack.kafka_as_admin)
+    (tmp_path / "broken").unlink()
+    wait_until(lambda: run.flink.state(job) == "RUNNING", 240, "the job to run again")
+    wait_until(lambda: token_command.problem_of(run.pipeline.kafka.security.token_command) is None, 60, "a token")
+    _wait_for_offset(run, 30)
+    assert "msk.in" in kept.metadata().topics  # its first token has expired
+
+    pages = rest_answers(run.flink.url, job)
+    audited = run_for(run, "audit")
+    run.flink.cancel(job)
+    assert "books balance" in audited and re.search(r"\b30\b", audited), audited
+    places = {**dict(read_files(stack.directory)), **pages, "audit": audited.encode()}
+    needles = [token.encode() for token in msk.issued(tmp_path)]
+    assert [name for name, content in places.items() if any(needle in content for needle in needles)] == []
+    assert any("-run-" in name and b"token_of_admin.py" in content for name, content in places.items())
 
 
 def _providers(pid: int) -> list[str]:

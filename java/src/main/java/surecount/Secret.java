@@ -75,7 +75,7 @@ final class Secret {
             throw refused("the setting is missing", name);
         }
         try {
-            byte[] content = Files.readAllBytes(path(path, name));
+            byte[] content = Files.readAllBytes(Path.of(expanded(path, name)));
             return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(content)).toString();
         } catch (CharacterCodingException e) {
             throw refused(path + " is not UTF-8", name);
@@ -84,9 +84,10 @@ final class Secret {
         }
     }
 
-    private static Path path(String path, String name) {
+    /** Replaces the variable with which a path of a setting may begin. */
+    static String expanded(String path, String name) {
         if (!path.startsWith("${")) {
-            return Path.of(path);
+            return path;
         }
         int end = path.indexOf('}');
         String variable = path.substring(2, end);
@@ -94,7 +95,7 @@ final class Secret {
         if (start == null || start.isEmpty()) {
             throw refused(path + ": the environment variable " + variable + " is not set", name);
         }
-        return Path.of(start + path.substring(end + 1));
+        return start + path.substring(end + 1);
     }
 
     private static ConfigException refused(String why, String name) {

@@ -24,8 +24,10 @@ public final class TokenCredentials implements AuthenticateCallbackHandler {
 
     @Override
     public void configure(Map<String, ?> configs, String mechanism, List<AppConfigurationEntry> entries) {
-        // Fail now, when the client is created, if there is no secret.
-        Secret.clientSecret(configs);
+        if (!TokenCommand.isSet(configs)) {
+            // Fail now, when the client is created, if there is no secret.
+            Secret.clientSecret(configs);
+        }
         String given = Secret.setting(configs, "extensions");
         for (String extension : given == null ? new String[0] : given.split(",")) {
             String[] nameAndValue = extension.split("=", 2);

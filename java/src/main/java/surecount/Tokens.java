@@ -40,10 +40,14 @@ final class Tokens {
     /** Returns the tokens for the settings of a client, which has to {@link #release} them. */
     static Tokens open(Map<String, ?> settings) {
         synchronized (OPEN) {
-            Tokens tokens = OPEN.computeIfAbsent(settings, given -> new Tokens(new TokenServer(given)));
+            Tokens tokens = OPEN.computeIfAbsent(settings, given -> new Tokens(issuerOf(given)));
             tokens.clients++;
             return tokens;
         }
+    }
+
+    private static Issuer issuerOf(Map<String, ?> settings) {
+        return TokenCommand.isSet(settings) ? new TokenCommand(settings) : new TokenServer(settings);
     }
 
     void release() {
@@ -54,7 +58,7 @@ final class Tokens {
         }
     }
 
-    /** Returns a token. Throws IOException with the server's reason if there is none that is still valid. */
+    /** Returns a token. Throws IOException with the issuer's reason if there is none that is still valid. */
     synchronized OAuthBearerToken valid(long nowMs) throws IOException {
         if (nowMs >= askAtMs) {
             long begun = System.nanoTime();
