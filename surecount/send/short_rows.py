@@ -35,8 +35,8 @@ class ShortRows:
         """Whether the cells of a short row fit their columns, if the missing ones are before ``gap_at``, or last."""
         gap_at = len(cells) if gap_at is None else gap_at
         gap = [""] * (len(self.names) - len(cells))
-        placed = [*cells[:gap_at], *gap, *cells[gap_at:]]
-        return all(self._fits(column, _kind(cell)) for column, cell in enumerate(placed))
+        kinds = [*map(_kind, (*cells[:gap_at], *gap, *cells[gap_at:]))]
+        return any(kinds) and all(self._fits(column, kind) for column, kind in enumerate(kinds))
 
     def _fits(self, column: int, kind: str) -> bool:
         if not kind:

@@ -134,6 +134,12 @@ def test_an_option_that_would_misread_the_sample_is_not_suggested(tmp_path, cont
         assert "warning:" in billed(tmp_path, content, "export.csv", option).said
 
 
+def test_a_line_without_values_is_no_short_row(tmp_path):
+    refusal = billed(tmp_path, table("-----"), "export.csv")
+    assert "--skip-lines 4" in refusal.said
+    assert "--short-rows" not in refusal.said
+
+
 def test_no_delimiter_is_suggested_for_lines_that_it_splits_unevenly(tmp_path):
     refusal = billed(tmp_path, "day customer amount\n2022-03-01 ada 1\n2022-03-01 7 eleven 1\n", "export.txt")
     assert "it is not JSON, CSV or Parquet" in refusal.said
