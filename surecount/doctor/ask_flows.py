@@ -18,7 +18,7 @@ _PENDING = ".pendingRecords"
 _READ_RATE = ".KafkaConsumer.records-consumed-rate"
 _POSITION = re.compile(r"\.KafkaSourceReader\.topic\.(.+)\.partition\.(\d+)\.currentOffset$")
 # Flink's own source has such metrics, too, but makes no watermarks here.
-_SPLIT = re.compile(r"\bwatermarks\.split\.(.+)\.watermark\.(currentWatermark|idleTimeMsPerSecond)$")
+_SPLIT = re.compile(r"\bwatermarks\.split\.(.+)\.watermark\.(currentWatermark|idleTimeMsPerSecond|aheadMs)$")
 # In a metric's name, a label is two parts: `recent.reason.empty.rejected`.
 _FLOW = re.compile(
     rf"\.{flows.FLOWS}\.({'|'.join(flows.SPANS_S)})\.(?:(?:{'|'.join(flows.LABELS.values())})\.(\w+)\.)?(\w+)$"
@@ -81,7 +81,9 @@ def _splits(found: Mapping[str, Spread], topics: Collection[str]) -> dict[str, S
         by_split.setdefault(match[1], {})[match[2]] = spread.max
     return {
         _partition(name, topics): Split(
-            _time(of.get("currentWatermark")), of.get("idleTimeMsPerSecond", 0) >= _IDLE_MS_PER_SECOND
+            _time(of.get("currentWatermark")),
+            of.get("idleTimeMsPerSecond", 0) >= _IDLE_MS_PER_SECOND,
+            int(of.get("aheadMs", 0)),
         )
         for name, of in by_split.items()
     }

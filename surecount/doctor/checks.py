@@ -126,7 +126,7 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "time_zones",
-        "the time zone rules of the aggregate job, against the installed tzdata",
+        "the time zone rules of the aggregate job, against the installed tzdata; dates that are read as UTC",
         "a job keeps the rules that it was started with, also if a country has changed them since",
         "`surecount upgrade PIPELINE` applies the new rules to the windows after the open ones",
         window_rules.time_zones,
@@ -296,7 +296,8 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "records",
-        "in some records of the raw topics: event times that count in 1970, and Kafka keys that keep their schema's id",
+        "in some records of the raw topics: event times that count in 1970 or look like dates, and Kafka keys that "
+        "keep their schema's id or are binary numbers",
         "such records count in wrong windows or groups, and the audit reads them in the same way",
         "correct the pipeline file, upgrade, and recount",
         schema_rules.records,

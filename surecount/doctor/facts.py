@@ -103,10 +103,14 @@ class Offsets:
 
 @dataclass(frozen=True)
 class Split:
-    """A partition in Flink's source: its watermark, None before the first one, and whether it is idle."""
+    """A partition in Flink's source: its watermark, None before the first one, and whether it is idle.
+
+    ``ahead_ms`` is how far its times are ahead of the TaskManager's clock, while some wait for that clock.
+    """
 
     watermark_ms: int | None
     idle: bool
+    ahead_ms: int = 0
 
 
 @dataclass(frozen=True)

@@ -56,6 +56,7 @@ _DIFFERING_MEND = (
     "their offsets in topics.dropped"
 )
 _WAIT_MEND = "check the clocks of the partition's producers: old timestamps hold the watermark back"
+_FAST_CLOCK_FIX = "set the clocks of the partition's producers right (NTP), or those of the TaskManagers"
 
 
 @dataclass(frozen=True)
@@ -73,7 +74,7 @@ JobRule = Callable[[RunningJob], Iterable[Finding]]
 
 
 def check_watermark(job: RunningJob) -> Iterator[Finding]:
-    """The watermark is not in the future, and windows do not wait for it."""
+    """The watermark is not in the future, windows do not wait for it, and no producer's clock is fast."""
     flow, latest = job.flow, job.now_ms + job.pipeline.source.max_ahead + CLOCKS_MS
     if flow.watermark_ms is not None and flow.watermark_ms > latest:
         yield Finding(
@@ -93,7 +94,19 @@ def check_watermark(job: RunningJob) -> Iterator[Finding]:
             _FUTURE_MEND,
         )
         return
-    yield _check_windows(job)
+    windows = _check_windows(job)
+    leads_ms = {where: split.ahead_ms for where, split in flow.splits.items() if split.ahead_ms}
+    if not leads_ms or _lagging_partitions(job):
+        yield windows
+    if leads_ms:
+        furthest = max(leads_ms, key=leads_ms.__getitem__)
+        others = f", and so are those of {first_few(sorted(leads_ms.keys() - {furthest}))}" if len(leads_ms) > 1 else ""
+        yield Finding(
+            "fail" if windows.state == "fail" else "warn",
+            f"{job.name}: the times of {furthest} are {rough_duration(leads_ms[furthest])} ahead of the TaskManager's "
+            f"clock{others}; their windows close when that clock gets there",
+            _FAST_CLOCK_FIX,
+        )
 
 
 def _check_windows(job: RunningJob) -> Finding:

@@ -1,4 +1,4 @@
-"""``Decoded.java``, ``PartitionWatermarks.java``, ``SubtaskWatermark.java`` and ``Peers.java``: what follows decoding.
+"""``Decoded.java``, ``PartitionWatermarks.java`` and the classes that they use: what follows decoding.
 
 Kafka always answers here. So silence is measured by the clock, and a check of silent partitions takes no time.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Self
 
 from surecount.udfs import rows
@@ -36,9 +36,39 @@ class Watermarks:
 
 
 @dataclass
+class _FutureTimes:
+    """Event times that wait for the clock, as in ``FutureTimes.java``."""
+
+    steady: list[int] = field(default_factory=list)
+    lone_ms: int = NO_TIME
+    lead_ms: int = 0
+
+    def add(self, time_ms: int, now_ms: int, tolerance_ms: int) -> None:
+        is_steady = self.lead_ms > 0 and abs(time_ms - now_ms - self.lead_ms) <= tolerance_ms
+        self.lead_ms = time_ms - now_ms
+        if not is_steady:
+            self.lone_ms = time_ms if self.lone_ms == NO_TIME else min(self.lone_ms, time_ms)
+        elif all(abs(time_ms - waiting) > self.lead_ms // 64 for waiting in self.steady):
+            self.steady.append(time_ms)
+
+    def take_reached(self, now_ms: int, with_lone: bool) -> int:
+        reached = [time_ms for time_ms in self.steady if time_ms <= now_ms]
+        self.steady = [time_ms for time_ms in self.steady if time_ms > now_ms]
+        if self.lone_ms <= now_ms:
+            reached += [self.lone_ms] * with_lone
+            self.lone_ms = NO_TIME
+        return max(reached, default=NO_TIME)
+
+    def waiting_lead_ms(self, with_lone: bool) -> int:
+        return self.lead_ms if self.steady or (with_lone and self.lone_ms != NO_TIME) else 0
+
+
+@dataclass
 class _PartitionTimes:
     silent_since_ms: int
     watermark: int = NO_TIME
+    future_times: _FutureTimes = field(default_factory=_FutureTimes)
+    future_newest: _FutureTimes = field(default_factory=_FutureTimes)
 
 
 class Decoded(Operator):
@@ -100,9 +130,24 @@ class Decoded(Operator):
         if NO_TIME < time_ms <= now_ms + settings.ahead_ms:
             times.watermark = max(times.watermark, min(time_ms, now_ms) - settings.behind_ms)
             times.silent_since_ms = self._silent_since_ms = now_ms
+        elif time_ms != NO_TIME:
+            times.future_times.add(time_ms, now_ms, settings.ahead_ms)
         if NO_TIME < newest_ms <= now_ms + settings.ahead_ms:
             self._newest_ms = max(self._newest_ms, min(newest_ms, now_ms))
             self._silent_since_ms = now_ms
+        elif newest_ms != NO_TIME:
+            times.future_newest.add(newest_ms, now_ms, settings.ahead_ms)
+
+    def _count_reached(self) -> None:
+        """Count the event times that the clock has reached. It may have jumped far past them."""
+        now_ms, with_lone = self.world.now_ms, self._newest_ms == NO_TIME
+        for times in self._partitions.values():
+            if (time_ms := times.future_times.take_reached(now_ms, with_lone)) != NO_TIME:
+                times.watermark = max(times.watermark, time_ms - self._settings.behind_ms)
+                self._advance(min(other.watermark for other in self._partitions.values()))
+            if (newest_ms := times.future_newest.take_reached(now_ms, with_lone)) > self._newest_ms:
+                self._newest_ms = newest_ms
+                self._silent_since_ms = max(self._silent_since_ms, newest_ms)
 
     def _add(self, partition: Partition) -> _PartitionTimes:
         self._partitions[partition] = times = _PartitionTimes(self.world.now_ms)
@@ -110,6 +155,7 @@ class Decoded(Operator):
         group = self.metrics.add_group("split", f"{partition[0]}-{partition[1]}", "watermark")
         group.gauge("currentWatermark", lambda: times.watermark)
         group.gauge("idleTimeMsPerSecond", lambda: 1_000 * self._is_silent(times))
+        group.gauge("aheadMs", lambda: times.future_times.waiting_lead_ms(self._newest_ms == NO_TIME))
         return times
 
     def _is_silent(self, times: _PartitionTimes) -> bool:
@@ -125,6 +171,7 @@ class Decoded(Operator):
         if not self._source.splits:
             self._advance(NO_TIME)
             self.emit_idle()
+        self._count_reached()
         silent = [partition for partition, times in self._partitions.items() if self._is_silent(times)]
         if silent and all(map(self._source.has_reached_end, silent)):
             self._advance(min(self._active_watermarks() or [self._of_peers()]))

@@ -74,6 +74,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private static final class Split {
         private volatile long watermark = PartitionWatermarks.NONE;
         private volatile boolean isIdle;
+        private volatile long aheadMs;
     }
 
     /**
@@ -225,6 +226,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         splits.forEach((partition, split) -> {
             split.watermark = partitionWatermarks.watermark(partition);
             split.isIdle = subtaskWatermark.isIdle(partition);
+            split.aheadMs = partitionWatermarks.leadMs(partition);
         });
         tickIn(TICK_MS);
     }
@@ -306,6 +308,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         MetricGroup group = getMetricGroup().addGroup("split", partition.toString()).addGroup("watermark");
         group.gauge("currentWatermark", () -> split.watermark);
         group.gauge("idleTimeMsPerSecond", () -> split.isIdle ? 1000L : 0L);
+        group.gauge("aheadMs", () -> split.aheadMs);
         return split;
     }
 

@@ -14,8 +14,8 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  * <ul>
  *   <li>The watermark of a partition is its newest event time, less {@code behindMs}. The proposal is the lowest of all
  *       partitions that are not silent. There is none while one of these has none.
- *   <li>An event time more than {@code aheadMs} in the future is ignored. Other event times in the future count as the
- *       present time.
+ *   <li>An event time up to {@code aheadMs} in the future counts as the present time. A later one counts when the clock
+ *       reaches it ({@link FutureTimes}). If it is lone, it is ignored, unless no event time has counted by then.
  *   <li>A partition is silent after {@code idleAfterMs} without event times. Only ticks during which Kafka answers
  *       count, so neither a blocked thread nor an unreachable broker makes a partition silent.
  *   <li>A subtask without partitions is silent after {@link #UNASSIGNED_MS}, or after {@code idleAfterMs} if that is
@@ -74,9 +74,11 @@ final class PartitionWatermarks {
         }
     }
 
-    private static final class Partition {
+    private final class Partition {
         private long watermark = NONE;
         private final Silence silence = new Silence();
+        private final FutureTimes futureTimes = new FutureTimes(aheadMs);
+        private final FutureTimes futureNewest = new FutureTimes(aheadMs);
     }
 
     /**
@@ -115,9 +117,26 @@ final class PartitionWatermarks {
             found.watermark = Math.max(found.watermark, Math.min(timeMs, nowMs) - behindMs);
             found.silence.restart();
             silence.restart();
+        } else if (timeMs != NONE) {
+            found.futureTimes.add(timeMs, nowMs);
         }
         if (counts(newestMs, nowMs)) {
             this.newestMs = Math.max(this.newestMs, Math.min(newestMs, nowMs));
+            silence.restart();
+        } else if (newestMs != NONE) {
+            found.futureNewest.add(newestMs, nowMs);
+        }
+    }
+
+    /** Counts the event times that the clock has reached. Their partition stays silent: it holds no other back. */
+    private void countReached(Partition partition, boolean withLone) {
+        long timeMs = partition.futureTimes.takeReached(nowMs, withLone);
+        if (timeMs != NONE) {
+            partition.watermark = Math.max(partition.watermark, timeMs - behindMs);
+        }
+        long reachedMs = partition.futureNewest.takeReached(nowMs, withLone);
+        if (reachedMs > newestMs) {
+            newestMs = reachedMs;
             silence.restart();
         }
     }
@@ -135,6 +154,8 @@ final class PartitionWatermarks {
         long passed = isFetching || partitions.isEmpty() ? between : 0;
         silence.tick(passed);
         partitions.values().forEach(partition -> partition.silence.tick(passed));
+        boolean withLone = newestMs == NONE;
+        partitions.values().forEach(partition -> countReached(partition, withLone));
     }
 
     /** Returns the watermark that would hold if the silent partitions had no unread records. It may decrease. */
@@ -185,6 +206,12 @@ final class PartitionWatermarks {
         Set<TopicPartition> silent = new HashSet<>(partitions.keySet());
         silent.removeIf(partition -> !isSilent(partition));
         return silent;
+    }
+
+    /** Returns how far a partition's event times are ahead of the clock, while some wait for it. Otherwise returns 0. */
+    long leadMs(TopicPartition partition) {
+        Partition found = partitions.get(partition);
+        return found == null ? 0 : found.futureTimes.leadMs(newestMs == NONE);
     }
 
     /** Returns the watermark of a partition. */

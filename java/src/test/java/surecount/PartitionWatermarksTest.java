@@ -10,6 +10,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Random;
 import java.util.Set;
+import java.util.function.Predicate;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.junit.jupiter.api.Test;
 import surecount.PartitionWatermarks.Clock;
@@ -64,6 +65,47 @@ class PartitionWatermarksTest {
         assertEquals(T - BEHIND, marks.proposal());
         seen(0, T - 1);
         assertEquals(T - BEHIND, marks.proposal());
+    }
+
+    @Test
+    void aFastClockDelaysTheWatermark() {
+        long leadMs = 90_000;
+        for (int second = 0; second < 300; second++) {
+            seen(0, nowMs + leadMs);
+            pass(1_000, true);
+            assertEquals(leadMs, marks.leadMs(of(0, 0)));
+            assertTrue(marks.proposal() <= nowMs);
+            if (nowMs < T + leadMs) {
+                assertEquals(NONE, marks.proposal());
+            } else {
+                assertTrue(marks.watermark(of(0, 0)) >= nowMs - BEHIND - 3_000);
+            }
+        }
+        long lastMs = nowMs + leadMs;
+        pass(leadMs + 10_000, true);
+        assertTrue(marks.proposal() >= lastMs, "the last windows close");
+        assertEquals(0, marks.leadMs(of(0, 0)));
+    }
+
+    @Test
+    void aLoneTimeInTheFutureNeverCountsBesideOthers() {
+        PartitionWatermarks still = new PartitionWatermarks(0, IDLE_AFTER, AHEAD, null);
+        still.observe(of(0, 0), T + 3_000_000, T + 3_000_000, T);
+        still.observe(of(0, 0), T - 9_000_000, T - 9_000_000, T);
+        still.observe(of(0, 0), T + 600_000, T + 600_000, T);
+        assertEquals(0, still.leadMs(of(0, 0)));
+        still.tick(T + 4_000_000, true);
+        assertEquals(T - 9_000_000, still.proposal());
+        assertEquals(T - 9_000_000, still.newest());
+    }
+
+    @Test
+    void theOnlyTimeCountsWhenTheClockReachesIt() {
+        seen(0, T + 90_000);
+        pass(89_800, true);
+        assertEquals(NONE, marks.proposal());
+        pass(200, true);
+        assertEquals(T + 90_000 - BEHIND, marks.watermark(of(0, 0)));
     }
 
     @Test
@@ -247,21 +289,25 @@ class PartitionWatermarksTest {
                         found.observe(of(0, partition), NONE, NONE, now);
                         break;
                     case 1:
-                        long time = random.nextInt(4) == 0 ? NONE : now + random.nextInt(8_000) - 6_000;
-                        long newest = random.nextInt(4) == 0 ? NONE : now + random.nextInt(8_000) - 6_000;
+                        long time = random.nextInt(4) == 0 ? NONE : now + random.nextInt(10_000) - 6_000;
+                        long newest = random.nextInt(4) == 0 ? NONE : now + random.nextInt(10_000) - 6_000;
                         model.steps.add(new Step(partition, time, newest, now, false));
+                        model.hold(partition, false, time, now);
+                        model.hold(partition, true, newest, now);
                         found.observe(of(0, partition), time, newest, now);
                         break;
                     default:
                         boolean isFetching = random.nextInt(5) > 0;
                         model.steps.add(new Step(-1, NONE, NONE, now, isFetching));
+                        model.release(now);
                         found.tick(now, isFetching);
                 }
                 String where = "seed " + seed + " round " + round + " step " + i;
                 assertEquals(model.isSilent(), found.isSilent(), where);
                 assertEquals(model.proposal(), found.proposal(), where);
+                Set<Integer> known = model.known(model.steps.size());
                 for (int p = 0; p < 3; p++) {
-                    assertEquals(model.known(i + 1).contains(p) && model.isSilent(p), found.isSilent(of(0, p)), where);
+                    assertEquals(known.contains(p) && model.isSilent(p), found.isSilent(of(0, p)), where);
                     assertEquals(model.mark(p), found.watermark(of(0, p)), where);
                 }
             }
@@ -271,12 +317,18 @@ class PartitionWatermarksTest {
     /** A tick if {@code partition} is -1, else an announcement or event times. */
     private record Step(int partition, long time, long newest, long now, boolean isFetching) {}
 
+    /** A time that was {@code lead} in the future. */
+    private record Held(int partition, boolean isNewest, long time, long lead, boolean isSteady) {}
+
     /** A simple model that computes everything from the list of all steps. */
     private static final class Model {
         private final long behind;
         private final long idleAfter;
         private final long ahead;
         private final List<Step> steps = new ArrayList<>();
+        private final List<Held> held = new ArrayList<>();
+        private final List<Held> waiting = new ArrayList<>();
+        private final List<Held> reached = new ArrayList<>();
 
         Model(long behind, long idleAfter, long ahead) {
             this.behind = behind;
@@ -295,8 +347,47 @@ class PartitionWatermarksTest {
             return time != NONE && time <= now + ahead;
         }
 
+        void hold(int partition, boolean isNewest, long time, long now) {
+            if (time == NONE || counts(time, now)) {
+                return;
+            }
+            long lead = time - now;
+            Predicate<Held> isOwn = other -> other.partition == partition && other.isNewest == isNewest;
+            boolean isSteady = held.stream().filter(isOwn).reduce((first, second) -> second).stream()
+                    .anyMatch(last -> Math.abs(last.lead - lead) <= ahead);
+            Held added = new Held(partition, isNewest, time, lead, isSteady);
+            Predicate<Held> isAlike = isOwn.and(other -> other.isSteady == isSteady);
+            held.add(added);
+            waiting.removeIf(isAlike.and(other -> !isSteady && other.time > time));
+            if (waiting.stream().filter(isAlike).noneMatch(other -> !isSteady || Math.abs(other.time - time) <= lead / 64)) {
+                waiting.add(added);
+            }
+        }
+
+        /** A newest time that the clock reaches is like one that arrives now, if it is later than all others. */
+        void release(long now) {
+            long newest = steps.stream()
+                    .filter(step -> counts(step.newest, step.now))
+                    .mapToLong(step -> Math.min(step.newest, step.now))
+                    .reduce(NONE, Math::max);
+            for (Held one : waiting) {
+                if (one.time > now || !(one.isSteady || newest == NONE)) {
+                    continue;
+                }
+                if (!one.isNewest) {
+                    reached.add(one);
+                } else if (one.time > newest) {
+                    steps.add(new Step(one.partition, NONE, one.time, now, false));
+                }
+            }
+            waiting.removeIf(one -> one.time <= now);
+        }
+
         long mark(int partition) {
-            long mark = NONE;
+            long mark = reached.stream()
+                    .filter(one -> one.partition == partition)
+                    .mapToLong(one -> one.time - behind)
+                    .reduce(NONE, Math::max);
             for (Step step : steps) {
                 if (step.partition == partition && counts(step.time, step.now)) {
                     mark = Math.max(mark, Math.min(step.time, step.now) - behind);
