@@ -49,7 +49,7 @@ FINDERS = {
     "followed_windows_stay_unproven": plain_plan_of(3),
     "rebuild_forgets_void_origins": _plan(0, _NO_IDS, 3, "void", "rebuild"),
     "rebuild_obeys_old_recounts": _plan(
-        0, replace(_IDS, remembers=True), 2, 20, _WIDENS_THE_FILTER, "recount_all", Step("rebuild", 5)
+        0, replace(_IDS, remembers=True), 2, 20, _WIDENS_THE_FILTER, "recount_all", Step("rebuild", 3)
     ),
     "rebuild_trusts_old_replays": Plan(
         1260924173,
