@@ -60,7 +60,7 @@ FINDERS = {
             Step("replay", 469),
             Step("days", 966, 33),
             Step("kill", 809),
-            Step("rebuild", 825),
+            Step("rebuild", 821),
         ),
     ),
     "rebuild_restates_nothing": _plan(0, _NO_IDS, 9, 33, "close", "old", "old", "rebuild", "periods", "periods"),
