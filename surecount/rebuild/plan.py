@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -21,9 +22,9 @@ from surecount.history.evidence.input.lost_books import lost_journal
 from surecount.history.evidence.input.memories import latest_event_ms
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.generations import of_generation, runs_of
-from surecount.history.ledger import history
+from surecount.history.ledger import LostRunError, history
 from surecount.history.stores import store_of
-from surecount.history.versions import NO_PAST
+from surecount.history.versions import NO_PAST, Past
 from surecount.journal.entries import EventId
 from surecount.journal.log import Journal
 from surecount.kafka import topics
@@ -143,7 +144,9 @@ def plan(pipeline: Pipeline, flink: Flink, journal: Journal) -> Plan:
 def _gaps(pipeline: Pipeline, old: Pipeline, flink: Flink, journal: Journal, own: Sequence[Run]) -> list[Gap]:
     """Ask all that remembers the earlier generations. Their subtotals may have outlived their ledger."""
     savepoints = Folders.of(flink).savepoints
-    known = {**history(old, flink, notes_commits=False)}
+    known: dict[str, Past] = {}
+    with suppress(LostRunError):
+        known.update(history(old, flink, notes_commits=False))
     known["aggregate"] = replace(known.get("aggregate", NO_PAST), store=store_of(old, savepoints))
     earlier = [
         run
