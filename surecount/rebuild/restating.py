@@ -13,6 +13,7 @@ from typing import IO, Any, NamedTuple, Self
 
 from surecount.amend.period_outputs import read_rows
 from surecount.config import Pipeline
+from surecount.engine import window_bounds
 from surecount.engine.spec import Aggregate
 from surecount.history.evidence import continuous
 from surecount.history.log import OnProgress
@@ -198,4 +199,10 @@ def _summary(totals: Totals) -> dict[str, Any]:
 
 def comparable(pipeline: Pipeline, close: Close) -> list[Aggregate]:
     """The aggregates that have the key, the windows and the measures of a period."""
-    return [one for one in pipeline.spec().aggregates if covers(one, close.aggregates.get(one.name))]
+    alike = [one for one in pipeline.spec().aggregates if covers(one, close.aggregates.get(one.name))]
+    return [aggregate for aggregate in alike if _fits(aggregate, close)]
+
+
+def _fits(aggregate: Aggregate, close: Close) -> bool:
+    """Whether windows still begin at the bounds of a period. Another tzdata may have moved them."""
+    return all(window_bounds.start(aggregate.window, bound) == bound for bound in (close.begin, close.end))
