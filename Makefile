@@ -43,7 +43,7 @@ histories: setup ## simulated years with kills, against a plain model: make hist
 	@$(BIN)/python -m tests.simulation.histories $(ARGS)
 
 invoices: setup ## bill a simulated meter through changes and losses: make invoices ARGS="seeds 1-300"
-	@$(BIN)/python -m tests.simulation.invoices $(or $(ARGS),singles --processes 0)
+	@$(BIN)/python -m tests.simulation.invoices $(or $(ARGS),ci --processes 0)
 
 interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
 	@$(BIN)/python -m tests.support.interleavings $(ARGS)

@@ -38,6 +38,7 @@ def _parser() -> argparse.ArgumentParser:
     shared.add_argument("--plant", choices=FAULTS, help="take one kind of evidence out of the product")
     parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
+    commands.add_parser("ci", parents=[shared], help="each action inline, and some in the other modes")
     for name, text in (("singles", "each action"), ("pairs", "each ordered pair of kinds of actions")):
         command = commands.add_parser(name, parents=[shared], help=text)
         command.add_argument("--mode", choices=MODES, default="inline")
@@ -59,7 +60,9 @@ def _groups(options: argparse.Namespace) -> list[list[History]]:
 
     if options.command == "pairs":
         return plans.pairs(options.mode, options.seed)
-    if options.command == "singles":
+    if options.command == "ci":
+        histories = plans.of_ci()
+    elif options.command == "singles":
         histories = plans.singles(options.mode)
     elif options.command == "seeds":
         histories = sorted(map(plans.seeded, options.seeds))

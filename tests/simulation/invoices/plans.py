@@ -8,12 +8,20 @@ from random import Random
 from tests.simulation.invoices.actions import ACTIONS, KINDS, NOTHING, kind_of
 from tests.simulation.invoices.changes import CHANGES
 from tests.simulation.invoices.losses import BREAK_THE_TRUTH
+from tests.simulation.invoices.planted import FINDERS
 from tests.simulation.invoices.rules import MODES
 from tests.simulation.invoices.running import History
 
 _SHARING = 10
 """So many pairs share their first action, and run one after the other."""
 _MONTHS = 3
+_FURTHER = (
+    *(f"{mode} none {action}" for mode in MODES for action in (NOTHING, "rehearsal", "kafka.moved")),
+    *(f"ingest none {action}" for action in ACTIONS if action.startswith("dropped")),
+    "no_voids none journal_gone.deleted",
+    "no_voids none kafka_start.little",
+    "no_voids code.transform none",
+)
 
 
 def singles(mode: str) -> list[History]:
@@ -22,6 +30,15 @@ def singles(mode: str) -> list[History]:
     after = [name for name in ACTIONS if name not in within]
     moments = [*((NOTHING, name) for name in (NOTHING, *after)), *((name, NOTHING) for name in within)]
     return [History(mode, pair) for pair in moments]
+
+
+def of_ci() -> list[History]:
+    """All singles inline, those of the other modes that take other ways, and the histories that once failed."""
+    histories = {*singles("inline")}
+    for line in (*FINDERS.values(), *_FURTHER):
+        mode, *moments = line.split()
+        histories.add(History(mode, tuple(moments)))
+    return sorted(histories)
 
 
 def pairs(mode: str, seed: int) -> list[list[History]]:

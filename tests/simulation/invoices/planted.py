@@ -8,13 +8,17 @@ _EVIDENCE = "surecount.history.evidence"
 
 FAULTS = {
     "input": Planted(f"{_EVIDENCE}.input.landmarks", "digests.get(at) != landmark.digest", "False"),
-    "rules": Planted(f"{_EVIDENCE}.rules", "CODE: self.code,", 'CODE: "",'),
+    "rules": Planted(f"{_EVIDENCE}.rules", "= _digest(measure.field)", '= ""'),
     "once": Planted(f"{_EVIDENCE}.once", "if overlaps:", "if False:"),
     "exact": Planted(f"{_EVIDENCE}.exact", "if rows:", "if False:"),
+    "continuous": Planted(f"{_EVIDENCE}.continuous", "switches.append(entry)", "pass"),
+        "surecount.view.period_adjustments", "with_id(row, generation)", "with_id(row, seen.current)"
+    ),
 }
 FINDERS = {
     "input": "inline raw_end.cut none",
-    "rules": "no_voids code.transform none",
+    "rules": "no_voids sum.default none",
     "once": "inline none calendar.east.rebuilt",
     "exact": "inline none late.straggler",
+    "continuous": "inline none rehearsal",
 }

@@ -6,9 +6,13 @@ The group ``invoices`` runs its histories.
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 import tomllib
 from fnmatch import fnmatchcase
+from importlib.util import find_spec
 from itertools import product
+from pathlib import Path
 
 import pytest
 from pydantic import BaseModel
@@ -18,13 +22,15 @@ from surecount.config import reference
 from surecount.config.generations import REBUILD
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.invoices import plans
+from tests.simulation.invoices import plans, planted
 from tests.simulation.invoices.actions import ACTIONS, KINDS, kind_of
 from tests.simulation.invoices.advice import FILE, Cure, codes_in, cures_in
 from tests.simulation.invoices.billing import Billing
 from tests.simulation.invoices.changes import CHANGES, HARMLESS, NOT_SIMULATED
 from tests.simulation.invoices.model import Record
 from tests.simulation.invoices.rules import MODES, RAW, first_rules
+from tests.suite.groups import ROOT
+from tests.support.examples import full_suite_only
 
 EDITS = [edits for changes in CHANGES.values() for edits in changes.values()]
 
@@ -83,9 +89,13 @@ def test_the_pairs_have_each_ordered_pair_of_kinds_once():
     assert plans.pairs("inline", 5) == plans.pairs("inline", 5) != plans.pairs("inline", 6)
 
 
+def test_ci_runs_the_histories_that_find_planted_faults():
+    assert {*map(str, plans.of_ci())} >= {*planted.FINDERS.values()}
+
+
 def test_the_singles_have_each_action_and_seeds_have_each_mode():
     assert {name for history in plans.singles("inline") for name in history.moments} >= ACTIONS.keys()
-    assert {plans.seeded(seed).mode for seed in range(3)} == MODES.keys()
+    assert {plans.seeded(seed).mode for seed in range(len(MODES))} == MODES.keys()
 
 
 A_REBUILD = ("rebuild", FILE, "--reason", "as advised", "--yes")
@@ -182,3 +192,19 @@ def test_an_upgrade_may_leave_a_closed_month_as_it_is_but_a_rebuild_may_not():
     billing.note_rebuild(stricter)
     with pytest.raises(Fault, match=r"amount of ada \+5"):
         billing.check()
+
+
+@pytest.mark.parametrize("fault", planted.FAULTS.values(), ids=planted.FAULTS)
+def test_each_fault_can_be_planted(fault):
+    assert Path(find_spec(fault.module).origin).read_text(encoding="utf-8").count(fault.right) == 1
+
+
+@full_suite_only
+@pytest.mark.parametrize("evidence", planted.FAULTS)
+def test_without_one_kind_of_evidence_an_invoice_is_wrong(evidence):
+    """The group ``invoices`` shows that the history is right with it."""
+    history = planted.FINDERS[evidence]
+    command = [sys.executable, "-m", "tests.simulation.invoices", "run", *history.split(), "--plant", evidence]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert f"{history}  # wrong invoice" in done.stdout, done.stdout + done.stderr
