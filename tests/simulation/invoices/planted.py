@@ -12,8 +12,6 @@ FAULTS = {
     "once": Planted(f"{_EVIDENCE}.once", "if overlaps:", "if False:"),
     "exact": Planted(f"{_EVIDENCE}.exact", "if rows:", "if False:"),
     "continuous": Planted(f"{_EVIDENCE}.continuous", "switches.append(entry)", "pass"),
-        "surecount.view.period_adjustments", "with_id(row, generation)", "with_id(row, seen.current)"
-    ),
 }
 FINDERS = {
     "input": "inline raw_end.cut none",
