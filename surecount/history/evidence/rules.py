@@ -19,11 +19,10 @@ from typing import Any, NamedTuple
 from surecount.config import Pipeline
 from surecount.config.stored import pipeline_of
 from surecount.engine.spec import MAX_EVENT_TIME_MS, NEVER, Aggregate, EventTime, Field, Spec
-from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.history.evidence.input import memories
 from surecount.history.versions import NO_PAST, ConfigVersion, History
 from surecount.journal.entries import Close, Rebuild, Recount, Span
 from surecount.journal.log import Journal, without
-from surecount.kafka.topic_rules import AHEAD_MS
 
 Parts = Mapping[str, str]
 """The digest of each part of an aggregate's rules, by its name. Each measure is a part, too, such as ``sum bytes``."""
@@ -160,8 +159,7 @@ def latest_event_ms(pipeline: Pipeline, until_ms: int | None) -> int:
     """The latest event time that a job can have read before ``until_ms``. None stands for a job that still runs."""
     if until_ms is None:
         return MAX_EVENT_TIME_MS
-    latest_ms: int = until_ms + pipeline.source.max_ahead + AHEAD_MS + MAX_CLOCK_SKEW_MS
-    return latest_ms
+    return memories.latest_event_ms(until_ms, pipeline.source.max_ahead)
 
 
 class Counting(NamedTuple):

@@ -154,7 +154,8 @@ class Witnesses:
     @cached_property
     def max_ahead_ms(self) -> int:
         """The greatest ``source.max_ahead`` of the file and the runs."""
-        return max([self.pipeline.source.max_ahead, *(run.pipeline().source.max_ahead for run in self.runs)])
+        limits: list[int] = [self.pipeline.source.max_ahead, *(run.pipeline().source.max_ahead for run in self.runs)]
+        return max(limits)
 
     # What Kafka has
 
