@@ -30,11 +30,15 @@ class Findings(NamedTuple):
 
 
 class Counts(NamedTuple):
-    """The new generation: its closed ``windows`` at a ``cut``, and ``pairs`` of all windows that are remembered."""
+    """The new generation: its closed ``windows`` at a ``cut``, and ``pairs`` of all windows that are remembered.
+
+    If it has read copies that lack records, they may lack any with an event time up to ``before_copies``.
+    """
 
     cut: Cut
     windows: Mapping[Span, Total]
     pairs: Sequence[Pair]
+    before_copies: int = -1
 
 
 def findings(
@@ -49,7 +53,7 @@ def findings(
         shortfalls.append(Shortfall(windows, had=_count_in(counts, windows) + lacks, lacks=lacks))
         if planned_until is None or pairs[-1].window.begin > planned_until:
             why = f"{advice.named(windows)} has {lacks:,} records fewer than before, by the {_sources(pairs)}"
-            lacking.append((_until(pairs[-1], counts), why))
+            lacking.append((max(_until(pairs[-1], counts), counts.before_copies), why))
     if earlier is not None and earlier.lacks_until is not None:
         for shortfall in earlier.shortfalls:
             if not _is_restored(shortfall, earlier, counts):

@@ -12,6 +12,7 @@ from surecount.audit.books.report import Report
 from surecount.engine.spec import MAX_EVENT_TIME_MS
 from surecount.errors import SurecountError
 from surecount.flink.code import users_code
+from surecount.history.evidence.input import rereading
 from surecount.history.evidence.rules import GenerationChanges
 from surecount.history.ledger import history
 from surecount.journal.entries import Cut, Entry, Span
@@ -19,7 +20,7 @@ from surecount.journal.log import Journal
 from surecount.journal.reading import read_decided
 from surecount.journal.writing import OvertakenError
 from surecount.rebuild import cuts
-from surecount.rebuild.causes import Circumstances
+from surecount.rebuild.causes import MISSING, Circumstances
 from surecount.rebuild.differences import Comparison, Difference
 from surecount.rebuild.findings import Counts, Findings, findings
 from surecount.rebuild.jobs import Jobs
@@ -78,6 +79,8 @@ class Prover:
         witness = TopicWitness(pipeline, journal, memory, self._timeout_s)
         explained = comparison.explain(report, keys, recounts.too_old(journal), witness, known)
         counts = Counts(cut, comparison.windows, explained.pairs)
+        if MISSING in explained.causes.values() and not comparison.has_same_input:
+            counts = counts._replace(before_copies=rereading.before_first_records(pipeline))
         return Proof(
             entries=journal.own,
             audit={"verdict": report.verdict(), "unproven": report.unproven(), "notes": [*report.notes]},

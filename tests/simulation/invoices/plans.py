@@ -20,6 +20,7 @@ _FURTHER = (
     *(f"ingest none {action}" for action in ACTIONS if action.startswith("dropped")),
     "no_voids none journal_gone.deleted",
     "no_voids none kafka_start.little",
+    "inline replay_end.older kafka_start.much",
     "no_voids code.transform none",
 )
 

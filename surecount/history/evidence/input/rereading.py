@@ -11,6 +11,7 @@ from surecount import clock
 from surecount.config import Pipeline
 from surecount.flink.run_ledger import Run
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms, timestamps_ahead_ms
+from surecount.history.deletions.retention import first_timestamps
 from surecount.history.evidence.input import compaction, remembered, trimmed
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.input.memories import Memory, in_order, latest_event_ms, of_entry, of_run
@@ -71,6 +72,15 @@ def of_rebuild(old: Witnesses, new: Pipeline, earlier: Sequence[Run], begun: Seq
     latest_ms = latest_event_ms(clock.now_ms(), old.max_ahead_ms)
     gaps = [replace(gap, until=min(gap.until, latest_ms) + margin_ms) for gap in gaps]
     return [*gaps, *_lacked_before(old, new)]
+
+
+def before_first_records(pipeline: Pipeline) -> int:
+    """The likely limit of the event times that a mirror lacks if it began late. Its offsets do not show that."""
+    firsts = [-1]
+    for kafka, names in raw_topics(pipeline):
+        if names:
+            firsts += first_timestamps(kafka, topics.offsets(kafka, names)).values()
+    return min(max(firsts), clock.now_ms()) + pipeline.source.max_ahead + pipeline.source.out_of_orderness
 
 
 def _past(old: Witnesses, new: Pipeline, earlier: Sequence[Run]) -> list[Memory]:
