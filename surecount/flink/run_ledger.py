@@ -49,6 +49,8 @@ from surecount.versions import version_of
 VERSION = 1
 _EVEN_RUN_VERSION = 2
 """The version of a run with the even placement. Releases up to 0.3.0 refuse it; they would restore it as hashed."""
+_LINKED_RUN_VERSION = 3
+"""The version of a run with ``inherited`` or ``adopted``. Releases up to 0.4.0 would mistake its snapshots."""
 LEDGER = "surecount-ledger"
 
 _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]{32})\.json")
@@ -113,6 +115,11 @@ class Run:
     - ``ends``: for a bounded run, the ends of the source topics just before the start. It reads at least that far, and
       may finish without a commit of its offsets. It is in a file of its own, which earlier versions ignore.
     - ``placement``: that of the run's state, which ``config`` lacks. Not stored if it is ``hashed``.
+    - ``inherited``: if an earlier run had the same job id, the names of its snapshots at the start.
+      Not stored if it is empty.
+    - ``adopted``: set if the run only stands for a job without a ledger, whose snapshot at this path a later run has
+      restored. Its ``config`` and code are assumed to be those of that run, and ``started_ms`` is 0.
+      Not stored if it is None.
 
     Added from later events:
 
@@ -151,6 +158,8 @@ class Run:
     has_finished: bool = False
     placement: str = HASHED
     code: Code = field(default=NO_CODE, repr=False, compare=False)
+    inherited: tuple[str, ...] = ()
+    adopted: str | None = None
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
         """The pipeline of this run, with the ``properties``, ``security`` and registry of the ``present`` pipeline.
@@ -190,17 +199,17 @@ class Ledger:
         return [self._with_code(run, names) for run in self._runs(names)]
 
     def _runs(self, names: Sequence[str]) -> list[Run]:
-        found: dict[str, dict[str, dict[str, Any]]] = {
+        found: dict[str, dict[tuple[str, str], dict[str, Any]]] = {
             kind: {} for kind in ("run", "ends", "refused", "stopped", "finished", "moved")
         }
         for name in names:
             if match := _FILE.fullmatch(name):
-                found[match[2]][match[3]] = self._read(name)
-        events = {kind: by_job for kind, by_job in found.items() if kind != "run"}
+                found[match[2]][match[1], match[3]] = self._read(name)
+        events = {kind: by_run for kind, by_run in found.items() if kind != "run"}
         try:
             runs = [
-                _run(content, {kind: by_job.get(job_id) for kind, by_job in events.items()})
-                for job_id, content in found["run"].items()
+                _run(content, {kind: by_run.get(number_and_id) for kind, by_run in events.items()})
+                for number_and_id, content in found["run"].items()
             ]
         except (KeyError, TypeError, ValueError) as error:
             raise SurecountError(
@@ -261,13 +270,15 @@ class Ledger:
         content["generation"] = content.pop("recovery_number")
         ends = content.pop("ends")
         del content["has_finished"], content["code"]
-        for name in ("limits", "zones"):
+        for name in ("limits", "zones", "inherited", "adopted"):
             if not content[name]:
                 del content[name]
         if run.placement == HASHED:
             del content["placement"]
         else:
             content["version"] = _EVEN_RUN_VERSION
+        if run.inherited or run.adopted:
+            content["version"] = _LINKED_RUN_VERSION
         if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
         if ends:
@@ -375,7 +386,7 @@ class Ledger:
         path = f"{self._folder.uri}/{name}"
         try:
             content: dict[str, Any] = json.loads(self._folder.read(name))
-            version_of(content, _EVEN_RUN_VERSION if "-run-" in name else VERSION, path)
+            version_of(content, _LINKED_RUN_VERSION if "-run-" in name else VERSION, path)
             if "version" not in content:
                 raise ValueError("it has no version")
         except ValueError as error:
@@ -430,6 +441,7 @@ def _run(content: dict[str, Any], events: Mapping[str, dict[str, Any] | None]) -
             "begins": _offsets(content.get("begins", ())),
             "ends": _offsets(events["ends"]["ends"]) if events["ends"] else (),
             "accepted": tuple(content["accepted"]),
+            "inherited": tuple(content.get("inherited", ())),
             "stopped_with": stopped["snapshot"] if stopped else None,
             "stopped_ms": stopped["at_ms"] if stopped else None,
             "moved": Moved(moved["savepoint"], _offsets(moved["offsets"])) if moved else None,
@@ -445,8 +457,8 @@ def begun(runs: Sequence[Run]) -> list[Run]:
 
 
 def run_of(runs: Iterable[Run], job_id: str) -> Run | None:
-    """The run that is this job in Flink; None if the ledger does not know the job."""
-    return next((run for run in runs if run.job_id == job_id), None)
+    """The last run that is this job in Flink; None if the ledger does not know the job."""
+    return next((run for run in reversed([*runs]) if run.job_id == job_id), None)
 
 
 def newest(runs: Sequence[Run]) -> Run | None:

@@ -35,8 +35,9 @@ _METADATA = "_metadata"
 _SOURCE_STATE = "SourceReaderState"
 _MAX_LONG = (1 << 63) - 1
 _COMMITTER_STATE = "streaming_committer_raw_states"
+_EVEN_MARK = "even placement"
 _KNOWN_STATES = frozenset(
-    {_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit", "listed", "even placement"}
+    {_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit", "listed", _EVEN_MARK}
 )
 """The third is of Kafka sinks. The others are of the operators in ``java/``."""
 
@@ -68,6 +69,8 @@ def _read(jvm: Any, path: str) -> dict[str, Any]:
             "at_ms": at_ms,
             "savepoint": savepoint,
             "drained": savepoint and properties.getCheckpointType().shouldDrain(),
+            "is_final": savepoint and properties.getCheckpointType().isSynchronous(),
+            "is_even": any(_EVEN_MARK in _state_names(operator) for operator in operators),
             "max_parallelism": max((o.getMaxParallelism() for o in operators if _is_keyed(o)), default=0),
             "offsets": sorted(split for operator in operators for split in _splits(jvm, operator, content)),
             "committables": sorted(found for operator in operators for found in _committables(jvm, operator, content)),
@@ -129,6 +132,13 @@ def _folder(uri: str) -> Folder:
 
 def _is_keyed(operator: Any) -> bool:
     return any(not state.getManagedKeyedState().isEmpty() for state in operator.getStates().toArray())
+
+
+def _state_names(operator: Any) -> list[str]:
+    """The names of the operator state of an operator's first subtask."""
+    first = next(iter(operator.getStates().toArray()), None)
+    handles = [] if first is None else first.getManagedOperatorState().toArray()
+    return [name for handle in handles for name in handle.getStateNameToPartitionOffsets().keySet().toArray()]
 
 
 def _splits(jvm: Any, operator: Any, content: _Content) -> Iterator[tuple[str, int, int]]:

@@ -54,6 +54,7 @@ class Snapshot:
       committed.
     - ``moved``: whether ``offsets`` were translated to topics that were restored from a backup.
     - ``recovery_number``: the recovery number for a run that starts from this snapshot.
+    - ``is_final``: whether it is the savepoint of a stop. ``is_even``: whether it has the mark of that placement.
     """
 
     path: str
@@ -67,6 +68,8 @@ class Snapshot:
     committables: tuple[Committable, ...] = ()
     moved: bool = False
     recovery_number: int = 0
+    is_final: bool = False
+    is_even: bool = False
 
 
 @dataclass(frozen=True)
@@ -122,23 +125,23 @@ class Folders:
         return runs
 
     def paths(self, runs: Iterable[Run]) -> dict[str, Run]:
-        """The paths of all complete snapshots of the ``runs``, each with its run."""
+        """The paths of all complete snapshots of the ``runs``, each with its run. The oldest run comes first."""
         savepoints = self.savepoints.folders()
         found = {}
         for run in runs:
             checkpoints = self.checkpoints.folder(run.job_id).folders()
             made = [folder for folder in savepoints if folder.name.startswith(savepoint_name(run.job_id))]
             made += [folder for folder in checkpoints if _CHECKPOINT.fullmatch(folder.name)]
-            found.update({folder.uri: run for folder in made if is_complete(folder)})
+            made += [Folder(run.adopted)] if run.adopted else []
+            own = (folder for folder in made if folder.name not in run.inherited)
+            found.update({folder.uri: run for folder in own if is_complete(folder)})
         return found
 
 
 def maker(path: str, runs: Iterable[Run]) -> Run:
     """Find the run that made the snapshot at ``path`` by the folder's name. Raises SurecountError if there is none."""
-    parts = path.rstrip("/").split("/")
-    for run in runs:
-        if parts[-1].startswith(savepoint_name(run.job_id)) or parts[-2:-1] == [run.job_id]:
-            return run
+    if run := made_by(path, runs):
+        return run
     raise SurecountError(
         f"{path}: no run of this job in the run ledger has made this snapshot",
         "`surecount snapshots PIPELINE` lists all snapshots; write paths as URIs, such as file:///…",
@@ -146,11 +149,27 @@ def maker(path: str, runs: Iterable[Run]) -> Run:
     )
 
 
+def made_by(path: str, runs: Iterable[Run]) -> Run | None:
+    """Like :func:`maker`, or None. Of several runs with one job id, it is the last that has not inherited it."""
+    *parents, name = path.rstrip("/").split("/")
+    for run in reversed([*runs]):
+        has_its_id = name.startswith(savepoint_name(run.job_id)) or parents[-1:] == [run.job_id]
+        if run.adopted == path or (has_its_id and name not in run.inherited):
+            return run
+    return None
+
+
+def job_id_in(path: str) -> str | None:
+    """The job id in the path of a snapshot. A savepoint has only its first digits, which are filled with zeros."""
+    match = re.search(r"/(?:([0-9a-f]{32})/chk-\d+|savepoint-([0-9a-f]{6})-[^/]*)$", path)
+    return (match[1] or match[2]).ljust(32, "0") if match else None
+
+
 def lineage(runs: Sequence[Run]) -> list[Run]:
     """The last accepted run and the runs whose snapshots it descends from, the oldest first."""
     found = begun(runs)[-1:]
     while found and (began := found[0].snapshot) is not None:
-        found.insert(0, maker(began, runs))
+        found.insert(0, maker(began, [run for run in runs if run.number < found[0].number]))
     return found
 
 
@@ -326,7 +345,7 @@ def latest(runs: Sequence[Run], snapshots: Iterable[Snapshot]) -> Snapshot | Non
     if not runs:
         return None
     last, known = runs[-1], list(snapshots)
-    made = [snapshot for snapshot in known if snapshot.run.job_id == last.job_id]
+    made = [snapshot for snapshot in known if (snapshot.run.number, snapshot.run.job_id) == (last.number, last.job_id)]
     if made:
         return max(made, key=lambda snapshot: snapshot.id)
     return next((snapshot for snapshot in known if snapshot.path == last.snapshot), None)

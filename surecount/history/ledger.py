@@ -120,13 +120,15 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         has_earlier_ids = bool(spec.event_id) and run.versions.get("surecount", "").startswith(earlier_ids.RELEASES)
         if has_earlier_ids:
             pipeline = earlier_ids.taking_empty_ids(pipeline)
-        rules = spec, run.limits, pipeline.sink.max_record, run.zones, remember, has_earlier_ids, run.code.digest
+        is_recorded = run.adopted is None
+        limits = run.limits, pipeline.sink.max_record
+        rules = spec, limits, run.zones, remember, has_earlier_ids, run.code.digest, is_recorded
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.
             is_copied = run.recovery_number != runs[-1].recovery_number or runs[-1].moved is not None
             started_ms = None if is_copied else run.started_ms
-            version = ConfigVersion(pipeline, begin, run.limits, started_ms=started_ms, began_ms=run.started_ms)
+            version = ConfigVersion(pipeline, begin, run.limits, is_recorded, started_ms, began_ms=run.started_ms)
             found.append(replace(version, has_earlier_ids=has_earlier_ids, code=run.code.digest))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)

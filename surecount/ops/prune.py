@@ -88,7 +88,9 @@ def _checkpoints(
     runs: Sequence[Run], folders: Folders, kept: Collection[str], alive: Collection[str]
 ) -> Iterator[Removable]:
     there = {folder.name: folder for folder in folders.checkpoints.folders()}
-    for run in runs[:-1]:
+    # A launcher may give several runs one job id. They share a folder.
+    last_of_ids = {run.job_id: run for run in runs if run.job_id != runs[-1].job_id}
+    for run in last_of_ids.values():
         folder = there.get(run.job_id)
         if folder is None or run.job_id in alive or any(path.startswith(f"{folder.uri}/") for path in kept):
             continue

@@ -199,6 +199,8 @@ class Job:
             committables=[(name, PRODUCER_ID, epoch) for sink in self._sinks for name, epoch in taken[sink]],
             max_parallelism=self.graph.pipeline.state.max_parallelism,
             completed_ms=triggered_ms + self._world.chance.randint(*_COMPLETION_MS),
+            is_final=request is not None and request.stops,
+            is_even=self.graph.pipeline.state.placement == "even",
         )
         self.phases = [Phase(snapshot.completed_ms, "completion", partial(self._complete, snapshot, request))]
         self._run_due_phases()

@@ -30,6 +30,8 @@ class Snapshot:
     completed_ms: int = 0
     path: Path | None = None
     number: int = 0
+    is_final: bool = False
+    is_even: bool = False
 
 
 class SnapshotStore:
@@ -84,6 +86,8 @@ class SnapshotStore:
                 "at_ms": snapshot.completed_ms,
                 "savepoint": snapshot.is_savepoint,
                 "drained": False,
+                "is_final": snapshot.is_final,
+                "is_even": snapshot.is_even,
                 "max_parallelism": snapshot.max_parallelism,
                 "offsets": sorted(snapshot.offsets),
                 "committables": sorted(snapshot.committables),
