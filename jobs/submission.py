@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import json
 import os
-from collections.abc import Callable, Iterator, Mapping
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from types import MappingProxyType
@@ -18,6 +19,7 @@ from pyflink.java_gateway import get_gateway
 from surecount.config import JobKind, Pipeline, load, parse
 from surecount.config.kept_rules import following
 from surecount.errors import SurecountError
+from surecount.jobs import own_start
 from surecount.jobs.sinks import max_uncommitted_ms
 from surecount.private_parts import java_class, java_of
 from surecount.udfs.decode import UNCOMMITTED
@@ -53,20 +55,42 @@ def run(
     ``bundles`` returns the bundle of each Python operator by name. ``settings`` are Flink settings of this job alone.
     """
     arguments = _arguments(description)
+    if arguments.placement is None:  # no command has prepared this job
+        with own_start.prepared(f"{kind}.{arguments.pathway}" if arguments.pathway else kind, arguments) as start:
+            arguments = _arguments(description, start.arguments)
+            _run(kind, build, bundles, {**settings, **start.settings}, arguments)
+    else:
+        _run(kind, build, bundles, settings, arguments)
+
+
+def _run(
+    kind: JobKind,
+    build: Build,
+    bundles: Callable[[Pipeline], Mapping[str, Bundle]],
+    settings: Mapping[str, str],
+    arguments: argparse.Namespace,
+) -> None:
     pipeline = pipeline_to_run(arguments)
     name = arguments.name or default_name(pipeline, kind, arguments.pathway)
     if pipeline.performance.replace_internals:
         plan_without_beam()
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
-    environment.set_parallelism(arguments.parallelism)
+    environment.set_parallelism(arguments.parallelism or 1)
+    _keep_rocksdb_logs_in_place(environment)
     build(environment, pipeline, arguments)
     execute(environment, name, bundles(pipeline), awaits_savepoint=arguments.await_savepoint)
+
+
+def _keep_rocksdb_logs_in_place(environment: StreamExecutionEnvironment) -> None:
+    """See RocksDbLogs.java. A job has only one factory of options, so that of the user goes first."""
+    if not Configuration(j_configuration=java_of(environment).getConfiguration()).contains_key(_OPTIONS_FACTORY):
+        environment.configure(_configuration({_OPTIONS_FACTORY: "surecount.RocksDbLogs"}))
 
 
 def pipeline_to_run(arguments: argparse.Namespace) -> Pipeline:
     """Load the pipeline file, with the time zone rules and the placement that the run has in the ledger."""
     pipeline = following(load(arguments.pipeline), arguments.zones)
-    if arguments.placement is None:  # surecount has not submitted this job
+    if arguments.placement is None:  # the job has no run ledger
         return pipeline
     state = pipeline.state.model_copy(update={"placement": arguments.placement})
     return pipeline.model_copy(update={"state": state})
@@ -155,6 +179,8 @@ def _configure_operators(operators: Iterator[Any], bundles: Mapping[str, Bundle]
 
 _BUNDLE_SIZE, _BUNDLE_TIME = "python.fn-execution.bundle.size", "python.fn-execution.bundle.time"
 
+_OPTIONS_FACTORY = "state.backend.rocksdb.options-factory"
+
 _STATEFUL = ("SourceTransformation", "SinkTransformation", "OneInputTransformation")
 
 
@@ -206,10 +232,15 @@ def _pipelines(path: str) -> list[Pipeline]:
     return [parse(settings, path, stored=True) for settings in json.loads(Path(path).read_bytes())]
 
 
-def _arguments(description: str | None) -> argparse.Namespace:
+def _arguments(description: str | None, more: Sequence[str] = ()) -> argparse.Namespace:
+    """Parse the command line. ``more`` arguments follow it, and so override it."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pipeline", type=Path, required=True)
-    parser.add_argument("--parallelism", type=int, default=1)
+    parser.add_argument("--parallelism", type=int, help="the default is Flink's parallelism.default")
+    parser.add_argument(
+        "--accept", action="append", default=[], metavar="CODE",
+        help="start despite this refusal, like `surecount start --accept`; it counts for one start",
+    )  # fmt: skip
     parser.add_argument(
         "--bounded", action="store_true", help="read to the present end of the topics, close all windows, end"
     )
@@ -241,7 +272,7 @@ def _arguments(description: str | None) -> argparse.Namespace:
     )  # fmt: skip
     parser.add_argument("--name", help="set the job's name; the default is PIPELINE.JOB")
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")
-    # No flag: whoever submits the job by hand sets state.placement in the file.
+    # No flag: a job without a run ledger takes state.placement from the file.
     parser.set_defaults(placement=os.environ.get("SURECOUNT_PLACEMENT"))
     parser.set_defaults(void_ids=os.environ.get("SURECOUNT_VOID_IDS"))
-    return parser.parse_args()
+    return parser.parse_args([*sys.argv[1:], *more])

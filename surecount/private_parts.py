@@ -81,11 +81,14 @@ def java_class(jvm: Any, name: str) -> Any:
 
 
 def java_member(jvm: Any, name: str) -> Any:
-    """A Java method or constructor without parameters, such as ``Owner.new()``, made accessible."""
+    """A Java field, or a method or constructor without parameters, such as ``Owner.new()``, made accessible."""
     part = {f"{part.owner.rpartition('.')[2]}.{part.member}": part for part in listed("java")}[name]
     try:
         owner, method = jvm.java.lang.Class.forName(part.owner), part.member.removesuffix("()")
-        member = owner.getDeclaredConstructor(None) if method == "new" else owner.getDeclaredMethod(method, None)
+        if method == part.member:
+            member = owner.getDeclaredField(method)
+        else:
+            member = owner.getDeclaredConstructor(None) if method == "new" else owner.getDeclaredMethod(method, None)
     except Exception as error:  # Java's, through py4j
         raise part.missing() from error
     member.setAccessible(True)

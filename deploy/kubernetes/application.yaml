@@ -1,5 +1,5 @@
-# One job as an application of the operator, which takes the snapshots and chooses the one to restore. There is no run
-# ledger, and no start is refused: read README.md before you choose this.
+# One job as an application of the operator, which takes the snapshots and chooses the one to restore. The job checks
+# that choice, and records its run in the run ledger. README.md says how to operate it.
 #
 # It needs operator 1.16.1 or later. Flink remembers that an application has ended, and does not start it again. Earlier
 # operators keep that memory through an upgrade, and then no job starts (FLINK-40467).
@@ -20,10 +20,6 @@ spec:
       - /opt/surecount/jobs/aggregate.py
       - --pipeline
       - /pipelines/shop.toml
-      - --parallelism
-      - "2"
-      - --name
-      - shop.aggregate
     parallelism: 2
     upgradeMode: savepoint
     state: running
@@ -88,6 +84,8 @@ spec:
     taskmanager.rpc.port: "6122"
     taskmanager.data.port: "6121"
     metrics.internal.query-service.port: "6125"
+    # Beside the JobManager run the job's main() and the check of its start, which reads the snapshot in a second JVM.
+    kubernetes.jobmanager.memory.limit-factor: "2"
     # Never upgrade an unhealthy job from an older checkpoint without being asked.
     kubernetes.operator.job.upgrade.last-state-fallback.enabled: "false"
     # The settings of flink-conf/config.yaml.

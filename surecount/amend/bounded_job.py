@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,8 @@ from surecount.engine.recount.task import VARIABLE, Task
 from surecount.errors import DeniedError, SurecountError
 from surecount.flink import job_jars
 from surecount.flink.code import package_for
-from surecount.flink.launch import UnsettledError, launch
+from surecount.flink.launch import UnsettledError, launch, run_locally
+from surecount.flink.launchers import is_application
 from surecount.flink.rest import RUNNING_STATES, Flink, NotThereError
 from surecount.flink.run_ledger import Run, now_ms
 from surecount.kafka.record_limits import limits_of
@@ -62,6 +63,8 @@ class BoundedJob:
 
         Raises JobFailedError and SurecountError. Then, and after Ctrl-C, the job is cancelled.
         """
+        if is_application(self.flink.settings()):
+            return self._run_locally(task)
         try:
             self._submit(task)
             return self._wait(task.mark, on_read)
@@ -72,7 +75,29 @@ class BoundedJob:
             raise
 
     def _submit(self, task: Task) -> None:
-        pipeline, flink = self.pipeline, self.flink
+        flink = self.flink
+        environment = job_jars.choose(flink, self.environment).environment
+        settings = job_settings.to_add(flink.settings(), self.environment)
+        with self._packaged(task) as (job, run, folder, variables):
+            try:
+                launch(self.pipeline, flink, environment | variables, job, run, folder, moved=False, settings=settings)
+            except UnsettledError as error:
+                raise JobFailedError("Flink's command line was killed, or got no answer") from error
+
+    def _run_locally(self, task: Task) -> float:
+        self.on_note("an application's cluster takes no other job, so the recount's job runs on this machine")
+        began = clock.monotonic()
+        with self._packaged(task) as (job, run, folder, variables):
+            try:
+                run_locally(self.pipeline, self.environment | variables, job, run, folder)
+            except SurecountError as error:
+                raise JobFailedError(error.message, mend_of(error.message) or "nothing was changed") from error
+        return clock.monotonic() - began
+
+    @contextmanager
+    def _packaged(self, task: Task) -> Iterator[tuple[Job, Run, Path, dict[str, str]]]:
+        """The job of a task, its run, a temporary folder with its code, and the variable that names the task."""
+        pipeline = self.pipeline
         job = Job("recount", _KIND, f"{pipeline.name}.{_KIND}", "", pipeline.kafka, [], [task.scratch], [])
         run = Run(
             number=1, job_id=task.mark, started_ms=now_ms(), snapshot=None, parallelism=self.parallelism, bounded=True,
@@ -80,18 +105,10 @@ class BoundedJob:
             limits=limits_of(pipeline) if self.limits is None else {**self.limits}, zones=self.zones,
             placement=pipeline.state.placement or EVEN,
         )  # fmt: skip
-        environment = job_jars.choose(flink, self.environment).environment
-        settings = job_settings.to_add(flink.settings(), self.environment)
         with Folder("recount") as folder:
             package_for(folder / "code", self.pipeline_file, pipeline)
             (file := folder / "recount task.json").write_bytes(task.encode())
-            try:
-                launch(
-                    pipeline, flink, environment | {VARIABLE: str(file)}, job, run, folder,
-                    moved=False, settings=settings,
-                )  # fmt: skip
-            except UnsettledError as error:
-                raise JobFailedError("Flink's command line was killed, or got no answer") from error
+            yield job, run, folder, {VARIABLE: str(file)}
 
     def _wait(self, job_id: str, on_read: Callable[[int], object]) -> float:
         waits_since = reported_at = clock.monotonic()

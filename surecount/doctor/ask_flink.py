@@ -18,6 +18,7 @@ from surecount.doctor.facts import Flow, Installed, JobFacts, Slots, Unknown, Ve
 from surecount.doctor.flink_rules import PACKAGES
 from surecount.errors import SurecountError
 from surecount.flink import metrics
+from surecount.flink.launchers import is_application
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Lost, Run, run_of
 from surecount.flink.snapshots import Folders
@@ -162,7 +163,7 @@ def slots(
         needed = {
             job.short_name: parallelism or (earlier[-1].parallelism if (earlier := known.get(job.short_name)) else 1)
             for job in wanted
-            if flink.running(job.name) is None
+            if flink.running(job.name) is None and not is_application(flink.settings())
         }
         return Slots(flink.free_slots(), needed)
 

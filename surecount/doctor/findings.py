@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Literal
 
+from surecount.doctor.applications import is_of_application
 from surecount.doctor.facts import Broken, Facts, Unknown, UnknownFactError
+from surecount.flink.launchers import for_application
 from surecount.flink.subtasks import Subtasks
 
 State = Literal["ok", "unknown", "warn", "broken", "fail"]
@@ -105,7 +107,16 @@ class Row:
 def examine(checks: Iterable[Check], facts: Facts) -> list[Row]:
     """Run checks. A fact that is unknown becomes a finding. During an outage none is broken: that is the one alarm."""
     rows = [Row(check, _findings(check.rule, facts)) for check in checks]
+    if is_of_application(facts):
+        rows = [*map(_for_application, rows)]
     return [Row(row.check, tuple(map(_explained, row.findings))) for row in rows] if facts.has_outage else rows
+
+
+def _for_application(row: Row) -> Row:
+    """Let a row advise no command that the cluster of an application refuses."""
+    check = replace(row.check, mend=for_application(row.check.mend))
+    reworded = (replace(one, seen=for_application(one.seen), mend=for_application(one.mend)) for one in row.findings)
+    return Row(check, tuple(reworded))
 
 
 def _explained(finding: Finding) -> Finding:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from surecount.config import Job, format_duration
+from surecount.doctor.applications import has_other_cluster
 from surecount.doctor.facts import Facts, JobFacts, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.doctor.findings import Finding, unchecked
 from surecount.doctor.formatting import rough_duration, timestamp
@@ -123,6 +124,8 @@ def running(facts: Facts) -> Iterator[Finding]:
             yield Finding("ok", f"{job} had a bounded run, {last.number}")
         elif last.stopped_with:
             yield Finding("ok", f"{job} was stopped with a savepoint")
+        elif has_other_cluster(facts, job.short_name):
+            yield Finding("unknown", f"{job} has a cluster of its own; name that with --flink to check it")
         else:
             yield Finding("fail", f"{job} does not run, but run {last.number} ({last.job_id}) was not stopped")
 

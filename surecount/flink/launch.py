@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -16,9 +17,12 @@ from surecount.config import Job, Pipeline
 from surecount.errors import SurecountError
 from surecount.flink import s3
 from surecount.flink.code import program
-from surecount.flink.rest import Flink
+from surecount.flink.rest import Flink, innermost
 from surecount.flink.run_ledger import Run, TakenError
 from surecount.waiting import WaitTimeoutError, wait_until
+
+JOB_ID = "$internal.pipeline.job-id"
+"""The Flink setting that fixes the id of a job."""
 
 _SHOWN_LINES = 12
 
@@ -32,6 +36,18 @@ _LISTED_WITHIN_S = 10.0
 
 # The command line got no answer from Flink, so the job may have been accepted.
 _UNANSWERED = re.compile(r"TimeoutException|ConnectException|ConnectionClosedException|Connection re(fused|set)")
+
+_MINI_CLUSTER = {
+    # The client's settings may be those of a real cluster.
+    **dict.fromkeys(
+        ("rest.address", "rest.bind-address", "jobmanager.bind-host", "taskmanager.bind-host"), "127.0.0.1"
+    ),
+    **dict.fromkeys(("rest.bind-port", "blob.server.port"), "0"),
+    **dict.fromkeys(("security.ssl.enabled", "security.ssl.rest.enabled", "security.ssl.internal.enabled"), "false"),
+    **dict.fromkeys(("high-availability.type", "metrics.reporters"), "none"),
+    "python.executable": sys.executable,
+    "heartbeat.timeout": "10 min",  # both ends are in one JVM
+}
 
 
 class RefusedError(SurecountError):
@@ -58,7 +74,7 @@ class WaitingClient:
 
     def submit(self, run: Run) -> tuple[int, str]:
         """Submit the job from the run's snapshot. Returns the command line's exit code and output."""
-        output, _ = self.process.communicate(json.dumps(_pointer(run.snapshot or "")) + "\n")
+        output, _ = self.process.communicate(json.dumps(pointer(run.snapshot or "")) + "\n")
         return self.process.returncode, output
 
 
@@ -81,7 +97,7 @@ def build_ahead(
     unfinished = replace(run, snapshot=_NO_SAVEPOINT)
     command = _command(pipeline, flink, environment, job, unfinished, folder, (), settings, moved=False)
     with subprocess.Popen(
-        [*command, "--await-savepoint"], env=_with_login(environment, flink) | _variables(run, earlier, folder),
+        [*command, "--await-savepoint"], env=_with_login(environment, flink) | variables_of(run, earlier, folder),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
     ) as process:  # fmt: skip
         output = ""
@@ -124,7 +140,7 @@ def launch(
     else:
         done = subprocess.run(
             _command(pipeline, flink, environment, job, run, folder, resets, settings, moved=moved),
-            env=_with_login(environment, flink) | _variables(run, earlier, folder),
+            env=_with_login(environment, flink) | variables_of(run, earlier, folder),
             capture_output=True, text=True, check=False,
         )  # fmt: skip
         exit_code, output = done.returncode, done.stdout + done.stderr
@@ -146,6 +162,25 @@ def launch(
     raise RefusedError(f"Flink refused the job:\n{_error_lines(output)}", exit_code=1)
 
 
+def run_locally(pipeline: Pipeline, environment: dict[str, str], job: Job, run: Run, folder: Path) -> None:
+    """Run a bounded job without snapshots to its end, on a mini-cluster inside Flink's command line.
+
+    Its code is in ``folder``/code. Raises SurecountError with Flink's cause.
+    """
+    settings = _MINI_CLUSTER | {"taskmanager.numberOfTaskSlots": str(run.parallelism)}
+    command = [
+        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--target", "local",
+        *(f"-D{key}={value}" for key, value in settings.items()),
+        *_program(pipeline, job, run, folder, ()),
+    ]  # fmt: skip
+    # Workers are processes, as on a cluster. By default, they would be threads of the program that has built the job.
+    variables = environment | variables_of(run, (), folder) | {"_python_worker_execution_mode": "process"}
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        cause = innermost(done.stdout) if "Caused by: " in done.stdout else _error_lines(done.stdout + done.stderr)
+        raise SurecountError(cause or f"Flink's command line ended with exit code {done.returncode}", exit_code=1)
+
+
 def rest_address(url: str) -> str:
     """The address for Flink's ``--jobmanager``: HOST:PORT and a proxy's path, with ``https://`` for TLS.
 
@@ -165,7 +200,7 @@ def settings_for(pipeline: Pipeline) -> str:
     return json.dumps(pipeline.model_dump(mode="json", exclude_defaults=True))
 
 
-def _pointer(snapshot: str) -> str:
+def pointer(snapshot: str) -> str:
     """What names a snapshot for Flink. On S3 it is the file: on some stores, Presto's plugin takes a folder for one."""
     return f"{snapshot}/_metadata" if s3.is_s3(snapshot) else snapshot
 
@@ -190,7 +225,8 @@ def _with_login(environment: dict[str, str], flink: Flink) -> dict[str, str]:
     return environment | {name: f"Authorization:{flink.authorization}\n{environment.get(name, '')}"}
 
 
-def _variables(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]:
+def variables_of(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]:
+    """The environment variables that tell a job about its run. They name files, which are written into ``folder``."""
     # Environment variables, because the code of an earlier run would refuse an unknown argument.
     file = folder / "earlier runs.json"
     file.write_text(f"[{','.join(settings_for(before.pipeline()) for before in earlier)}]", encoding="utf-8")
@@ -205,6 +241,20 @@ def _variables(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, str]
     }
 
 
+def arguments_of(pipeline: Pipeline, run: Run, folder: Path, resets: Collection[str]) -> list[str]:
+    """The arguments that tell a job about its run. They name a file, which is written into ``folder``."""
+    # A copy of the pipeline that was checked: the user's file may change meanwhile.
+    file = folder / f"{pipeline.name}.json"
+    file.write_text(settings_for(pipeline), encoding="utf-8")
+    return [
+        "--pipeline", str(file),
+        "--parallelism", str(run.parallelism),
+        *(["--bounded"] if run.bounded else []),
+        *(["--generation", str(run.recovery_number)] if run.recovery_number else []),
+        *(part for reset in resets for part in ("--moved", reset)),
+    ]  # fmt: skip
+
+
 def _command(
     pipeline: Pipeline,
     flink: Flink,
@@ -217,29 +267,30 @@ def _command(
     *,
     moved: bool,
 ) -> list[str]:
-    # A copy of the pipeline that was checked: the user's file may change meanwhile.
-    file, code = folder / f"{pipeline.name}.json", folder / "code"
-    file.write_text(settings_for(pipeline), encoding="utf-8")
+    return [
+        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
+        "--jobmanager", rest_address(flink.url),
+        f"-D{JOB_ID}={run.job_id}",
+        *(f"-D{key}={value}" for key, value in settings.items()),
+        *(["--fromSavepoint", pointer(run.snapshot)] if run.snapshot else []),
+        *(["--allowNonRestoredState"] if moved else []),
+        *_program(pipeline, job, run, folder, resets),
+    ]  # fmt: skip
+
+
+def _program(pipeline: Pipeline, job: Job, run: Run, folder: Path, resets: Collection[str]) -> list[str]:
+    """The end of Flink's command line: the program of a job, its code in ``folder``/code, and its arguments."""
+    code = folder / "code"
     # Flink runs the program as a module, and would prefer a user's module of the same name, such as aggregate.
     entry = folder / f"surecount_{job.kind}.py"
     entry.unlink(missing_ok=True)
     entry.symlink_to(program(code, job.kind))
     return [
-        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
-        "--jobmanager", rest_address(flink.url),
-        f"-D$internal.pipeline.job-id={run.job_id}",
-        *(f"-D{key}={value}" for key, value in settings.items()),
-        *(["--fromSavepoint", _pointer(run.snapshot)] if run.snapshot else []),
-        *(["--allowNonRestoredState"] if moved else []),
         "--python", str(entry),
         "--pyFiles", str(code),
-        "--pipeline", str(file),
-        "--parallelism", str(run.parallelism),
+        *arguments_of(pipeline, run, folder, resets),
         "--name", job.name,
         *(["--pathway", job.pathway.name] if job.pathway else []),
-        *(["--bounded"] if run.bounded else []),
-        *(["--generation", str(run.recovery_number)] if run.recovery_number else []),
-        *(part for reset in resets for part in ("--moved", reset)),
     ]  # fmt: skip
 
 

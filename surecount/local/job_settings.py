@@ -28,7 +28,7 @@ _NEVER_THE_CLUSTERS = (
     "python.execution-mode",
 )
 # Flink reads these from the job alone. A restart strategy takes all its settings from where its type is set.
-_PASSED_ON = ("restart-strategy.", "python.executable", "python.pythonpath")
+_PASSED_ON = ("restart-strategy.", "python.executable", "python.pythonpath", "state.backend.rocksdb.options-factory")
 
 
 @cache

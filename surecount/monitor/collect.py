@@ -18,6 +18,7 @@ from functools import cached_property
 
 from surecount.audit.follow.state import Status
 from surecount.config import Job
+from surecount.doctor.applications import has_other_cluster
 from surecount.doctor.checks import CHECKS
 from surecount.doctor.facts import Away, Facts, Flow, JobFacts, KafkaFacts, Unknown
 from surecount.doctor.findings import Row, State, examine
@@ -213,7 +214,7 @@ def _runs(found: Collected) -> _Found:
     if isinstance(facts.runs, Unknown):
         return
     for name, runs in facts.runs.items():
-        yield catalog.JOB_EXPECTED, (name,), _is_expected(runs)
+        yield catalog.JOB_EXPECTED, (name,), _is_expected(runs) and not has_other_cluster(facts, name)
         if name in facts.lost:
             yield catalog.LOST_COMMITS, (name,), sum(sum(lost.commits.values()) for lost in facts.lost[name])
         if name in found.snapshots:

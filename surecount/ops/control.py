@@ -10,6 +10,7 @@ from surecount.config import Job, Pipeline
 from surecount.doctor import Row, refuse_to_start
 from surecount.errors import SurecountError
 from surecount.flink.accepted import check_accepted
+from surecount.flink.launchers import refuse_on_application
 from surecount.flink.rest import Flink
 from surecount.flink.snapshots import Folders
 from surecount.flink.subtasks import Subtasks
@@ -59,9 +60,8 @@ def prepare(
     to ignore. Without a ``parallelism``, each job takes that of its last run. One that a job cannot use gets a note.
     """
     check_accepted(accepted)
-    refuse_outdated(pipeline)
-    for note in topics.check_sources(pipeline):
-        on_note(f"{note}\n  → the relay starts to read when it exists")
+    refuse_on_application(flink)
+    check_pipeline(pipeline, on_note)
     refuse_lost_input(pipeline, flink, accepted, on_note)
     with ThreadPoolExecutor(1) as pool:
         namesakes = pool.submit(refuse_namesakes, pipeline, flink, environment, jobs, accepted)  # takes seconds
@@ -75,6 +75,13 @@ def prepare(
         for job, subtasks in placing.subtasks(pipeline, folders, jobs, parallelism).items():
             if subtasks.is_too_many:
                 on_note(f"{subtasks.describe(job.name)}\n  → {subtasks.fix}")
+
+
+def check_pipeline(pipeline: Pipeline, on_note: OnNote = log_note) -> None:
+    """Raise SurecountError if a source topic is missing, or if a rebuild has replaced the file's generation."""
+    refuse_outdated(pipeline)
+    for note in topics.check_sources(pipeline):
+        on_note(f"{note}\n  → the relay starts to read when it exists")
 
 
 def refuse_outdated(pipeline: Pipeline) -> None:

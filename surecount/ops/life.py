@@ -14,6 +14,7 @@ from surecount.flink import placement_rules
 from surecount.flink.access import prove_ledgers, prove_restart
 from surecount.flink.bounded import wait_for_end, wait_until_running
 from surecount.flink.launch import WaitingClient
+from surecount.flink.launchers import refuse_on_application
 from surecount.flink.metrics import note_failed_commits
 from surecount.flink.rest import Flink, FlinkJob
 from surecount.flink.run_ledger import Ledger, Run, config_of, hash_of, newest, run_of
@@ -110,6 +111,7 @@ class Life:
         Jobs that were stopped with a savepoint before are included. When this returns, everything that the jobs have
         written is committed. No job is stopped unless all their ledgers can be written.
         """
+        refuse_on_application(self._flink)
         running = self.running(jobs)
         with noted(not_stopped(running)) if running else nullcontext():
             prove_ledgers(self._folders(), [job.name for job in running])

@@ -45,11 +45,15 @@ def find(
     accepted: Collection[str] = (),
     *,
     bounded: bool = False,
+    like_failover: bool = False,
 ) -> Snapshot | None:
     """Find the snapshot at the path ``wanted``, or the newest one for ``LATEST``, and check it against the pipeline.
 
     Returns None for ``LATEST`` if no run has completed a checkpoint. Raises SurecountError with every refusal that is
     not ``accepted``. The rules are in :mod:`surecount.ops.restore_rules`.
+
+    With ``like_failover``, a checkpoint stays the newest snapshot if only savepoints of the running job followed it, as
+    in Flink's own recovery. Nothing is committed at such a savepoint.
     """
     runs = folders.begun(runs)
     path = None if wanted == LATEST else uri_of(wanted)
@@ -61,6 +65,8 @@ def find(
         return {**_candidates(folders, runs), **named}
 
     snapshots = read(paths, environment)
+    if like_failover and any(not one.savepoint and one.run.number == runs[-1].number for one in snapshots):
+        snapshots = [one for one in snapshots if not one.savepoint or one.is_final or one.path == path]
     newest = latest(runs, snapshots)
     if newest is None and runs and runs[-1].snapshot:
         raise _missing(runs[-1].snapshot, f"run {runs[-1].number} started from it and completed no checkpoint")
@@ -91,6 +97,14 @@ def find(
         bounded=bounded, outcomes=known.outcomes, retired=_retired(pipeline, job, chosen, runs),
     )  # fmt: skip
     return chosen
+
+
+def newest_snapshot(folders: Folders, runs: Sequence[Run], environment: Mapping[str, str]) -> Snapshot | None:
+    """The snapshot that :func:`find` takes for ``LATEST``, without any check. None if there is none."""
+    begun = folders.begun(runs)
+    if not _candidates(folders, begun):  # spares a JVM
+        return None
+    return latest(begun, read(lambda: _candidates(folders, begun), environment))
 
 
 def _retired(pipeline: Pipeline, job: Job, snapshot: Snapshot, runs: Sequence[Run]) -> dict[str, str | None]:

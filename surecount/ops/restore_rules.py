@@ -17,6 +17,7 @@ from surecount.engine.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, Measu
 from surecount.errors import SurecountError
 from surecount.flink import placement_rules
 from surecount.flink.accepted import ACCEPTABLE, NAMESAKE
+from surecount.flink.launchers import APPLICATION, IN_DEPLOYMENT, launcher_of
 from surecount.flink.run_ledger import Run
 from surecount.flink.snapshots import Committable, Snapshot, lineage
 from surecount.flink.transactions import Outcome, Transaction
@@ -327,6 +328,24 @@ def _namesake(
             "name runs or ran on another Flink cluster, or newer snapshots were removed",
             f"stop the other job, if there is one; then restore the snapshots, or {REBUILD}",
         )
+
+
+def refused_beside_application(
+    job: Job, runs: Sequence[Run], snapshot: Snapshot | None, accepted: Collection[str]
+) -> Refusal | None:
+    """Refuse a command's start after the run of an application, unless that has ended with ``snapshot``.
+
+    It has another cluster, so nothing else shows that it no longer runs.
+    """
+    if not runs or launcher_of(runs[-1]) != APPLICATION or NAMESAKE in accepted:
+        return None
+    if snapshot is not None and snapshot.is_final and snapshot.run.number == runs[-1].number:
+        return None
+    return Refusal(
+        NAMESAKE,
+        f"run {runs[-1].number} of {job.name} is an application that may still run: no savepoint has stopped it",
+        f"{IN_DEPLOYMENT['stop']}, with upgradeMode: savepoint; then run the command again",
+    )
 
 
 def refused_successor(

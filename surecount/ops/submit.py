@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -19,6 +19,7 @@ from surecount.flink.client import versions
 from surecount.flink.code import can_place_evenly, check_decode, hash_of_code, package_for, unzip_code, zip_code
 from surecount.flink.job_jars import JobJars
 from surecount.flink.launch import RefusedError, WaitingClient, build_ahead, launch
+from surecount.flink.launchers import APPLICATION, launcher_of
 from surecount.flink.rest import RUNNING_STATES, Flink
 from surecount.flink.run_ledger import Ledger, Run, TakenError, begun, config_of, hash_of, newest, now_ms
 from surecount.flink.snapshots import Folders, Snapshot, lineage
@@ -29,15 +30,20 @@ from surecount.kafka.record_limits import limits_of
 from surecount.local import job_settings
 from surecount.ops.placing import runs_with_buckets
 from surecount.ops.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
-from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_successor, statement
+from surecount.ops.restore_rules import EARLIEST, changed_mode, refused_beside_application, refused_successor, statement
 from surecount.ops.unfinished import Outcome, check_not_finished, check_same, outcome_of
 from surecount.temporary import Folder
 
 
+def written_outputs(pipeline: Pipeline, job: Job) -> set[str]:
+    """The output topics of a job that hold records."""
+    offsets = topics.offsets(pipeline.kafka, job.outputs)
+    return {topic for (topic, _), (low, high) in offsets.items() if high > low}
+
+
 def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
     """Refuse a start from nothing if the output topics hold records of an earlier run, which would be written again."""
-    found = topics.offsets(pipeline.kafka, job.outputs)
-    if written := {topic for (topic, _), (low, high) in found.items() if high > low}:
+    if written := written_outputs(pipeline, job):
         raise SurecountError(
             f"{', '.join(sorted(written))}: records of an earlier run exist, and a new run would write them again",
             f"continue the earlier run with `surecount start`; if its state is lost, {REBUILD}",
@@ -82,26 +88,28 @@ def submit(
     folders = Folders.of(flink)
     ledger = Ledger(folders.savepoints, job.name)
     runs = ledger.runs()
-    _check_begun_by_rebuild(pipeline, ledger)
-    if job.kind == "ingest":
-        _check_never_inline(pipeline, folders)
-    start = _Start(pipeline, job, parallelism, bounded, snapshot, accepted, code)
+    if not any(run.adopted for run in runs):
+        check_begun_by_rebuild(pipeline, ledger)
+    check_never_inline(pipeline, job, folders)
+    start = Start(pipeline, job, parallelism, bounded, snapshot, accepted, code)
     if unsubmitted := _unsubmitted_run(job, flink, folders, runs):
         start = _as_recorded(start, unsubmitted, ledger)
     origin = _origin(start, folders, runs, environment, is_recorded=unsubmitted is not None)
-    with _shipped_code(start.pipeline, pipeline_file, start.code) as shipped:
+    with shipped_code(start.pipeline, pipeline_file, start.code) as shipped:
         jars = job_jars.choose(flink, environment, None if start.code is None else shipped)
         settings = job_settings.to_add(flink.settings(), environment)
-        run = unsubmitted or _record(start, origin, folders, ledger, runs, shipped, jars, on_step)
+        run = unsubmitted or next_run(start, origin, folders, ledger, runs, shipped, jars)
+        if unsubmitted is None:
+            record(run, ledger, runs, shipped, jars, lambda: on_step(Step.RECORDING.of(job.name)))
         if run.recovery_number:
-            _commit_offsets(start.job, origin)
+            commit_offsets(start.job, origin)
         on_step(Step.SUBMITTING.of(job.name))
         try:
             jars.check()
-            variables = jars.environment | statement(origin, start.accepted) | _known_voids(ledger, shipped.parent)
+            variables = jars.environment | statement(origin, start.accepted) | known_voids(ledger, shipped.parent)
             launch(
                 start.pipeline, flink, variables, start.job, run, shipped.parent, settings=settings,
-                moved=_drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
+                moved=drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
                 earlier=lineage([other for other in runs if other.number <= origin.run.number]) if origin else (),
             )  # fmt: skip
         except RefusedError as refused:
@@ -111,7 +119,7 @@ def submit(
 
 
 @dataclass(frozen=True)
-class _Start:
+class Start:
     """What to start. The fields are the arguments of :func:`submit`."""
 
     pipeline: Pipeline
@@ -123,7 +131,7 @@ class _Start:
     code: bytes | None
 
 
-def _drops_state(start: _Start, origin: Snapshot | None) -> bool:
+def drops_state(start: Start, origin: Snapshot | None) -> bool:
     """Whether the snapshot has state that the job does not take: after a recovery, or of the sink of running totals."""
     if origin is None:
         return False
@@ -131,7 +139,7 @@ def _drops_state(start: _Start, origin: Snapshot | None) -> bool:
     return origin.moved or (had_running and not start.pipeline.has_running)
 
 
-def _check_begun_by_rebuild(pipeline: Pipeline, ledger: Ledger) -> None:
+def check_begun_by_rebuild(pipeline: Pipeline, ledger: Ledger) -> None:
     """Refuse to begin a later generation in another way. It would count void events."""
     if pipeline.generation > 1 and ledger.known_void_ids() is None:
         raise SurecountError(
@@ -141,15 +149,17 @@ def _check_begun_by_rebuild(pipeline: Pipeline, ledger: Ledger) -> None:
         )
 
 
-def _known_voids(ledger: Ledger, folder: Path) -> dict[str, str]:
+def known_voids(ledger: Ledger, folder: Path) -> dict[str, str]:
     """The environment variable that names a file with the void ids of earlier generations."""
     file = folder / "void ids.json"
     file.write_text(json.dumps(ledger.known_void_ids() or []), encoding="utf-8")
     return {"SURECOUNT_VOID_IDS": str(file)}
 
 
-def _check_never_inline(pipeline: Pipeline, folders: Folders) -> None:
+def check_never_inline(pipeline: Pipeline, job: Job, folders: Folders) -> None:
     """Refuse an ingest job beside an aggregate job that deduplicates. It would write every reject again."""
+    if job.kind != "ingest":
+        return
     runs = Ledger(folders.savepoints, pipeline.aggregate_job.name).runs()
     if begun(runs) and (was := runs[-1].pipeline()).is_inline:
         refusal = changed_mode(was)
@@ -168,7 +178,7 @@ def _unsubmitted_run(job: Job, flink: Flink, folders: Folders, runs: Sequence[Ru
             f"{job.name} runs already, as job {running.id}",
             "stop it first; `surecount start` starts only jobs that do not run",
         )
-    if last is None:
+    if last is None or launcher_of(last) == APPLICATION:  # its launcher submits it, or nobody does
         return None
     state = next((other.state for other in listed if other.id == last.job_id), None)
     outcome = outcome_of(last, has_snapshots=has_snapshots, state=state)
@@ -176,7 +186,7 @@ def _unsubmitted_run(job: Job, flink: Flink, folders: Folders, runs: Sequence[Ru
     return last if outcome is Outcome.NOT_SUBMITTED else None
 
 
-def _as_recorded(wanted: _Start, run: Run, ledger: Ledger) -> _Start:
+def _as_recorded(wanted: Start, run: Run, ledger: Ledger) -> Start:
     """The start of an unsubmitted run, with its recorded pipeline and code. Refuses a start with other settings."""
     name = wanted.job.name
     if wanted.code is not None:
@@ -195,7 +205,7 @@ def _as_recorded(wanted: _Start, run: Run, ledger: Ledger) -> _Start:
 
 
 def _origin(
-    start: _Start, folders: Folders, runs: Sequence[Run], environment: Mapping[str, str], *, is_recorded: bool
+    start: Start, folders: Folders, runs: Sequence[Run], environment: Mapping[str, str], *, is_recorded: bool
 ) -> Snapshot | None:
     """The snapshot to restore; None for a start from nothing. Refuses a start that would lose or repeat records."""
     if start.snapshot is not None:
@@ -203,6 +213,8 @@ def _origin(
             start.pipeline, start.job, folders, runs, start.snapshot, environment, start.parallelism, start.accepted,
             bounded=start.bounded,
         )  # fmt: skip
+        if refusal := refused_beside_application(start.job, folders.begun(runs), origin, start.accepted):
+            raise SurecountError(str(refusal), exit_code=1)
         if origin is not None:
             return origin
     elif begun(runs) and not is_recorded:
@@ -212,7 +224,7 @@ def _origin(
 
 
 @contextmanager
-def _shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | None) -> Iterator[Path]:
+def shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | None) -> Iterator[Path]:
     """A temporary folder named ``code``, with the ``archived`` code or else the present one."""
     with Folder("submit") as folder:
         shipped = folder / "code"
@@ -223,20 +235,19 @@ def _shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | Non
         yield shipped
 
 
-def _record(
-    start: _Start,
+def next_run(
+    start: Start,
     origin: Snapshot | None,
     folders: Folders,
     ledger: Ledger,
     runs: Sequence[Run],
     shipped: Path,
     jars: JobJars,
-    on_step: OnStep,
 ) -> Run:
-    """Add the next run, its code and its jars to the ledger. Without it, the job's snapshots could not be restored."""
+    """The run that follows ``runs``, with the code in the folder ``shipped``."""
     pipeline, job, last = start.pipeline, start.job, newest(runs)
     number = last.number + 1 if last else 1
-    run = Run(
+    return Run(
         number=number,
         job_id=ledger.job_id(number),
         started_ms=now_ms(),
@@ -259,16 +270,26 @@ def _record(
         recovery_number=origin.recovery_number if origin else last.recovery_number if last else 0,
         placement=_placement(start, origin, folders, shipped),
     )
+
+
+def record(
+    run: Run,
+    ledger: Ledger,
+    earlier: Sequence[Run],
+    shipped: Path,
+    jars: JobJars,
+    on_recording: Callable[[], None] = lambda: None,
+) -> None:
+    """Add a run, its code and its jars to the ledger. Without it, the job's snapshots could not be restored."""
     ledger.keep_code(run.code_hash, zip_code(shipped))
-    if pipeline.source.functions:
-        ledger.keep_code_digests([*runs, run])
+    if run.pipeline().source.functions:
+        ledger.keep_code_digests([*earlier, run])
     jars.keep(ledger)
-    on_step(Step.RECORDING.of(job.name))
+    on_recording()
     ledger.add(run)
-    return run
 
 
-def _placement(start: _Start, origin: Snapshot | None, folders: Folders, shipped: Path) -> str:
+def _placement(start: Start, origin: Snapshot | None, folders: Folders, shipped: Path) -> str:
     """The placement of a new run. Raises SurecountError if that must be even, and the ``shipped`` code is too old."""
     pipeline = start.pipeline
     if origin is None:
@@ -290,7 +311,7 @@ def _zones(pipeline: Pipeline, job: Job, runs: Sequence[Run], *, is_rollback: bo
     return {} if job.is_relay else kept(zone_rules.for_run(pipeline, runs, None if is_rollback else now_ms()))
 
 
-def _commit_offsets(job: Job, origin: Snapshot | None) -> None:
+def commit_offsets(job: Job, origin: Snapshot | None) -> None:
     """Commit a snapshot's offsets to the job's group.
 
     After a recovery from a backup, sources start at the committed offsets, not at those in their state. In later runs
@@ -314,13 +335,13 @@ def build_successor(
     if refusals := [*refused_successor(pipeline, job, last, runs, parallelism)]:
         raise SurecountError("\n".join(map(str, refusals)), exit_code=1)
     check_decode(pipeline_file, pipeline)
-    with _shipped_code(pipeline, pipeline_file, None) as shipped:
+    with shipped_code(pipeline, pipeline_file, None) as shipped:
         expected = replace(
             last, job_id=ledger.job_id(last.number + 1), parallelism=parallelism, bounded=False,
             config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped), limits=limits_of(pipeline, job),
             zones=_zones(pipeline, job, runs),
         )  # fmt: skip
-        variables = job_jars.choose(flink, environment).environment | _known_voids(ledger, shipped.parent)
+        variables = job_jars.choose(flink, environment).environment | known_voids(ledger, shipped.parent)
         with build_ahead(
             pipeline, flink, variables, job, expected, shipped.parent,
             lineage(runs), job_settings.to_add(flink.settings(), environment),

@@ -14,6 +14,7 @@ from surecount.flink import job_jars
 from surecount.flink.client import versions
 from surecount.flink.code import check_decode, hash_of_code, package_for, users_code
 from surecount.flink.launch import UnsettledError
+from surecount.flink.launchers import refuse_on_application
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.flink.run_ledger import Run, TakenError, now_ms, run_of
 from surecount.flink.steps import OnStep, Step, ignore_step
@@ -39,6 +40,7 @@ class Upgrade:
 
     def plans(self, jobs: Sequence[Job], parallelism: int | None = None) -> list[Plan]:
         """Plan the upgrade of each job. Raises SurecountError if a job has runs, but does not run now."""
+        refuse_on_application(self.flink)
         life = self._life()
         running = life.running(jobs)
         with TemporaryDirectory(prefix="surecount-upgrade-") as folder:

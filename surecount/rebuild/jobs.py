@@ -11,8 +11,9 @@ from surecount import clock
 from surecount.config import Job, Pipeline
 from surecount.config.generations import job_name
 from surecount.errors import SurecountError
+from surecount.flink.launchers import APPLICATION, is_application, launcher_of, may_run
 from surecount.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.flink.run_ledger import Ledger, TakenError, run_of
+from surecount.flink.run_ledger import LEDGER, Ledger, TakenError, run_of
 from surecount.flink.snapshots import Folders
 from surecount.history.cuts.progress import Progress
 from surecount.journal.entries import EventId
@@ -45,7 +46,9 @@ class Jobs:
         # Relays come first. Beside a direct pathway, their history would arrive too late to count.
         relays = [job for job in pipeline.jobs if job.is_relay]
         for stage in (relays, [job for job in pipeline.jobs if not job.is_relay]):
-            if stage:
+            if stage and is_application(self.flink.settings()):
+                self._check_deployed(stage)
+            elif stage:
                 self._run(stage, parallelism, accept)
             for job in stage:
                 self._catch_up(job)
@@ -55,14 +58,48 @@ class Jobs:
         return {*(self._ledger(self.pipeline.reading_job.name).known_void_ids() or ())}
 
     def stop_earlier(self) -> list[str]:
-        """Stop the jobs of earlier generations, and name them. A job without its ledger is cancelled."""
-        earlier = earlier_jobs(self.pipeline, self.flink)
+        """Stop the jobs of earlier generations, and name them. A job without its ledger is cancelled.
+
+        Applications are left to their launcher, with a note.
+        """
+        if deployed := self._earlier_applications():
+            self.observer.note(f"if {', '.join(deployed)} still runs, delete its FlinkDeployment: nothing reads it now")
+        earlier = [] if is_application(self.flink.settings()) else earlier_jobs(self.pipeline, self.flink)
         for running in earlier:
             self.observer.step(f"stopping {running.name}")
             with suppress(SurecountError):
                 self._stop(running)
             self._cancel(running)
         return [running.name for running in earlier]
+
+    def _earlier_applications(self) -> list[str]:
+        """The names of the jobs of earlier generations whose last run is an application."""
+        names = []
+        for folder in Folders.of(self.flink).savepoints.folder(LEDGER).folders():
+            name = job_name(folder.name)
+            if name and name.pipeline == self.pipeline.name and name.generation < self.pipeline.generation:
+                with suppress(SurecountError):  # the old ledger may be damaged
+                    last = self._ledger(folder.name).runs()[-1:]
+                    names += [folder.name for run in last if launcher_of(run) == APPLICATION]
+        return sorted(names)
+
+    def _check_deployed(self, jobs: Sequence[Job]) -> None:
+        """Refuse to continue until a launcher has started the ``jobs``, and ``--flink`` names the aggregate job's."""
+        missing = [job for job in jobs if not may_run(job.name, self.flink)]
+        aggregate = self.pipeline.aggregate_job
+        if not missing and (aggregate not in jobs or self.flink.running(aggregate.name)):
+            return
+        again = "run the same command again"
+        if aggregate in jobs:
+            again += f", with the cluster of {aggregate.name} as --flink"
+        if not missing:
+            raise SurecountError(f"{aggregate.name} does not run at {self.flink.url}", again, exit_code=1)
+        raise SurecountError(
+            f"generation {self.pipeline.generation} is begun, but an application's cluster takes no other job",
+            f"apply another FlinkDeployment for {' and one for '.join(job.name for job in missing)}, with "
+            f"{self.file.name} and the same folders for snapshots, and leave the present ones running; then {again}",
+            exit_code=1,
+        )
 
     def _run(self, jobs: Sequence[Job], parallelism: int | None, accept: Collection[str]) -> None:
         to = self.observer
@@ -99,7 +136,7 @@ class Jobs:
 
     def _check_alive(self, job: Job, still_s: float, patience_s: float) -> None:
         hint = "`surecount status` says why; run the same command again, which continues"
-        if self.flink.running(job.name) is None:
+        if not may_run(job.name, self.flink):
             raise SurecountError(f"{job.name} has ended before it had caught up", hint, exit_code=1)
         if still_s > patience_s:
             raise SurecountError(f"{job.name} has committed nothing for {still_s:.0f} s", hint, exit_code=1)

@@ -30,7 +30,7 @@ from surecount.local.stack import Stack
 from surecount.waiting import wait_until
 from tests.support.commands import run_command
 from tests.support.own_jobs import flink_run, produce
-from tests.support.pipelines import PIPELINE, Running, read_committed, send
+from tests.support.pipelines import PIPELINE, Running, life_of, read_committed, send
 from tests.support.projects import write_packages
 
 pytestmark = pytest.mark.usefixtures("no_jobs_left")
@@ -166,6 +166,9 @@ def test_the_aggregate_job_can_be_submitted_by_hand(make: Callable[..., Running]
 
     wait_until(lambda: run.flink.state(job) == "FINISHED" or run.flink.cause(job), WAIT_S, "the job to end")
     assert [json.loads(result.value())["count"] for result in run.read(run.pipeline.topics.results)] == [3]
+    assert [one.job_id for one in life_of(run).ledger(run.job).runs()] == [job]
+    with pytest.raises(AssertionError, match="is started without state"):
+        flink_run(run.stack, project, *program, "--pipeline", run.file, "--bounded")
 
 
 def test_the_example_of_an_own_job_survives_a_kill_and_a_savepoint(stack: Stack, tmp_path: Path) -> None:

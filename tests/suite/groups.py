@@ -126,7 +126,7 @@ REST = (
     Group("tutorials", 8, THIRD, "cluster/test_tutorials cluster/test_docs_site"),
     Group("wheel", 6.5, THIRD, "cluster/test_wheel cluster/test_example_project", rank=Rank.PLATFORM),
     Group("any-kafka", 5.5, THIRD, "cluster/test_any_kafka job/test_restricted_topics", rank=Rank.PLATFORM),
-    Group("oauth", 1, THIRD, "cluster/test_oauth", rank=Rank.PLATFORM),
+    Group("oauth", 2.5, THIRD, "cluster/test_oauth", rank=Rank.PLATFORM),
     Group("company", 8, THIRD, "cluster/test_company", rank=Rank.PLATFORM),
     Group("stock-flink", 8, THIRD, "cluster/test_stock_flink cluster/test_rest", rank=Rank.PLATFORM),
     Group("s3", 7, THIRD, "cluster/test_object_storage cluster/test_s3_folders", rank=Rank.PLATFORM),

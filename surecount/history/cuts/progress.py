@@ -10,6 +10,7 @@ from surecount.config import Job
 from surecount.config.generations import REBUILD
 from surecount.errors import SurecountError
 from surecount.flink import run_ledger
+from surecount.flink.launchers import may_run
 from surecount.flink.rest import Flink
 from surecount.flink.run_ledger import Ledger
 from surecount.flink.snapshots import Folders, latest, read, with_translated_offsets
@@ -48,7 +49,7 @@ class Progress:
 
     def is_running(self) -> bool:
         """Whether the job runs, or may."""
-        return self._flink is None or self._flink.running(self.job.name) is not None
+        return self._flink is None or may_run(self.job.name, self._flink)
 
     def sample(self) -> Sample:
         """Take the offsets."""

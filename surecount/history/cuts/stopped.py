@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 from surecount.config import Job, Pipeline
+from surecount.flink.launchers import may_run
 from surecount.flink.rest import Flink
 from surecount.history.cuts.progress import Progress
 from surecount.history.ledger import finished_run
@@ -17,7 +18,7 @@ def stopped_jobs(pipeline: Pipeline, flink: Flink | None) -> list[Job]:
     """The jobs that ``surecount start`` would start. Without a cluster, nothing is known of them."""
     if flink is None:
         return []
-    return [job for job in pipeline.jobs if flink.running(job.name) is None and finished_run(job, flink) is None]
+    return [job for job in pipeline.jobs if not may_run(job.name, flink) and finished_run(job, flink) is None]
 
 
 def backlogs(pipeline: Pipeline, flink: Flink | None) -> Iterator[str]:

@@ -132,6 +132,10 @@ class Cluster:
         self._running = sorted([*self.running, job], key=lambda one: not one.graph.name.endswith(".ingest"))
         return True
 
+    def unlist(self, job_id: str) -> Job:
+        """Forget a job and its id. If it runs, it continues, like one on another cluster."""
+        return self._submitted.pop(job_id)
+
     def step(self) -> None:
         for job in self._running:
             job.step()

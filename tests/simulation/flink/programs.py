@@ -30,6 +30,8 @@ class Programs:
         self._cluster = cluster
 
     def run(self, command: Sequence[str], env: Mapping[str, str], **options: Any) -> subprocess.CompletedProcess:
+        if command[1:4] == ["run", "--target", "local"]:
+            return self._run_locally(command, env)
         if command[1] == "run":
             client = self.Popen(command, env)
             output, errors = client.communicate()
@@ -39,6 +41,15 @@ class Programs:
         self._cluster.world.sleep(JVM_START_S)
         answer = _transactions(self._cluster.world.kafka.transactions, json.loads(options["input"]))
         return subprocess.CompletedProcess(command, 0, json.dumps(answer), "")
+
+    def _run_locally(self, command: Sequence[str], env: Mapping[str, str]) -> subprocess.CompletedProcess:
+        """Run a bounded job to its end. The cluster stands in for the mini-cluster, and does not list it."""
+        cluster, job_id = self._cluster, f"{self._cluster.world.chance.getrandbits(128):032x}"
+        self.Popen([*command[:2], f"{_JOB_ID}{job_id}", *command[2:]], env).communicate()
+        job = cluster.unlist(job_id)
+        while not job.has_ended:
+            cluster.world.sleep(JVM_START_S)
+        return subprocess.CompletedProcess(command, int(job.state != "FINISHED"), job.state, "")
 
     def Popen(self, command: Sequence[str], env: Mapping[str, str], **_: object) -> _FlinkRun:
         return _FlinkRun(self._cluster, command, env)

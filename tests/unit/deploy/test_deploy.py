@@ -306,9 +306,9 @@ def test_the_application_runs_a_job_of_the_project_with_valid_options() -> None:
     assert _in_project(options.pop("--python")).is_file()
     known = (PROJECT / "jobs" / "submission.py").read_text(encoding="utf-8")
     assert all(f'"{option}"' in known for option in options)
-    assert options["--parallelism"] == str(job["parallelism"])
-    pipeline = config.load(KUBERNETES / Path(options["--pipeline"]).name)
-    assert options["--name"] == f"{pipeline.name}.aggregate"
+    # --parallelism would override spec.job.parallelism, and --name the name of a later generation.
+    assert [*options] == ["--pipeline"]
+    assert (KUBERNETES / Path(options["--pipeline"]).name).is_file()
     assert (job["upgradeMode"], job.get("jarURI")) == ("savepoint", None)
     (jar,) = (flink_home() / "opt").glob("flink-python-*.jar")
     with ZipFile(jar) as classes:

@@ -71,8 +71,8 @@ def test_messages_name_variables_instead_of_their_values() -> None:
 
 
 def test_flink_gets_the_metadata_file_of_a_snapshot_on_s3() -> None:
-    assert launch._pointer("s3p://b/c/job/chk-1") == "s3p://b/c/job/chk-1/_metadata"
-    assert launch._pointer("file:///s/savepoint-1") == "file:///s/savepoint-1"
+    assert launch.pointer("s3p://b/c/job/chk-1") == "s3p://b/c/job/chk-1/_metadata"
+    assert launch.pointer("file:///s/savepoint-1") == "file:///s/savepoint-1"
 
 
 @pytest.fixture

@@ -35,6 +35,8 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
 
     monkeypatch.setattr(control.topics, "check_sources", lambda _: ["west has no topic"])
     monkeypatch.setattr(control, "refuse_outdated", lambda _: None)
+    monkeypatch.setattr(control, "refuse_on_application", lambda _: None)
+    monkeypatch.setattr(control, "refuse_lost_input", lambda *_: None)
     monkeypatch.setattr(control, "refuse_namesakes", lambda *_: None)
     monkeypatch.setattr(control, "refuse_to_start", refuse)
     with pytest.raises(SurecountError, match="no outage"):

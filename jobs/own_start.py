@@ -1,0 +1,133 @@
+"""The start of a job that ``surecount submit`` has not prepared: an application, or a job of ``flink run``.
+
+Before such a job is built, surecount/ops/admission.py checks its start, and records its run in the run ledger.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from argparse import Namespace
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple, NoReturn
+
+from pyflink.java_gateway import get_gateway
+
+from surecount import __version__
+from surecount.private_parts import java_class, java_member
+
+_APPLICATION, _FLINK_RUN = "embedded", "remote"
+"""Values of Flink's ``execution.target``."""
+
+_NOT_INSTALLED = 3
+_ADMISSION = f"""
+import sys
+try:
+    import surecount.ops
+except ImportError:
+    sys.exit({_NOT_INSTALLED})
+if surecount.__version__ != {__version__!r}:
+    sys.exit({_NOT_INSTALLED})
+from surecount.ops.admission import main
+main()
+"""
+
+
+class Prepared(NamedTuple):
+    """What a job is built with, besides environment variables: more ``arguments``, and Flink ``settings``."""
+
+    arguments: Sequence[str]
+    settings: Mapping[str, str]
+
+
+@contextmanager
+def prepared(job: str, arguments: Namespace) -> Iterator[Prepared]:
+    """Check and record the start of the job with this short name, and set its environment variables.
+
+    These and the arguments name files that exist within the block. A refusal ends the process.
+    """
+    jvm = get_gateway().jvm
+    j_environment = java_class(jvm, "StreamContextEnvironment").getExecutionEnvironment()
+    j_settings = j_environment.getConfiguration()
+    settings = dict(j_settings.toMap())
+    parallelism = _parallelism(arguments.parallelism, settings)
+    plain = ["--parallelism", str(parallelism)]
+    if settings.get("execution.target") not in (_APPLICATION, _FLINK_RUN) or _is_recovered(jvm, j_environment):
+        yield Prepared(plain, {})
+        return
+    with TemporaryDirectory(prefix="surecount-start-") as folder:
+        request = {
+            "file": str(arguments.pipeline.absolute()),
+            "job": job,
+            "parallelism": parallelism,
+            "settings": settings,
+            "folder": folder,
+            "snapshot": java_class(jvm, "SavepointRestoreSettings").fromConfiguration(j_settings).getRestorePath(),
+            "accept": arguments.accept,
+            "bounded": arguments.bounded,
+            "recovery_number": arguments.recovery_number,
+            "search_path": sys.path,
+        }
+        answer = _ask(request, Path(folder))
+        if refusal := answer.get("refusal"):
+            _refuse(jvm, refusal, is_application=settings["execution.target"] == _APPLICATION)
+        os.environ.update(answer.get("variables", {}))
+        yield Prepared([*plain, *answer.get("arguments", ())], answer.get("settings", {}))
+
+
+def _parallelism(argument: int | None, settings: Mapping[str, str]) -> int:
+    """The operator passes ``spec.job.parallelism`` as ``parallelism.default``, and ``flink run`` its ``-p``."""
+    default = max(1, int(settings.get("parallelism.default", 1)))
+    if argument is not None and default not in (1, argument):
+        print(f"--parallelism {argument} overrides the launcher's parallelism, {default}: remove it", flush=True)
+    return default if argument is None else argument
+
+
+def _is_recovered(jvm: Any, j_environment: Any) -> bool:
+    """Whether a JobManager takes the job over from another one.
+
+    Flink then runs ``main()`` again, but continues the job as it was first built, whatever the file says by now.
+    """
+    job_ids = java_member(jvm, "StreamContextEnvironment.jobIdManager").get(j_environment)
+    if job_ids.getClass().getSimpleName() != "JobNameBasedJobIdManager":  # the job has no fixed id
+        return False
+    return java_member(jvm, "JobNameBasedJobIdManager.getFirstJobName()").invoke(job_ids, None) is not None
+
+
+def _ask(request: Mapping[str, object], folder: Path) -> dict[str, Any]:
+    """Run the admission with the installed package. The one that travels with a job, if any, has no commands."""
+    entries = os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    search_path = os.pathsep.join(entry for entry in entries if entry and not _has_only_job_code(Path(entry)))
+    # With the port, its JVMs would be this one.
+    environment = {name: value for name, value in os.environ.items() if name != "PYFLINK_GATEWAY_PORT"}
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", _ADMISSION], env=environment | {"PYTHONPATH": search_path},
+        input=json.dumps(request), text=True, check=False,
+    )  # fmt: skip
+    if done.returncode == _NOT_INSTALLED:
+        print(f"the job keeps no run ledger: {sys.executable} does not have surecount {__version__}", flush=True)
+        return {}
+    if done.returncode != 0:
+        return {"refusal": f"the check of this start ended with exit code {done.returncode}; see the log above it"}
+    answer: dict[str, Any] = json.loads((folder / "answer.json").read_bytes())
+    return answer
+
+
+def _has_only_job_code(folder: Path) -> bool:
+    return (folder / "surecount").is_dir() and not (folder / "surecount" / "ops").is_dir()
+
+
+def _refuse(jvm: Any, refusal: str, *, is_application: bool) -> NoReturn:
+    """End ``main()``. An application's refusal becomes the cause of its failed job, which its launcher shows."""
+    if is_application:
+        cause = jvm.java.lang.IllegalStateException(" ".join(refusal.split()))
+        failed = java_class(jvm, "JobStatus").FAILED
+        # PyFlink passes on no other exception. Without it, the cause is only the exit code.
+        error = java_class(jvm, "UnsuccessfulExecutionException")(None, failed, "surecount refused the start", cause)
+        java_class(jvm, "PythonEnvUtils").setPythonException(error)
+    raise SystemExit(f"error: {refusal}")

@@ -1,0 +1,85 @@
+"""A launcher of applications in the simulation. It does with the admission's answer what a job's ``main()`` does."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from surecount import config
+from surecount.flink import launch
+from surecount.flink.client import client_environment
+from surecount.ops.admission import OwnCluster, Request, admit
+from tests.simulation.flink import graph
+from tests.simulation.pipelines import Simulated
+
+
+class RefusedError(Exception):
+    """The job's ``main()`` has failed."""
+
+
+class Launcher:
+    """Deploys one job of a pipeline. The simulated cluster becomes that of an application."""
+
+    _ids = count(1)
+
+    def __init__(self, run: Simulated, job: str = "aggregate", file: Path | None = None) -> None:
+        self._run, self._job, self._file = run, job, file or run.file
+        self.settings = run.cluster.installation.settings
+        self.settings["execution.target"] = "embedded"
+        self.job_id = ""
+        self.notes: list[str] = []
+
+    def deploy(
+        self,
+        savepoint: str | None = None,
+        *,
+        keeps_id: bool = False,
+        accept: Sequence[str] = (),
+        parallelism: int = 1,
+    ) -> None:
+        """Replace the job, which is killed if it runs. Raises RefusedError."""
+        self._replace(keeps_id=keeps_id)
+        settings = self.settings | {launch.JOB_ID: self.job_id}
+        with TemporaryDirectory() as folder:
+            request = Request(str(self._file), self._job, parallelism, settings, folder, savepoint, accept)
+            answer = admit(request, OwnCluster(settings), client_environment(), self.notes.append)
+            if answer.refusal:
+                raise RefusedError(answer.refusal)
+            origin = answer.settings.get("execution.state-recovery.path", savepoint)
+            self._submit(["--parallelism", str(parallelism), *answer.arguments], answer.variables, origin)
+
+    def deploy_without_ledger(self, savepoint: str | None = None) -> None:
+        """Like :meth:`deploy`, as 0.4.0 did."""
+        self._replace(keeps_id=False)
+        self._submit(["--parallelism", "1"], {}, savepoint)
+
+    def suspend(self) -> str:
+        """Stop the job with a savepoint, and return its path."""
+        savepoint = self._run.flink.savepoint(self.job_id, 60, stop=True)
+        self._run.cluster.settle()
+        return savepoint
+
+    def delete(self) -> None:
+        """End the job without a savepoint."""
+        for job in self._run.cluster.running:
+            if job.id == self.job_id:
+                job.end("CANCELED")
+
+    def hide(self) -> None:
+        """Let commands see the job as one on another cluster."""
+        if self.job_id in self._run.cluster.listed:
+            self._run.cluster.unlist(self.job_id)
+
+    def _replace(self, *, keeps_id: bool) -> None:
+        self.delete()
+        self.hide()
+        if not keeps_id:
+            self.job_id = f"{next(self._ids):06x}".ljust(32, "a")
+
+    def _submit(self, arguments: Sequence[str], variables, origin: str | None) -> None:
+        name = config.load(self._file).job(self._job).name
+        built = graph.build(self._job, ["--pipeline", str(self._file), "--name", name, *arguments], variables)
+        assert self._run.cluster.submit(self.job_id, built, origin)
+        self._run.cluster.settle()
