@@ -19,15 +19,10 @@ AGAIN = "nothing was switched; run the same command again, which continues"
 
 
 def after_periods(jobs: Jobs, journal: Journal, timeout_s: float) -> Cut:
-    """A cut at which the windows of all closed periods are closed. Raises SurecountError."""
+    """A cut of all closed windows, among which are those of all closed periods. Raises SurecountError."""
     pipeline = jobs.pipeline
-    spans = [
-        Span(aggregate.name, close.begin, close.end)
-        for close in journal.periods.values()
-        for aggregate in comparable(pipeline, close)
-    ]
-    end = max((span.end for span in spans), default=0)
-    if (cut := after_time(jobs, end, spans, timeout_s)).closed_until < end:
+    end = max((close.end for close in journal.periods.values() if comparable(pipeline, close)), default=0)
+    if (cut := after_time(jobs, end, (), timeout_s)).closed_until < end:
         raise SurecountError(
             f"a closed period ends at {to_rfc3339(end)}, but generation {pipeline.generation} still has its last "
             "windows open",
@@ -38,7 +33,10 @@ def after_periods(jobs: Jobs, journal: Journal, timeout_s: float) -> Cut:
 
 
 def after_time(jobs: Jobs, time_ms: int, spans: Sequence[Span], timeout_s: float) -> Cut:
-    """A cut at which windows are closed up to a time, or else the last one of a limited wait. Raises SurecountError."""
+    """A cut at which windows are closed up to a time, or else the last one of a limited wait.
+
+    It is exact for the closed windows of ``spans``, or without any for all. Raises SurecountError.
+    """
     pipeline = jobs.pipeline
     # With a silent partition, the watermark begins to move only when that counts as idle.
     deadline = clock.monotonic() + (4 * pipeline.source.idle_after + 6 * pipeline.checkpoint.interval) / 1000
@@ -49,7 +47,7 @@ def after_time(jobs: Jobs, time_ms: int, spans: Sequence[Span], timeout_s: float
             Weights,
             flink=jobs.flink,
             history=history(pipeline, jobs.flink),
-            spans=spans or [Span(pipeline.aggregate[0].name, 0, 0)],
+            spans=spans,
             timeout_s=timeout_s,
             on_note=jobs.observer.note,
         )

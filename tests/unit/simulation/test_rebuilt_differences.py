@@ -94,7 +94,8 @@ def test_the_view_tells_that_a_mirror_lacks_a_part_of_the_open_month(simulate, o
 
     owner.send(4_000)
     owner.skip_to("2025-02-03")
-    assert refused(owner, 3)[1] == {"records_gone"}  # the month has grown, but still lacks the record
+    owner.mirror()
+    assert refused(owner, 3)[1] == {"records_gone"}  # the month has grown and moved, but still lacks the record
     owner.rebuild(3, "--accept", "records_gone")
     assert "--accept partial" in owner.refusal("close", *JANUARY, "--name", "jan")
 
