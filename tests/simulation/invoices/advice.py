@@ -19,15 +19,19 @@ _NEED = {"recount": "--from", "close": "--from", "journal": "--restore", "recove
 """Without this word, a message only mentions the command."""
 _PART = re.compile(r"`surecount close PIPELINE --from (\S+) --to (\S+) --name NAME")
 _BRIDGE = re.compile(r'copy the .* without a zone and with window = "(.*?)" and anchor = "(.*?)"')
-_STEPS = re.compile(r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`")
+_STEPS = re.compile(
+    r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`"
+    r"|(?P<earlier>first rebuild by the earlier rules)"
+)
 
 
 class Cure(NamedTuple):
-    """Edit the generation in the file, run a command, or both."""
+    """Edit the generation in the file, run a command, or both. Or else rebuild ``by_earlier_rules`` first."""
 
     words: tuple[str, ...] = ()
     raises_generation: bool = False
     generation: int | None = None
+    by_earlier_rules: bool = False
 
 
 class Part(NamedTuple):
@@ -56,6 +60,8 @@ def _cures(message: str) -> Iterator[Cure]:
     for step in _STEPS.finditer(" ".join(message.split())):
         if step["raises"]:
             raises = True
+        elif step["earlier"]:
+            yield Cure(by_earlier_rules=True)
         elif step["number"]:
             yield Cure(generation=int(step["number"]))
         elif words := _command(step["command"]):

@@ -33,6 +33,8 @@ class Owner:
     def __init__(self, world: World, cluster: Cluster, rules: Rules, billing: Billing) -> None:
         self._world, self._cluster, self.rules, self.billing = world, cluster, rules, billing
         self.generation = self.switched_to = 1
+        self._first_rules = rules
+        """Those with which the current generation has begun."""
         self.is_truth_whole, self.may_be_refused = True, False
         self.has_accepted, self.has_proven_all = False, True
         self.story: list[str] = []
@@ -56,7 +58,7 @@ class Owner:
         said = done.err if "--json" in words else done.out + done.err
         self.story += [f"      {line}" for line in said.splitlines()]
         if words[0] == "rebuild" and done.code == 0:
-            self.switched_to = self.generation
+            self.switched_to, self._first_rules = self.generation, self.rules
             self.billing.note_rebuild(self.rules)
         return done
 
@@ -106,15 +108,23 @@ class Owner:
         return done
 
     def _is_new(self, cure: Cure, tried: set[Cure]) -> bool:
+        if cure.by_earlier_rules and self.rules is self._first_rules:
+            return False
         return cure not in tried and cure.words[:1] not in self._under_way
 
     def _apply(self, cure: Cure, *, accepts: bool) -> None:
         if cure.generation is not None:
             self._set_generation(cure.generation)
             return
-        before = self.generation
+        if cure.by_earlier_rules:
+            present, self.rules = self.rules, self._first_rules
+            self._follow(REBUILD, accepts=False)
+            self.rules = present
+            self.billing.note_change(present)
+            self._set_generation(self.generation + 1)
+            return
         if self._follow(cure, accepts=accepts).code and cure.words[0] == "rebuild":
-            self._set_generation(before)
+            self._set_generation(self.switched_to)
         self.wait_for_jobs()
 
     def wait_for_jobs(self) -> None:
