@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.simulation.flink.sources import Source
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INLINE, REBUILD, Owner
 
@@ -100,9 +101,12 @@ def test_the_view_tells_that_a_mirror_lacks_a_part_of_the_open_month(simulate, o
     assert "--accept partial" in owner.refusal("close", *JANUARY, "--name", "jan")
 
 
-def test_a_copy_that_a_recount_has_taken_out_stays_out(simulate, monkeypatch):
-    monkeypatch.setattr("tests.simulation.flink.sources._ALL", 2)  # a backlog comes in several batches
+def test_a_copy_that_a_recount_has_taken_out_stays_out(simulate):
     owner = Owner(simulate, INLINE, has_past=False, more="[state]\nbuckets = 1\n")
+    owner.set_generation(2)  # its job begins now, and forgets the id as it would in a long backlog
+    assert owner.run.attempt(*REBUILD, kill_after_ms=3_000).killed
+    assert owner.cluster.settle() and len(owner.cluster.running) == 2
+    owner.set_generation(1)
     owner.send(5_000, id="retried")
     for date in ("2025-01-08", "2025-01-14", "2025-01-20"):
         owner.skip_to(date)
@@ -117,7 +121,9 @@ def test_a_copy_that_a_recount_has_taken_out_stays_out(simulate, monkeypatch):
     assert (done["periods"]["jan"]["monthly"]["rows"], monthly(done, "closed")["causes"]) == (0, {})
 
 
-def test_a_copy_that_only_the_old_generation_has_counted_is_a_cause(simulate):
+def test_a_copy_that_only_the_old_generation_has_counted_is_a_cause(simulate, monkeypatch):
+    read = Source.read
+    monkeypatch.setattr(Source, "read", lambda source, **_: read(source, everything=True))  # a backlog is one batch
     owner = Owner(simulate, INLINE, has_past=False, more="[state]\nbuckets = 1\n")
     owner.send(5_000, id="retried")
     for date in ("2025-01-08", "2025-01-14", "2025-01-20"):
