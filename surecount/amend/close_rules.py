@@ -16,6 +16,7 @@ from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.rules import (
     EVENT_TIME,
     SCHEMA,
+    WINDOW,
     OtherRules,
     Rules,
     code_of_jobs,
@@ -81,6 +82,8 @@ class PeriodRules:
             doubt = self._doubt(MIXED_RULES, mixed, f"was counted by other rules ({', '.join(_parts(mixed))})")
             if SCHEMA in _parts(mixed):
                 doubt = doubt._replace(fix=f"{doubt.fix}, but only if the present schema reads the earlier records")
+            if WINDOW in _parts(mixed) and REBUILD not in doubt.fix:  # a recount waits for the earlier windows, too
+                doubt = doubt._replace(fix=f"{doubt.fix}; if that leaves windows out, {REBUILD}")
             yield doubt
         if had_other_event_time(self._pipeline, self._history, self._period.begin):
             yield from self._of_closed_periods()
