@@ -84,6 +84,8 @@ REST = (
     DEFAULT,
     Group("unit", 11, WHOLE, "unit/*", _ALL_CORES, rank=Rank.ALWAYS),
     Group("histories", 3.5, WHOLE, command=("-m", "tests.simulation.histories"), rank=Rank.ALWAYS),
+    Group("invoices", 3, WHOLE, command=("-m", "tests.simulation.invoices", "ci", "--processes", "0"),
+          rank=Rank.ALWAYS),
     Group("java", 1, THIRD, "job/test_java", rank=Rank.ALWAYS),
     Group("security", 14, THIRD,
           "job/test_security cluster/test_secrets cluster/test_secure_stack cluster/test_rotated_password",

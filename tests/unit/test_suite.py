@@ -56,7 +56,8 @@ def test_new_files_fall_into_the_default_group(tmp_path: Path) -> None:
 
 def test_each_group_runs_always_or_in_its_turn_and_the_turns_are_equally_long() -> None:
     turn_of = turns(REST)
-    assert {group.name for group in REST if group not in turn_of} == {"unit", "histories", "java", "security", "hosts"}
+    always = {"unit", "histories", "invoices", "java", "security", "hosts"}
+    assert {group.name for group in REST if group not in turn_of} == always
     minutes = Counter()
     for group, turn in turn_of.items():
         minutes[turn] += group.share * group.minutes

@@ -21,17 +21,18 @@ _PART = re.compile(r"`surecount close PIPELINE --from (\S+) --to (\S+) --name NA
 _BRIDGE = re.compile(r'copy the .* without a zone and with window = "(.*?)" and anchor = "(.*?)"')
 _STEPS = re.compile(
     r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`"
-    r"|(?P<earlier>first rebuild by the earlier rules)"
+    r"|(?P<earlier>first rebuild by the earlier rules)|(?P<waits>has open windows)"
 )
 
 
 class Cure(NamedTuple):
-    """Edit the generation in the file, run a command, or both. Or else rebuild ``by_earlier_rules`` first."""
+    """Edit the generation in the file, run a command, or both. Or rebuild ``by_earlier_rules`` first, or just wait."""
 
     words: tuple[str, ...] = ()
     raises_generation: bool = False
     generation: int | None = None
     by_earlier_rules: bool = False
+    waits: bool = False
 
 
 class Part(NamedTuple):
@@ -62,6 +63,8 @@ def _cures(message: str) -> Iterator[Cure]:
             raises = True
         elif step["earlier"]:
             yield Cure(by_earlier_rules=True)
+        elif step["waits"]:
+            yield Cure(waits=True)
         elif step["number"]:
             yield Cure(generation=int(step["number"]))
         elif words := _command(step["command"]):

@@ -10,7 +10,7 @@ from tests.simulation import commands
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
-from tests.simulation.histories.rules import DAY, ms_of
+from tests.simulation.histories.rules import DAY, HOUR, ms_of
 from tests.simulation.invoices.advice import FILE, Cure, Part, codes_in, cures_in, part_in
 from tests.simulation.invoices.billing import Billing, Period, name_of
 from tests.simulation.invoices.rules import Rules
@@ -115,6 +115,10 @@ class Owner:
     def _apply(self, cure: Cure, *, accepts: bool) -> None:
         if cure.generation is not None:
             self._set_generation(cure.generation)
+            return
+        if cure.waits:
+            self._world.advance(HOUR)
+            self.wait_for_jobs()
             return
         if cure.by_earlier_rules:
             present, self.rules = self.rules, self._first_rules

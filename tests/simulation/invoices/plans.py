@@ -17,7 +17,8 @@ _SHARING = 10
 _MONTHS = 3
 _FURTHER = (
     *(f"{mode} none {action}" for mode in MODES for action in (NOTHING, "rehearsal", "kafka.moved")),
-    *(f"ingest none {action}" for action in ACTIONS if action.startswith("dropped")),
+    *(f"ingest none {action}" for kind in ("dropped_gone", "dropped_end", "dropped_offsets") for action in KINDS[kind]),
+    "inline none calendar.anchor",
     "no_voids none journal_gone.deleted",
     "no_voids none kafka_start.little",
     "inline replay_end.older kafka_start.much",
