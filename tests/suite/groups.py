@@ -121,6 +121,7 @@ REST = (
     Group("upgrade", 11.5, THIRD,
           "cluster/test_upgrade cluster/test_refusals cluster/test_two_operators cluster/test_backup"),
     Group("rebuild", 6, THIRD, "cluster/test_rebuild"),
+    Group("application", 6, THIRD, "cluster/test_application"),
     Group("failover", 1, THIRD, "cluster/test_high_availability"),
     Group("forgetting", 6, THIRD, "cluster/test_forgetting cluster/test_real_traces"),
     Group("released-samples", 8, THIRD, "cluster/test_released_samples cluster/test_view*"),
