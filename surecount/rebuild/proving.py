@@ -92,13 +92,13 @@ class Prover:
     def _audit(self, journal: Journal, *, compares_copies: bool) -> Report:
         jobs, pipeline = self._jobs, self._pipeline
         jobs.observer.step("auditing")
+        # It stores the generation's first subtotals. The next close looks for the ids of earlier periods in them.
         report = audit(
             pipeline,
             history=history(pipeline, jobs.flink),
             timeout_s=self._timeout_s,
             on_progress=jobs.observer.progress,
             copies=CopyQuestion(tuple(pipeline.spec().by_name), 0, MAX_EVENT_TIME_MS) if compares_copies else None,
-            fresh=True,  # the generation's continuous audit will store the subtotals
         )
         if report.balanced:
             return report

@@ -145,6 +145,18 @@ def test_an_id_of_an_earlier_period_is_another_event_only_if_it_is_forgotten_and
     assert (done.code, "--accept copies" in " ".join(done.err.split())) == (is_refused, is_refused)
 
 
+def test_the_first_close_after_a_rebuild_sees_the_ids_of_earlier_periods(simulate):
+    meter = monthly_meter(simulate)
+    meter.send(1, id="once")
+    leap(meter, "2025-02-02")
+    meter.close()
+    leap(meter, "2025-03-02")
+    rebuild(meter)
+    meter.send(1, id="once")
+    leap(meter, "2025-04-02")
+    assert "--accept copies" in meter.refusal("close", *MARCH, "--name", "mar")
+
+
 def test_a_lower_bound_is_refused_until_a_recount_and_is_never_shown_as_proven(simulate):
     meter = monthly_meter(simulate, f'{MONTHLY}\ndistinct = ["id"]')
     meter.send(1)
