@@ -17,7 +17,7 @@ from typing import Any
 from surecount.config import Pipeline
 from surecount.errors import SurecountError
 from surecount.flink.storage import Folder
-from surecount.journal import marks, parts, writing
+from surecount.journal import marks, parts, receipts, writing
 from surecount.journal.entries import Stored, decode, encode
 from surecount.journal.log import Journal
 from surecount.kafka import topics
@@ -86,6 +86,8 @@ def restore(pipeline: Pipeline, backup: Folder, kept: Journal, there: Journal) -
     if missing := kept.entries[len(there.entries) :]:
         writing.restore(pipeline, there, missing)
         restored += [entry.id for entry in missing]
+    if restored:
+        receipts.complete(pipeline, kept)
     return restored
 
 

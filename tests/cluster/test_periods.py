@@ -270,6 +270,7 @@ def test_an_export_is_checked_against_its_digest(shop: Shop, monkeypatch: pytest
     # A recovery copies the topic to other offsets, and makes the positions meaningless.
     names = shop.pipeline.journal_topics.periods, shop.pipeline.topics.corrections
     records, frozen = read_committed(shop.pipeline, names[0]), shop.answers()
+    assert records.pop().key() == b"receipt"
     admin = AdminClient(clients.properties(shop.pipeline.kafka))
     for deleted in admin.delete_topics([*names]).values():
         deleted.result(60)
