@@ -129,6 +129,10 @@ class Source(Operator):
     def snapshot(self) -> Splits:
         if any(self.world.kafka.log(*partition) is not log for partition, log in self._logs.items()):
             raise Unsupported("a topic is deleted while a job reads it")
+        for topic in {topic for topic, _ in self.splits}:  # TopicIds.java
+            present = str(self.world.kafka.topics[topic].id)
+            if self._properties.get(f"surecount.topic.id.{topic}", present) != present:
+                raise JobFailureError(f"IllegalStateException: {topic} was deleted and recreated")
         splits = self.splits | self.retired
         return {partition: Split(one.offset, one.stop, one.is_finished) for partition, one in splits.items()}
 

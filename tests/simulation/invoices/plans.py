@@ -23,6 +23,7 @@ _FURTHER = (
     "no_voids none kafka_start.little",
     "inline replay_end.older kafka_start.much",
     "no_voids code.transform none",
+    "no_ids none raw_offsets.mirrored",
 )
 
 
