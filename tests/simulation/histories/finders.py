@@ -60,9 +60,11 @@ FINDERS = {
             Step("replay", 469),
             Step("days", 966, 33),
             Step("kill", 809),
-            Step("rebuild", 821),
+            Step("rebuild", 3),
         ),
     ),
-    "rebuild_restates_nothing": _plan(0, _NO_IDS, 9, 33, "close", "old", "old", "rebuild", "periods", "periods"),
+    "rebuild_restates_nothing": _plan(
+        0, _NO_IDS, 9, 33, "close", "old", "old", Step("rebuild", 1), "periods", "periods"
+    ),
     "digests_lack_outputs": plain_plan_of(7),
 }

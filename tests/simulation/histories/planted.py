@@ -46,7 +46,9 @@ FAULTS = {
         "surecount.engine.clean_rows", "any_age=np.array(any_age, bool)", "any_age=np.ones(len(any_age), bool)"
     ),
     "rebuild_restates_nothing": Planted(
-        "surecount.periods.restated", "before and after and _agree(before, after)", "True"
+        "surecount.periods.restated",
+        "if is_amount or not _have_same_others(before.whole, after, measures):",
+        "if False:",
     ),
     "two_commands_both_write": Planted(
         "surecount.journal.writing",

@@ -36,6 +36,9 @@ class Cluster:
     def vertices(self, _job_id: str) -> list[dict[str, Any]]:
         return [{"tasks": {"RUNNING": 1}}]
 
+    def settings(self) -> dict[str, str]:
+        return {}
+
     def free_slots(self) -> int:
         return 0
 

@@ -17,7 +17,7 @@ def test_it_reads_back_by_the_longest_horizon_that_a_run_had(monkeypatch):
     """Else it misses the clean record of a copy that ingest dropped before `remember` replaced a long horizon."""
     one_a_day = SimpleNamespace(at_time=lambda _partitions, ms: {("in", 0): ms // DAY - FIRST_DAY + 1})
     monkeypatch.setattr(recount_input, "KafkaLog", lambda _kafka: one_a_day)
-    monkeypatch.setattr(recount_input, "deleted_input", lambda *_: ((), ()))
+    monkeypatch.setattr(recount_input, "input_gaps", lambda *_: ((), ()))
     monkeypatch.setattr(recount_input, "first_offsets", lambda _pipeline, ends: dict.fromkeys(ends, 0))
     long = pipeline(topics=["in"], event_id="id", horizon="35 d")
     short = pipeline(topics=["in"], event_id="id", horizon="1 d", remember="400 d")

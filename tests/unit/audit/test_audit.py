@@ -35,6 +35,8 @@ class Kafkas:
         monkeypatch.setattr("surecount.audit.find_cut", self._cut)
         for module in ("adjustments.log", "upstream"):
             monkeypatch.setattr(f"surecount.audit.{module}.read_journal", lambda *_, **__: Journal())
+        monkeypatch.setattr("surecount.audit.read_journal", lambda *_, **__: Journal(is_hidden=True))
+        monkeypatch.setattr("surecount.history.evidence.input.compaction.look", lambda *_: [])
         monkeypatch.setattr("surecount.audit.spools.positions", lambda _pipeline: {})
         monkeypatch.setattr("surecount.history.log.KafkaLog._current", lambda log: log._kafka)
         monkeypatch.setattr("surecount.history.log.TopicReader", self._read)
@@ -147,7 +149,7 @@ def test_recreated_topics_are_differences(monkeypatch: pytest.MonkeyPatch) -> No
             raise NoBrokerError("no broker answers at eu:9092")
         return {name: ids[name] for name in names if name in ids}
 
-    monkeypatch.setattr("surecount.audit.ids_of", ids_of)
+    monkeypatch.setattr("surecount.kafka.topics.ids_of", ids_of)
     past = {
         "relay.eu": Past(topic_ids={"a": "a 1"}, output_ids={RELAY: f"{RELAY} 1"}),
         "ingest": Past(topic_ids={"b": "b 1"}, output_ids={"shop.clean": "shop.clean 1"}),

@@ -96,6 +96,7 @@ def test_a_wrong_remainder_of_an_adjustment_is_found(fault):
 def test_the_ledger_tells_since_when_outputs_have_remainders(releases, snapshot, exact_from_ms):
     pipeline = JournaledJob(ingest=False).pipeline
     same = {"pipeline": lambda: pipeline, "limits": {}, "zones": {}, "offsets": [], "recovery_number": 0, "moved": None}
+    same |= {"adopted": None, "code": SimpleNamespace(digest="")}
     runs = [
         SimpleNamespace(versions={"surecount": release}, started_ms=100 + at, snapshot=snapshot, **same)
         for at, release in enumerate(releases)

@@ -119,6 +119,8 @@ def test_ids_are_not_lost_because_the_file_of_an_audit_overlaps_with_theirs(is_t
     manifest = SimpleNamespace(expired=expired, expired_ms=NEVER)
     store = SimpleNamespace(
         heads=files.copy,
+        foreign=list,
+        rules=SimpleNamespace(digests=[files[0].rules]),
         version_of=lambda _: 0,
         pieces=partial(pieces, files),
         manifest=manifest,

@@ -57,6 +57,7 @@ def written(text: str, name: str = "shop-eu.py") -> Path:
 @pytest.mark.parametrize("toml", sorted(EXAMPLES.rglob("*.toml")), ids=lambda path: path.name)
 def test_a_pipeline_in_python_equals_that_in_toml(toml: Path) -> None:
     file = written(f"import surecount\npipeline = surecount.Pipeline(**{tomllib.loads(toml.read_text())!r})")
+    toml = written(toml.read_text(), toml.name)  # a relative path is read beside its file
     assert config.load(file) == config.load(toml)
     assert hash_of(config_of(config.load(file))) == hash_of(config_of(config.load(toml)))
 

@@ -175,7 +175,7 @@ def test_a_kill_in_any_phase_of_a_checkpoint_loses_and_repeats_nothing(tmp_path:
     with shop_in(tmp_path, has_ids) as shop:
         shop.do("submit")
         interrupted = set()
-        for phases in range(12):
+        for phases in [*range(12), *range(3), *range(3)]:  # a checkpoint has few phases, in a random order
             shop.world.advance(HOUR)
             shop.send(4)
             while not any(job.phases for job in shop.cluster.running):  # until a checkpoint has begun
