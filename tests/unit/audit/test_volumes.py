@@ -232,7 +232,7 @@ def test_sealed_files_of_another_count_go_after_a_month(folder, tmp_path, monkey
     assert (len([*tmp_path.rglob("*.zip")]), gaps(opened(folder), 40)) == (20, [])
 
 
-def test_ids_that_only_files_of_another_count_have_stay_until_the_job_forgets_them(folder, tmp_path, monkeypatch):
+def test_ids_that_only_files_of_another_count_have_stay_until_the_job_forgets_them(folder, monkeypatch):
     filled(folder, 40)
     monkeypatch.setattr(rules, "COUNT_VERSION", rules.COUNT_VERSION + 1)
     store = filled(folder, 42, 40)
