@@ -80,7 +80,8 @@ def before_first_records(pipeline: Pipeline) -> int:
     for kafka, names in raw_topics(pipeline):
         if names:
             firsts += first_timestamps(kafka, topics.offsets(kafka, names)).values()
-    return min(max(firsts), clock.now_ms()) + pipeline.source.max_ahead + pipeline.source.out_of_orderness
+    margin_ms: int = pipeline.source.max_ahead + pipeline.source.out_of_orderness
+    return min(max(firsts), clock.now_ms()) + margin_ms
 
 
 def _past(old: Witnesses, new: Pipeline, earlier: Sequence[Run]) -> list[Memory]:
