@@ -64,9 +64,7 @@ def check_answers(asked: Iterable[Asked], written: Sequence[Written], readable: 
             until_ms = datetime.fromisoformat(as_of.complete_until).timestamp() * 1000
             known = bisect_right(readable, until_ms, key=lambda noted: noted[0])
             for (topic, partition), end in readable[known - 1][1].items() if known else ():
-                offsets, _ = up_to[None].get(name := f"{topic}-{partition}", ([], []))
-                lacking = bisect_left(offsets, end) - bisect_left(offsets, as_of.positions[name])
-                assert lacking <= 0, (as_of, readable[known - 1])  # the last offsets may be markers
+                assert as_of.positions[f"{topic}-{partition}"] >= end, (as_of, readable[known - 1])
 
 
 def _sums(written: Iterable[Written], customer: str | None) -> dict[str, tuple[list[int], list[Sums]]]:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial, wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection
+from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaError, KafkaException, TopicCollection
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AlterConfigOpType,
@@ -399,7 +399,7 @@ class Admin:
     def _offsets(
         self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool
     ) -> dict[tuple[str, int], int] | None:
-        """Ask once. Returns None if a partition has no leader at present."""
+        """Ask once. Returns None if a partition has no leader at present, or one that does not answer."""
         wanted = dict.fromkeys(partitions, spec)
         level = IsolationLevel.READ_COMMITTED if committed else IsolationLevel.READ_UNCOMMITTED
         futures = self._call(
@@ -408,7 +408,10 @@ class Admin:
         found: dict[tuple[str, int], int] = {}
         for p, future in futures.items():
             try:
-                found[p.topic, p.partition] = future.result(timeout=2 * self._timeout_s).offset
+                offset = future.result(timeout=2 * self._timeout_s).offset
+                if offset == OFFSET_INVALID:  # librdkafka drops the error of a request that its leader has not answered
+                    raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE))
+                found[p.topic, p.partition] = offset
             except (KafkaException, TimeoutError) as error:
                 if isinstance(error, KafkaException) and error.args[0].code() in _LEADER_MOVES:
                     # New leaders need a moment to learn that they lead. And the client keeps asking with the

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec
 
-from surecount.cluster.kafka.admin import Admin
+from surecount.cluster.kafka.admin import Admin, NoBrokerError
 from surecount.cluster.kafka.topic_rules import Topic
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Kafka
@@ -33,6 +33,16 @@ def test_offsets_are_known_after_a_broker_has_restarted(broker: Stack) -> None:
         with broker_away(broker):
             pass
     assert admin.offsets([ClientPartition("t", 0)], OffsetSpec.latest()) == {("t", 0): 0}
+
+
+def test_a_broker_that_has_just_died_gives_no_offsets(broker: Stack, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client still knows it as the leader. It reports the failed request as a success, with an invalid offset."""
+    monkeypatch.setattr("surecount.cluster.kafka.admin._CONFIRMED_S", float("inf"))
+    admin = Admin(Kafka(bootstrap_servers=broker.bootstrap_servers))
+    admin.create([Topic("dying", 1, 1, {})])
+    assert admin.offsets([ClientPartition("dying", 0)], OffsetSpec.latest()) == {("dying", 0): 0}
+    with broker_away(broker), pytest.raises(NoBrokerError):
+        admin.offsets([ClientPartition("dying", 0)], OffsetSpec.latest())
 
 
 def test_new_partitions_have_offsets_as_soon_as_they_are_created(
