@@ -129,13 +129,13 @@ def _scope_of(question: Question, between: tuple[int, int] | None) -> Scope | No
 def _remembered_losses(question: Question, scope: Scope | None) -> tuple[list[Difference], list[str]]:
     """The losses that others remember: differences, and notes for those that a start has accepted."""
     pipeline = question.pipeline
-    differences, notes = [], []
+    differences, notes = list[Difference](), list[str]()
     try:
         journal = read_journal(pipeline, if_allowed=True)
     except DamagedError:  # the proof of the journal reports that
         journal = Journal(is_hidden=True)
     losses = Witnesses(pipeline, question.history, journal).losses()
-    noted.note(pipeline, losses)
+    noted.note(pipeline, losses, notes.append)
     for gap in losses:
         if not gap.is_accepted:
             differences.append(Difference(cast("Kind", gap.kind), gap.why, gap.where))

@@ -3,9 +3,12 @@
 import json
 
 import pytest
+from confluent_kafka import KafkaError
 
 from surecount.history.journal import receipts
 from tests.simulation.histories.rules import DAY, ms_of
+from tests.simulation.kafka.errors import failure
+from tests.simulation.kafka.producer import SimulatedProducer
 from tests.simulation.losses import lose_state, mirror
 from tests.simulation.meter import JANUARY, PIPELINE
 from tests.simulation.owner import FEBRUARY, INLINE, NO_IDS, REBUILD, Owner
@@ -53,6 +56,35 @@ def test_the_continuous_audit_notices_offsets_that_are_written_again(simulate):
     assert [found["kind"] for found in owner.follow()] == ["written_again"]
     owner.run.delete_before("shop.in", 1)
     assert "has lost its end" in owner.refusal("audit")
+
+
+@pytest.mark.parametrize("is_continuous", [False, True], ids=["once", "continuous"])
+def test_an_audit_says_that_it_may_not_note_a_loss(simulate, monkeypatch, is_continuous):
+    owner = Owner(simulate, has_past=False)
+    owner.send(1)
+    assert owner.follow() == []
+    write_again(owner, [1_000])
+    owner.send(2)
+    append = SimulatedProducer._append
+
+    def without_the_right(producer, topic, *arguments):
+        if topic == "shop.periods":
+            raise failure(KafkaError.TOPIC_AUTHORIZATION_FAILED)
+        return append(producer, topic, *arguments)
+
+    def about_noting(*reports):
+        return [note for report in reports for note in report["notes"] if "not noted" in note]
+
+    with monkeypatch.context() as denied:
+        denied.setattr(SimulatedProducer, "_append", without_the_right)
+        reports = owner.run.follow() if is_continuous else [owner.ask("audit", expect=1)]
+    [note] = about_noting(*reports)
+    assert "User:ANONYMOUS lacks Write on topic shop.periods" in note
+    assert "may close as proven" in note
+    assert not receipts.noted_losses(owner.run.pipeline)
+
+    assert not about_noting(owner.ask("audit", expect=1))
+    assert len(receipts.noted_losses(owner.run.pipeline)) == 1
 
 
 def test_a_rebuild_asks_the_consumer_group_for_a_lost_end(simulate):

@@ -116,7 +116,7 @@ class Follower:
         self._ingest: IngestFollower | None = None
         self._proofs: Proofs | None = None
         self._ingest_due, self._ingest_problem = -math.inf, ""
-        self._keeping = Keeping(pipeline)
+        self._keeping = Keeping(pipeline, self._note)
         self._delegation = Delegation(runner or Pool(), share, timeout_s, self._while_waiting, self._note)
         self._code = CodeWatch()
         self._saving = Saving(store)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -39,8 +39,9 @@ def pause_after(worked_s: float) -> float:
 class Keeping:
     """Collects what a count counts. At each *turn* it writes a file, so that ids can be checked, and tidies up."""
 
-    def __init__(self, pipeline: Pipeline) -> None:
+    def __init__(self, pipeline: Pipeline, on_note: Callable[[str], object]) -> None:
         self.store: Subtotals | None = None
+        self._on_note = on_note
         self._pipeline, self._kafka = pipeline, pipeline.kafka
         self._topic_ids = partial(ids_of, pipeline.kafka)
         self._count: RunningCount | None = None
@@ -79,7 +80,8 @@ class Keeping:
             count.collector = None
         if count is not None and self.store is not None:
             count.report_all(_differences(self.store.missed))
-            noted.note(self._pipeline, (missed.gap(self._pipeline.source.max_ahead) for missed in self.store.missed))
+            gaps = [missed.gap(self._pipeline.source.max_ahead) for missed in self.store.missed]
+            noted.note(self._pipeline, gaps, self._on_note)
             self.store.missed.clear()
 
     def begin_turn(self) -> None:

@@ -13,11 +13,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from confluent_kafka import KafkaException, Message
+from confluent_kafka import KafkaError, KafkaException, Message
 
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.reader import TopicReader, where  # noqa: TID251  # the journal is below history
+from surecount.cluster.kafka.refusals import check_allowed
+from surecount.cluster.kafka.rights import Right
 from surecount.errors import SurecountError
 from surecount.history.journal.log import Journal
 from surecount.history.journal.topics import ensure
@@ -42,17 +44,16 @@ def headers(entries: int) -> list[tuple[str, Any]]:
 
 def write(pipeline: Pipeline, entries: int) -> None:
     """Write a receipt, if there is a topic of periods. The entry is committed, so a failure here is none."""
-    with suppress(SurecountError, KafkaException):
+    with suppress(SurecountError):
         if topics.existing(pipeline.kafka, [pipeline.journal_topics.periods]):
             _produce(pipeline, _KEY, b"", entries)
 
 
 def note_loss(pipeline: Pipeline, note: bytes) -> None:
-    """Write a note, if this user may."""
-    with suppress(SurecountError, KafkaException):
-        ensure(pipeline, [pipeline.journal_topics.periods])
-        known = remembered(pipeline)
-        _produce(pipeline, _LOST_KEY, note, known.entries if known else 0)
+    """Write a note. Raises SurecountError."""
+    ensure(pipeline, [pipeline.journal_topics.periods])
+    known = remembered(pipeline)
+    _produce(pipeline, _LOST_KEY, note, known.entries if known else 0)
 
 
 def noted_losses(pipeline: Pipeline) -> list[bytes]:
@@ -62,10 +63,26 @@ def noted_losses(pipeline: Pipeline) -> list[bytes]:
 
 
 def _produce(pipeline: Pipeline, key: bytes, value: bytes, entries: int) -> None:
-    settings = {"acks": "all", "delivery.timeout.ms": _TIMEOUT_S * 1000}
-    producer = clients.producer({**clients.properties(Admin(pipeline.kafka).current()), **settings})
-    producer.produce(pipeline.journal_topics.periods, value, key, 0, headers=headers(entries))
-    producer.flush(_TIMEOUT_S)
+    """Raises SurecountError unless Kafka confirms the record."""
+    topic = pipeline.journal_topics.periods
+    reports: list[KafkaError | None] = []
+    settings = {
+        "acks": "all",
+        "delivery.timeout.ms": _TIMEOUT_S * 1000,
+        "delivery.report.only.error": False,
+        "on_delivery": lambda error, _: reports.append(error),
+    }
+    try:
+        producer = clients.producer({**clients.properties(Admin(pipeline.kafka).current()), **settings})
+        producer.produce(topic, value, key, 0, headers=headers(entries))
+        producer.flush(_TIMEOUT_S)
+    except KafkaException as refusal:
+        reports.append(refusal.args[0])
+    error = reports[0] if reports else KafkaError(KafkaError._MSG_TIMED_OUT)
+    if error is not None:
+        failure = "Kafka has not taken the record"
+        check_allowed(pipeline.kafka, error, failure, [Right("topic", topic, ("Write",))])
+        raise SurecountError(f"{failure}: {error.str()}")
 
 
 def remembered(pipeline: Pipeline) -> Remembered | None:

@@ -8,7 +8,7 @@ a note in the topic of periods, which is mirrored with the raw topics.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 
 from surecount._util import clock
@@ -23,17 +23,22 @@ from surecount.model.config import Pipeline
 VERSION = 1
 
 
-def note(pipeline: Pipeline, gaps: Iterable[Gap]) -> None:
-    """Note the lost ends of raw partitions among some gaps, each once, if this user may write the topic."""
+def note(pipeline: Pipeline, gaps: Iterable[Gap], on_failure: Callable[[str], object]) -> None:
+    """Note the lost ends of raw partitions among some gaps, each once. ``on_failure`` gets a sentence for a report."""
     raw = {topic for pathway in pipeline.pathways for topic in pathway.topics}
     if not (lost := [gap for gap in gaps if gap.kind == "written_again" and gap.topic in raw]):
         return
-    with suppress(SurecountError):
+    try:
         known = {gap.where for _, gap in _notes(pipeline)}
         for gap in (gap for gap in lost if gap.where not in known):
             head = {"version": VERSION, "generation": pipeline.generation, "at": clock.now_ms()}
             content = {**head, "where": gap.where, "why": gap.why, "until": gap.until}
             receipts.note_loss(pipeline, json.dumps(content).encode())
+    except SurecountError as error:
+        on_failure(
+            f"the loss is not noted in {pipeline.journal_topics.periods}, so after a move without Flink's folders, a "
+            f"period that lacks these records may close as proven ({error.message})"
+        )
 
 
 def gaps(old: Pipeline, names: Collection[str]) -> list[Gap]:
