@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from surecount.answers.view.spans import local_time
+from surecount.history.journal import advice
 from surecount.history.journal.entries import Span
 from surecount.history.periods.bounds import shown
 from surecount.model.config import Pipeline
@@ -39,7 +40,7 @@ class Clocks(NamedTuple):
 
     def named(self, span: Span) -> str:
         """Name some windows of an aggregate."""
-        return f"{span.aggregate} from {self.at(span.begin, span.aggregate)} to {self.at(span.end, span.aggregate)}"
+        return advice.named(span, self.zone(span.aggregate))
 
 
 IN_UTC = Clocks({})

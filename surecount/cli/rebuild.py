@@ -113,7 +113,7 @@ class _Terminal(Observer):
             self._status.update(text)
 
     def planned(self, plan: Plan) -> None:
-        self._print(_plan(plan))
+        self._print(_plan(plan, self._clocks))
 
     def compared(self, found: Rebuilt) -> None:
         self.found = found
@@ -129,7 +129,7 @@ class _Terminal(Observer):
             out.print(line, soft_wrap=True)
 
 
-def _plan(plan: Plan) -> Iterator[str]:
+def _plan(plan: Plan, clocks: Clocks) -> Iterator[str]:
     pipeline = plan.pipeline
     names = ", ".join(job.name for job in pipeline.jobs)
     yield f"generation {pipeline.generation} of {pipeline.name} replaces generation {plan.old.generation}"
@@ -146,7 +146,7 @@ def _plan(plan: Plan) -> Iterator[str]:
         yield f"  stops {', '.join(plan.old_jobs)} at the switch"
     yield "  other programs that read the outputs have to move, and to start from nothing:"
     yield from (f"    {old} → {new}" for old, new in plan.moved_topics.items())
-    yield from (f"  ! {problem}" for _, problem, _ in plan.doubts())
+    yield from (f"  ! {problem}" for _, problem, _ in plan.doubts(clocks.zone()))
 
 
 def _differences(found: Rebuilt, clocks: Clocks) -> Iterator[str]:

@@ -1,11 +1,17 @@
 """What the commands print for people: times in the aggregate's zone, and amounts with separators."""
 
+import json
 import re
 
+import pytest
+
 from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.owner import REBUILD
 
 IN_BERLIN = 'zone = "Europe/Berlin"\nrunning = "10 s"\n[topics]\nretention = "400 d"\n'
 AWKWARD = re.compile(r"\+ -\d|(?<![\d,.])1 (rows|records|events|duplicates|windows|offsets|ids)\b|out 0 void")
+IN_UTC = re.compile(r"\d\d:\d\d(\.\d+)?Z")
+NEW_YEAR, FEBRUARY_FIRST = "2025-01-01T00:00:00+01:00", "2025-02-01T00:00:00+01:00"
 
 
 def berlin(simulate):
@@ -46,6 +52,61 @@ def test_a_month_is_told_in_its_zone_and_with_separators(simulate):
 
     plan = meter.ask("void", "--id", "e2", "--reason", "a test", "--dry-run")
     assert "+01:00" not in str(plan) and "23:00:00Z" in str(plan)
+
+
+def forge_a_correction(meter: Meter) -> None:
+    [result] = [one for one in meter.run.read("shop.results") if b'"monthly"' in one.value() and b"ada" in one.value()]
+    forged = json.loads(result.value()) | {"count": 1, "sum": {"amount": 5}, "late_by_ms": 1}
+    meter.run.produce("shop.corrections", json.dumps(forged, separators=(",", ":")), key=result.key())
+
+
+def test_a_difference_is_refused_in_its_zone_and_json_stays_in_utc(simulate):
+    meter = berlin(simulate)
+    meter.send(3)
+    meter.live_until("2025-02-03")
+    meter.close()
+    forge_a_correction(meter)
+    of_close = meter.refusal("close", *JANUARY, "--name", "again", "--accept", "overlap")
+    assert f'monthly {{"customer":"ada"}} {NEW_YEAR}' in of_close
+    assert f"recount PIPELINE --from {NEW_YEAR} --to {FEBRUARY_FIRST}" in of_close
+
+    meter.run.file.write_text("generation = 2\n" + meter.run.file.read_text())
+    of_rebuild = meter.refusal(*REBUILD)
+    assert f"monthly from {NEW_YEAR} to {FEBRUARY_FIRST} " in of_rebuild
+    assert not IN_UTC.search(of_close + of_rebuild)
+    [doubt] = meter.ask(*REBUILD, expect=1)["doubts"]
+    assert "monthly from 2024-12-31T23:00:00Z to 2025-01-31T23:00:00Z " in doubt["problem"]
+
+
+@pytest.mark.parametrize("topic", ["shop.in", "shop.results"])
+def test_a_recount_of_deleted_records_is_refused_in_their_zone(simulate, topic):
+    meter = berlin(simulate)
+    meter.send(3)
+    meter.live_until("2025-02-03")
+    meter.run.delete_before(topic, meter.run.world.kafka.log(topic, 0).end)
+    refusal = meter.refusal("recount", *JANUARY, "--aggregate", "monthly", "--reason", "a test", "--yes")
+    assert f"monthly from {NEW_YEAR} to {FEBRUARY_FIRST} may be incomplete" in refusal
+    assert not IN_UTC.search(refusal), refusal
+
+
+def test_a_rebuild_without_all_records_is_refused_in_their_zone(simulate):
+    meter = berlin(simulate)
+    meter.send(3)
+    meter.live_until("2025-01-05")
+    meter.run.delete_before("shop.in", 1)
+    meter.run.file.write_text("generation = 2\n" + meter.run.file.read_text())
+    refusal = meter.refusal(*REBUILD)
+    assert re.search(r"start until \S+\+01:00 cannot be rebuilt", refusal) and not IN_UTC.search(refusal), refusal
+
+
+def test_a_void_of_more_than_was_counted_is_refused_in_its_zone(simulate):
+    meter = berlin(simulate)
+    event = meter.send(3)
+    meter.live_until("2025-02-03")
+    results = meter.run.world.kafka.log("shop.results", 0)
+    results.entries[:] = [one for one in results.entries if not (one.message and b'"monthly"' in one.message.value())]
+    refusal = meter.refusal("void", "--id", event, "--reason", "a test", "--yes")
+    assert f'monthly {{"customer":"ada"}} {NEW_YEAR} has a count of 0' in refusal
 
 
 def test_a_void_that_lowers_the_corrections_is_subtracted_in_the_books(simulate):

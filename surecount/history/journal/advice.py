@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from surecount.engine.fields.times import to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal, without
+from surecount.history.periods.bounds import shown
 from surecount.model.config import Pipeline
 
 SETTLE = "surecount void PIPELINE --settle"
 
 
-def named(span: Span) -> str:
+def named(span: Span, zone: str = "UTC") -> str:
     """Name some windows for people."""
-    return f"{span.aggregate} from {to_rfc3339(span.begin)} to {to_rfc3339(span.end)}"
+    return f"{span.aggregate} from {shown(span.begin, zone)} to {shown(span.end, zone)}"
 
 
-def recount_command(span: Span) -> str:
+def recount_command(span: Span, zone: str = "UTC") -> str:
     """The command that recounts some windows."""
-    times = f"--from {to_rfc3339(span.begin)} --to {to_rfc3339(span.end)}"
+    times = f"--from {shown(span.begin, zone)} --to {shown(span.end, zone)}"
     return f"surecount recount PIPELINE {times} --aggregate {span.aggregate} --reason TEXT"
 
 

@@ -56,6 +56,13 @@ def shown(ms: int, zone: str) -> str:
     return at.isoformat(timespec="milliseconds" if ms % 1000 else "seconds")
 
 
+def zone_of(pipeline: Pipeline, *names: str) -> str:
+    """The zone that the named aggregates share, or else UTC. If the pipeline has none of them, that of all."""
+    zones = {aggregate.name: aggregate.window.zone_name for aggregate in pipeline.spec().aggregates}
+    shared = {zones[name] for name in names if name in zones} or {*zones.values()}
+    return shared.pop() if len(shared) == 1 else "UTC"
+
+
 def parse(
     pipeline: Pipeline, name: str, since: str, until: str, *, zone: str | None = None, aggregates: Collection[str] = ()
 ) -> Period:

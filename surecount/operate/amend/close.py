@@ -208,7 +208,7 @@ class Closer:
     def _input(self, candidate: Candidate) -> Iterator[Doubt]:
         """Whether the records that were counted are all that Kafka ever had for the period."""
         yield from close_doubts.of_view(candidate.view)
-        yield from close_doubts.of_rejects(candidate.rejects, candidate.obstacle)
+        yield from close_doubts.of_rejects(candidate.period, candidate.rejects, candidate.obstacle)
         yield from candidate.of_input.doubts
 
     def _rules(self, candidate: Candidate) -> Iterator[Doubt]:
@@ -264,7 +264,7 @@ class Closer:
     def _audited(self, entry: Close, candidate: Candidate) -> Close:
         """Add the verdict, and the codes of the audit's doubts if there are any."""
         report = self._audit(candidate.period, candidate.view)
-        accepted = self._accepted([*_of_audit(report, candidate)])
+        accepted = self._accepted([*_of_audit(report, candidate, self.pipeline)])
         # These come last, since the second may cost another audit.
         lacking = [] if candidate.view else [*close_doubts.of_outputs(candidate.period, report)]
         accepted += self._accepted([*lacking, *candidate.rules.of_moved_events(self._audit_of)])
@@ -365,19 +365,20 @@ def _entry_of(candidate: Candidate, accepted: tuple[str, ...]) -> Close:
     )
 
 
-def _of_audit(report: Report, candidate: Candidate) -> Iterator[Doubt]:
+def _of_audit(report: Report, candidate: Candidate, pipeline: Pipeline) -> Iterator[Doubt]:
     """The audit's doubts. Raises RefusedError for a difference in the period, which no code overrides."""
     period, obstacle = candidate.period, candidate.obstacle
+    summary = close_doubts.summary_of(report, pipeline)
     if not report.balanced and report.differences_in(period.begin, period.end):
         is_of_view = any(books.differences for books in report.views)
-        fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle)
+        fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle, period.zone)
         cause, fix = ("", fix) if is_of_view else candidate.rules.explain(report.differences, fix)
-        problems = filter(None, [f"the audit finds a difference: {report.summary()}", cause])
+        problems = filter(None, [f"the audit finds a difference: {summary}", cause])
         if not is_of_view and REBUILD not in fix:
             fix += f"; if a difference stays, outputs are lost: {REBUILD}"
         raise RefusedError("; ".join(problems), f"see `surecount audit`; {fix}")
     if not report.balanced:
-        problem = f"the audit finds a difference outside the period: {report.summary()}"
+        problem = f"the audit finds a difference outside the period: {summary}"
         yield Doubt(OTHER_WINDOWS, problem, "see `surecount audit`")
     is_unproven = candidate.view is not None or bool(report.unproven_in(period.begin, period.end))
     yield from candidate.rules.after_audit(has_all_records=not is_unproven)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from surecount._util.wording import agreeing, plural
+from surecount.answers.view.spans import local_time
 from surecount.audit.books.copy_books import Cases, CopyBooks
 from surecount.audit.books.report import Report
 from surecount.engine.fields.reasons import BEYOND_HORIZON
@@ -18,9 +21,10 @@ from surecount.history.evidence.input.gaps import RECORDS_GONE
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
-from surecount.history.periods.bounds import Period, shown
+from surecount.history.periods.bounds import Period, shown, zone_of
 from surecount.history.periods.rows import MARKS
 from surecount.history.periods.statement import Draft
+from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.spec import Window
 from surecount.operate.amend.period_rows import FromView
@@ -40,20 +44,31 @@ Obstacle = Callable[[Sequence[Span]], str | None]
 """Why a recount of some windows would be refused."""
 
 
-def recount_fix(spans: Sequence[Span], obstacle: Obstacle) -> str:
+def recount_fix(spans: Sequence[Span], obstacle: Obstacle, zone: str) -> str:
     """Name the recount of some windows, or say why there is none."""
     names = sorted({span.aggregate for span in spans})
     begin, end = min(span.begin for span in spans), max(span.end for span in spans)
     if why := obstacle([Span(name, begin, end) for name in names]):
         return f"no recount can help, as {why}; if Kafka has all raw records, {REBUILD}"
-    return f"run `{recount_command(Span(' --aggregate '.join(names), begin, end))}`"
+    return f"run `{recount_command(Span(' --aggregate '.join(names), begin, end), zone)}`"
+
+
+def summary_of(report: Report, pipeline: Pipeline) -> str:
+    """The audit's verdict with its first differences, each window in the zone of its aggregate."""
+    differences = []
+    for difference in report.differences:
+        start = difference.start
+        with suppress(ValueError):  # it has no window, or a foreign record names none
+            start = local_time(start, zone_of(pipeline, difference.aggregate))
+        differences.append(replace(difference, start=start))
+    return replace(report, differences=tuple(differences)).summary()
 
 
 def of_marks(period: Period, journal: Journal, draft: Draft, obstacle: Obstacle) -> Iterator[Doubt]:
     """The rows that are not exact."""
     marked = {name: totals.marked for name, totals in draft.totals.items()}
     unsettled = [_within(span, period) for _, span in journal.unsettled() if period.overlaps(span)]
-    return exact.doubts(period.spans, marked, unsettled, partial(recount_fix, obstacle=obstacle))
+    return exact.doubts(period.spans, marked, unsettled, partial(recount_fix, obstacle=obstacle, zone=period.zone))
 
 
 def neighbours_of(period: Period, journal: Journal, present: Collection[str]) -> once.Neighbours:
@@ -76,7 +91,8 @@ def of_recounts(period: Period, journal: Journal, obstacle: Obstacle) -> Iterato
     if left := [(recount, _within(span, period)) for recount, span in journal.left_open() if period.overlaps(span)]:
         (recount, span), *_ = left
         problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
-        yield Doubt(LEFT_OPEN, f"{problem}, which were open then", recount_fix([span for _, span in left], obstacle))
+        fix = recount_fix([span for _, span in left], obstacle, period.zone)
+        yield Doubt(LEFT_OPEN, f"{problem}, which were open then", fix)
 
 
 def of_view(view: FromView | None) -> Iterator[Doubt]:
@@ -98,7 +114,7 @@ def of_outputs(period: Period, report: Report) -> Iterator[Doubt]:
             yield Doubt(RECORDS_GONE, problem, REBUILD)
 
 
-def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
+def of_rejects(period: Period, rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
     """The events that were too old for ingest."""
     if spans := [*rejects.too_old.values()]:
         number = rejects.reasons[TOO_OLD]
@@ -107,7 +123,8 @@ def of_rejects(rejects: Outstanding, obstacle: Obstacle) -> Iterator[Doubt]:
             f"and {agreeing(number, 'are')} in no number"
         )
         replay = f"run `surecount rejects replay PIPELINE --reason {TOO_OLD}`, which leaves out copies"
-        yield Doubt(TOO_OLD, problem, replay if obstacle(spans) else f"{recount_fix(spans, obstacle)}, or {replay}")
+        fix = replay if obstacle(spans) else f"{recount_fix(spans, obstacle, period.zone)}, or {replay}"
+        yield Doubt(TOO_OLD, problem, fix)
 
 
 def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> Iterator[Doubt]:
@@ -122,7 +139,7 @@ def of_copies(period: Period, copies: CopyBooks | None, obstacle: Obstacle) -> I
         else:
             differing.append(told)
     spans = [span._replace(begin=min(span.begin, max(0, copies.recount_from))) for span in period.spans]
-    yield from once.of_copies(counted_twice, differing, partial(recount_fix, spans, obstacle))
+    yield from once.of_copies(counted_twice, differing, partial(recount_fix, spans, obstacle, period.zone))
 
 
 def notes_of_copies(copies: CopyBooks) -> list[str]:

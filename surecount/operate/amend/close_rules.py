@@ -138,7 +138,7 @@ class PeriodRules:
         if moved := sorted({one.aggregate for one in differences if one.aggregate in names and _has_other_count(one)}):
             problem = f"the present code gives the closed period {last.name} other events, which may be billed twice"
             spans = [Span(name, last.begin, last.end) for name in moved]
-            yield Doubt(MIXED_RULES, problem, recount_fix(spans, self._obstacle))
+            yield Doubt(MIXED_RULES, problem, recount_fix(spans, self._obstacle, self._period.zone))
 
     def explain(self, differences: Sequence[Difference], recount: str) -> tuple[str, str]:
         """A likely cause of the audit's differences, which may be empty, and their fix, by default ``recount``."""
@@ -157,7 +157,7 @@ class PeriodRules:
         if any(other.until_ms is None for other in others):
             return Doubt(code, self._problem(others, what), _UPGRADE)
         spans = [self._whole_windows(other.span) for other in others]
-        return Doubt(code, self._problem(others, what), recount_fix(spans, self._obstacle))
+        return Doubt(code, self._problem(others, what), recount_fix(spans, self._obstacle, self._period.zone))
 
     def _problem(self, others: Sequence[OtherRules], what: str) -> str:
         names = ", ".join(sorted({other.span.aggregate for other in others}))

@@ -13,11 +13,10 @@ from surecount.answers.view.period_source import Source, opened, stores_of
 from surecount.answers.view.records import Missing
 from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.reader import DeletedError
-from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut, Positions, offsets, positions
 from surecount.history.journal.log import Journal
 from surecount.history.periods import later
-from surecount.history.periods.bounds import Period, RefusedError
+from surecount.history.periods.bounds import Period, RefusedError, shown
 from surecount.history.periods.statement import Draft
 from surecount.model import config
 from surecount.model.config import Pipeline
@@ -94,7 +93,7 @@ def _problem(pipeline: Pipeline, period: Period, cut: Cut, source: Source) -> st
         if topic in cut.outputs and position.topic_id != cut.topic_ids.get(topic):
             return f"has read an earlier topic {topic}"
     if source.kept_since > period.begin:
-        return f"has deleted the windows until {to_rfc3339(source.kept_since)}, because of view.keep"
+        return f"has deleted the windows until {shown(source.kept_since, period.zone)}, because of view.keep"
     if _is_behind(pipeline, period, cut, source):
         return f"is behind in {', '.join(map(named, _behind(cut, source)))}"
     return None

@@ -28,6 +28,7 @@ from surecount.history.journal.writing import OvertakenError, append, retried
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
+from surecount.history.periods.bounds import zone_of
 from surecount.history.retired import with_retired
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
@@ -297,8 +298,9 @@ class _Attempt:
         doubt = max(raw.doubts, key=lambda one: one.until, default=None)
         cell = min(comparison.lowered.values(), key=lambda one: one.start, default=None)
         if doubt and cell and cell.start <= doubt.until and not self._options.trust_timestamps:
+            window = cell.named(zone_of(self._pipeline, cell.aggregate))
             raise SurecountError(
-                f"the recount would lower a number of {cell}, and its input may be incomplete: {doubt.why}",
+                f"the recount would lower a number of {window}, and its input may be incomplete: {doubt.why}",
                 "the first records that remain are older than this window, but they may be of a backfill; if no "
                 "deleted record was newer than they are, add --trust-timestamps",
                 exit_code=1,

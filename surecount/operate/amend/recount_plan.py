@@ -22,6 +22,7 @@ from surecount.history.journal import advice
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.journal.log import Journal
 from surecount.history.log import Offsets
+from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.runs import Earlier, Runs, runs_of
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline
@@ -108,19 +109,20 @@ def refuse_gaps(pipeline: Pipeline, spans: Sequence[Span], gaps: Iterable[Gap]) 
     if gap is None or not (hit := [span for span in spans if span.begin <= gap.until]):
         return
     aggregates, hints = pipeline.spec().by_name, [gap.hint] if gap.hint else []
+    zone = zone_of(pipeline, hit[0].aggregate)
     if gap.until < MAX_EVENT_TIME_MS:
         first = max(window_bounds.end(aggregates[span.aggregate].window, gap.until) for span in hit)
-        hints.append(_later(first, hit, spans))
+        hints.append(_later(first, hit, spans, zone))
     raise SurecountError(
-        f"the input of {advice.named(hit[0])} may be incomplete: {gap.why}",
+        f"the input of {advice.named(hit[0], zone)} may be incomplete: {gap.why}",
         "; or ".join(hints) or "`surecount void` can still take single events out",
         exit_code=1,
     )
 
 
-def _later(first: int, hit: Sequence[Span], spans: Sequence[Span]) -> str:
+def _later(first: int, hit: Sequence[Span], spans: Sequence[Span], zone: str) -> str:
     others = [f"--aggregate {span.aggregate}" for span in spans if span not in hit]
-    return f"recount later windows, with --from {to_rfc3339(first)}" + (f"; or add {' '.join(others)}" * bool(others))
+    return f"recount later windows, with --from {shown(first, zone)}" + (f"; or add {' '.join(others)}" * bool(others))
 
 
 def check_outputs(pipeline: Pipeline, spans: Sequence[Span], cut: Cut, journal: Journal, history: History) -> None:
@@ -128,10 +130,12 @@ def check_outputs(pipeline: Pipeline, spans: Sequence[Span], cut: Cut, journal: 
     deleted, aggregates = deleted_outputs(pipeline, cut, journal, history), pipeline.spec().by_name
     kept = {span: kept_from(deleted, span, aggregates[span.aggregate].window) for span in spans}
     if hit := [span for span in spans if kept[span] > span.begin]:
+        zone = zone_of(pipeline, hit[0].aggregate)
+        later = _later(max(kept[span] for span in hit), hit, spans, zone)
         raise SurecountError(
-            f"what was written for {advice.named(hit[0])} may be incomplete, and a recount would add it again: "
+            f"what was written for {advice.named(hit[0], zone)} may be incomplete, and a recount would add it again: "
             f"Kafka has deleted records of {', '.join(map(named, deleted.partitions))}",
-            f"{_later(max(kept[span] for span in hit), hit, spans)}; keep results and corrections as long as the input",
+            f"{later}; keep results and corrections as long as the input",
             exit_code=1,
         )
 
@@ -161,11 +165,11 @@ def _refuse_other_windows(pipeline: Pipeline, spans: Sequence[Span], cut: Cut, e
         cells = (one.cell for one in read_totals(pipeline, cut, [span._replace(begin=span.begin - before)]))
         last = max((cell.end for cell in cells if not window_bounds.is_window(window, *cell[1:3])), default=None)
         if last is not None and last > span.begin:
+            until, first = (shown(ms, window.zone_name) for ms in (last, window_bounds.end(window, last - 1)))
             raise SurecountError(
                 f"aggregate {span.aggregate!r} had other windows ({window_text(old[-1].window)}) until "
-                f"{to_rfc3339(last)}, and their records would count twice",
-                f"recount later windows, with --from {to_rfc3339(window_bounds.end(window, last - 1))}; or add an "
-                "aggregate with a new name, and recount that",
+                f"{until}, and their records would count twice",
+                f"recount later windows, with --from {first}; or add an aggregate with a new name, and recount that",
                 exit_code=1,
             )
 

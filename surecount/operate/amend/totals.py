@@ -21,6 +21,7 @@ from surecount.history.journal.entries import Cut, Span, offsets
 from surecount.history.log import KafkaLog
 from surecount.history.outputs.merging import Merged, Output, merge
 from surecount.history.outputs.parsing import UNREADABLE, parse, to_json
+from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.scope import Scope
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
@@ -48,7 +49,11 @@ class Cell(NamedTuple):
         return cls(aggregate, start, end, to_json(key))
 
     def __str__(self) -> str:
-        return f"{self.aggregate} {self.key.decode()} {times.to_rfc3339(self.start)}"
+        return self.named("UTC")
+
+    def named(self, zone: str) -> str:
+        """Name it for people, with its start on the clock of a zone."""
+        return f"{self.aggregate} {self.key.decode()} {shown(self.start, zone)}"
 
 
 @dataclass(slots=True)
@@ -59,13 +64,15 @@ class Written:
     outputs: list[Output]
     horizon_ms: int
     decimals: Collection[str]
+    zone: str = "UTC"
 
     def merged(self) -> Merged:
         """Merge them. Raises SurecountError if one cannot be read."""
         try:
             return merge(self.outputs, self.horizon_ms, self.decimals)
         except UNREADABLE as error:
-            raise SurecountError(f"an output of {self.cell} cannot be read: {error!r}", _FOREIGN, exit_code=1) from None
+            problem = f"an output of {self.cell.named(self.zone)} cannot be read: {error!r}"
+            raise SurecountError(problem, _FOREIGN, exit_code=1) from None
 
 
 def read_totals(
@@ -121,9 +128,11 @@ def grouped(pipeline: Pipeline, rows: Iterable[tuple[Any, ...]]) -> Iterator[Wri
         aggregate.name: {one.field.name for one in aggregate.measures if one.field.type == "decimal"}
         for aggregate in pipeline.spec().aggregates
     }
+    zones = {name: zone_of(pipeline, name) for name in decimals}
     horizon_ms = pipeline.source.horizon
     for cell, group in groupby(rows, itemgetter(0, 1, 2, 3)):
-        yield Written(Cell(*cell), [Output(*row[4:]) for row in group], horizon_ms, decimals.get(cell[0], ()))
+        outputs = [Output(*row[4:]) for row in group]
+        yield Written(Cell(*cell), outputs, horizon_ms, decimals.get(cell[0], ()), zones.get(cell[0], "UTC"))
 
 
 def cell_of(value: bytes) -> tuple[str, int, int, bytes]:

@@ -17,6 +17,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.outputs.measures import KINDS
 from surecount.history.outputs.parsing import parse
 from surecount.history.outputs.totals import Total
+from surecount.history.periods.bounds import zone_of
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.operate.amend import void_measures
@@ -83,7 +84,7 @@ class Windows:
                 written[cell] = totals.get(cell) or Total(0, 0, {})
                 if written[cell].count < len(void[cell]):
                     what = (
-                        f"{cell} has a count of {written[cell].count:,}, "
+                        f"{cell.named(zone_of(self.pipeline, cell.aggregate))} has a count of {written[cell].count:,}, "
                         f"but {plural(len(void[cell]), 'events')} to void"
                     )
                     raise SurecountError(what, "nothing was changed; `surecount audit` tells why", exit_code=1)

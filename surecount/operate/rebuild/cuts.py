@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from surecount._util import clock
-from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.journal.entries import Cut, Span
 from surecount.history.journal.log import Journal
 from surecount.history.ledger import history
+from surecount.history.periods.bounds import shown
 from surecount.operate.amend.weights import Weights
 from surecount.operate.rebuild.jobs import Jobs
 from surecount.operate.rebuild.restating import comparable
@@ -21,10 +21,11 @@ AGAIN = "nothing was switched; run the same command again, which continues"
 def after_periods(jobs: Jobs, journal: Journal, timeout_s: float) -> Cut:
     """A cut of all closed windows, among which are those of all closed periods. Raises SurecountError."""
     pipeline = jobs.pipeline
-    end = max((close.end for close in journal.periods.values() if comparable(pipeline, close)), default=0)
+    ends = ((close.end, close.zone) for close in journal.periods.values() if comparable(pipeline, close))
+    end, zone = max(ends, default=(0, "UTC"))
     if (cut := after_time(jobs, end, (), timeout_s)).closed_until < end:
         raise SurecountError(
-            f"a closed period ends at {to_rfc3339(end)}, but generation {pipeline.generation} still has its last "
+            f"a closed period ends at {shown(end, zone)}, but generation {pipeline.generation} still has its last "
             "windows open",
             f"they close when a later record comes; if the raw topics are a mirror, let it catch up; {AGAIN}",
             exit_code=1,

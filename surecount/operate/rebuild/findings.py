@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from surecount._util.wording import plural
-from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Rebuild, Shortfall, Span
 from surecount.history.outputs.totals import Total
+from surecount.history.periods.bounds import shown
 from surecount.operate.amend.void_request import RECORDS_GONE
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.rebuild.causes import MISSING, UNEXPLAINED, Pair, hull
@@ -20,6 +20,9 @@ _ONE_AT_A_TIME = (
     "if a rule has changed, too, now or by an upgrade, first rebuild by the earlier rules, and then by the new ones, "
     "each time with the next `generation`"
 )
+
+ZoneOf = Callable[[str], str]
+"""The zone in which doubts name the times of an aggregate, or for an empty name those of all."""
 
 
 class Findings(NamedTuple):
@@ -43,7 +46,7 @@ class Counts(NamedTuple):
 
 
 def findings(
-    counts: Counts, causes: Mapping[Span, str], earlier: Rebuild | None, planned_until: int | None
+    counts: Counts, causes: Mapping[Span, str], earlier: Rebuild | None, planned_until: int | None, zone_of: ZoneOf
 ) -> Findings:
     """``earlier`` is the switch to the old generation. The plan knows of records missing up to ``planned_until``."""
     shortfalls: list[Shortfall] = []
@@ -53,16 +56,19 @@ def findings(
         lacks = sum(pair.lacking for pair in pairs)
         shortfalls.append(Shortfall(windows, had=_count_in(counts, windows) + lacks, lacks=lacks))
         if planned_until is None or pairs[-1].window.begin > planned_until:
-            why = f"{advice.named(windows)} has {plural(lacks, 'records')} fewer than before, by the {_sources(pairs)}"
+            named = advice.named(windows, zone_of(windows.aggregate))
+            why = f"{named} has {plural(lacks, 'records')} fewer than before, by the {_sources(pairs)}"
             lacking.append((max(_until(pairs[-1], counts), counts.before_copies), why))
     if earlier is not None and earlier.lacks_until is not None:
         for shortfall in earlier.shortfalls:
             if not _is_restored(shortfall, earlier, counts):
                 shortfalls.append(shortfall)
-                why = f"{advice.named(shortfall.windows)} still lacks the records that {earlier.id} has missed"
+                named = advice.named(shortfall.windows, zone_of(shortfall.windows.aggregate))
+                why = f"{named} still lacks the records that {earlier.id} has missed"
                 lacking.append((earlier.lacks_until, why))
     limits = [until for until, _ in lacking] + ([] if planned_until is None else [planned_until])
-    doubts = (*_of_missing(lacking), *_of_unexplained(_with_cause(counts.pairs, causes, UNEXPLAINED)))
+    unexplained = _with_cause(counts.pairs, causes, UNEXPLAINED)
+    doubts = (*_of_missing(lacking, zone_of("")), *_of_unexplained(unexplained, zone_of))
     return Findings(max(limits, default=None), tuple(dict.fromkeys(shortfalls)), doubts)
 
 
@@ -108,9 +114,9 @@ def _is_restored(shortfall: Shortfall, earlier: Rebuild, counts: Counts) -> bool
     return sum(pair.after.count - pair.before.total.count for pair in _within(counts, windows)) >= shortfall.lacks
 
 
-def _of_missing(lacking: Sequence[tuple[int, str]]) -> Iterator[Doubt]:
+def _of_missing(lacking: Sequence[tuple[int, str]], zone: str) -> Iterator[Doubt]:
     if lacking:
-        until = to_rfc3339(max(until for until, _ in lacking))
+        until = shown(max(until for until, _ in lacking), zone)
         problem = (
             f"{first_few([why for _, why in lacking])}: the windows that start until {until} cannot be rebuilt whole, "
             "and answers would mark them as incomplete"
@@ -119,15 +125,16 @@ def _of_missing(lacking: Sequence[tuple[int, str]]) -> Iterator[Doubt]:
         yield Doubt(RECORDS_GONE, problem, fix)
 
 
-def _of_unexplained(by_aggregate: Iterable[Sequence[Pair]]) -> Iterator[Doubt]:
+def _of_unexplained(by_aggregate: Iterable[Sequence[Pair]], zone_of: ZoneOf) -> Iterator[Doubt]:
     for pairs in by_aggregate:
         windows = hull([pair.window for pair in pairs])
+        zone = zone_of(windows.aggregate)
         problem = (
-            f"{advice.named(windows)} differs from the {_sources(pairs)}, although no rule is known to have changed, "
-            "and no record to be missing or later"
+            f"{advice.named(windows, zone)} differs from the {_sources(pairs)}, although no rule is known to have "
+            "changed, and no record to be missing or later"
         )
         name, start, end = pairs[0].window
-        explain = f"surecount explain PIPELINE {name} --from {to_rfc3339(start)} --to {to_rfc3339(end)}"
+        explain = f"surecount explain PIPELINE {name} --from {shown(start, zone)} --to {shown(end, zone)}"
         fix = (
             f"`{explain} --key FIELD=VALUE` lists the old generation's records; look for copies with other values, "
             f"and for a function that depends on more than its record; {_ONE_AT_A_TIME}"

@@ -26,6 +26,7 @@ from surecount.history.generations import of_generation, runs_of
 from surecount.history.journal.entries import EventId
 from surecount.history.journal.log import Journal
 from surecount.history.ledger import LostRunError, history
+from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.stores import store_of
 from surecount.history.versions import NO_PAST, Past
 from surecount.model.config import Pipeline
@@ -78,12 +79,12 @@ class Plan:
             moved[self.old.running_topic] = self.pipeline.running_topic
         return moved
 
-    def doubts(self) -> Iterator[tuple[str, str, str]]:
-        """The code, the problem and the fix of each refusal that can be overridden."""
+    def doubts(self, zone: str = "UTC") -> Iterator[tuple[str, str, str]]:
+        """The code, the problem and the fix of each refusal that can be overridden. Times are in ``zone``."""
         if self.gaps and self.lacks_until is not None:
             problem = (
                 f"{first_few([gap.why for gap in self.gaps])}: the windows that start until "
-                f"{to_rfc3339(self.lacks_until)} cannot be rebuilt whole, and answers would mark them as incomplete"
+                f"{shown(self.lacks_until, zone)} cannot be rebuilt whole, and answers would mark them as incomplete"
             )
             yield RECORDS_GONE, problem, "restore or list these records; `surecount recover` needs no history"
         if self.lost_journal is not None:
@@ -103,7 +104,7 @@ class Plan:
 
     def check(self, accept: Collection[str]) -> None:
         """Raise SurecountError unless all doubts are accepted."""
-        if refused := [doubt for doubt in self.doubts() if doubt[0] not in accept]:
+        if refused := [doubt for doubt in self.doubts(zone_of(self.pipeline)) if doubt[0] not in accept]:
             codes, problems, fixes = zip(*refused, strict=True)
             options = " ".join(f"--accept {code}" for code in dict.fromkeys(codes))
             raise SurecountError("\n".join(problems), f"{'; '.join(fixes)}; or rebuild with {options}", exit_code=1)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from surecount.audit import audit
@@ -11,6 +12,7 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
 from surecount.cluster.flink.code import users_code
 from surecount.errors import SurecountError
+from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.input import rereading
 from surecount.history.evidence.rules import GenerationChanges
 from surecount.history.journal.entries import Cut, Entry, Span
@@ -18,7 +20,9 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided
 from surecount.history.journal.writing import OvertakenError
 from surecount.history.ledger import history
+from surecount.history.periods.bounds import zone_of
 from surecount.model.spec import MAX_EVENT_TIME_MS
+from surecount.operate.amend.close_doubts import summary_of
 from surecount.operate.rebuild import cuts
 from surecount.operate.rebuild.causes import MISSING, Circumstances
 from surecount.operate.rebuild.differences import Comparison, Difference
@@ -35,6 +39,7 @@ class Proof:
     """It holds as long as the generation has the same ``entries``.
 
     ``audit`` is the verdict, for the journal. ``rejects`` has their numbers by reason, ``before`` and ``after``.
+    The doubts of ``findings`` have times in UTC, for JSON. ``refusals`` are the same in the aggregates' zones.
     """
 
     entries: tuple[Entry, ...]
@@ -42,6 +47,7 @@ class Proof:
     differences: Sequence[Difference]
     rejects: Mapping[str, Mapping[str, int] | None]
     findings: Findings
+    refusals: Sequence[Doubt]
 
 
 class Prover:
@@ -81,12 +87,14 @@ class Prover:
         counts = Counts(cut, comparison.windows, explained.pairs)
         if MISSING in explained.causes.values() and not comparison.has_same_input:
             counts = counts._replace(before_copies=rereading.before_first_records(pipeline))
+        found_in = partial(findings, counts, explained.causes, earlier, recounts.lacks_until)
         return Proof(
             entries=journal.own,
             audit={"verdict": report.verdict(), "unproven": report.unproven(), "notes": [*report.notes]},
             differences=explained.differences,
             rejects={"before": _by_reason(memory.rejects), "after": _by_reason(report.rejected_by_reason)},
-            findings=findings(counts, explained.causes, earlier, recounts.lacks_until),
+            findings=found_in(lambda _: "UTC"),
+            refusals=found_in(partial(zone_of, pipeline)).doubts,
         )
 
     def _audit(self, journal: Journal, *, compares_copies: bool) -> Report:
@@ -104,7 +112,7 @@ class Prover:
             return report
         if read_decided(pipeline).entries != journal.entries:
             raise OvertakenError("another command has written to the journal during the audit")
-        problem = f"the audit of generation {pipeline.generation} finds a difference: {report.summary()}"
+        problem = f"the audit of generation {pipeline.generation} finds a difference: {summary_of(report, pipeline)}"
         raise SurecountError(problem, cuts.AGAIN, exit_code=1)
 
 

@@ -237,7 +237,7 @@ class _Rebuild:
         )
         if self._confirmed != (asked := (proof, [*found.kept])):
             self._to.compared(found)
-            check_accepted(found.doubts, self._options.accept, anyway="rebuild")
+            check_accepted(proof.refusals, self._options.accept, anyway="rebuild")
             self._to.confirm(found)
             self._confirmed = asked
 
