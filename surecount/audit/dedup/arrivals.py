@@ -60,7 +60,7 @@ class Arrivals:
         """The Kafka timestamps of some records. A replayed one has that of its original."""
         found: list[int] = []
         for (topic, _), messages in runs:
-            found += map(_original_ms, messages) if topic == self._replay else timestamps_of(messages)
+            found += map(original_ms, messages) if topic == self._replay else timestamps_of(messages)
         return found
 
     def origin(self, message: Message) -> Origin:
@@ -108,7 +108,8 @@ def take_out(judged: Judged, records: list[int], reason: str) -> None:
         judged.rejected |= dict.fromkeys(records, reason)
 
 
-def _original_ms(message: Message) -> int:
+def original_ms(message: Message) -> int:
+    """The original Kafka timestamp of a replayed record, or that of the replay if the original was not a valid time."""
     try:
         return header_ms(headers_of(message), "timestamp")
     except MalformedError:

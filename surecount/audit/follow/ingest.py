@@ -39,6 +39,7 @@ from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.id_search import Found, IdSearch, SearchArea
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import Times, as_times, times_of, united
+from surecount.audit.subtotals.upkeep import ids_kept_ms
 from surecount.cluster.kafka.reader import Ranges
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, ReadTime
@@ -223,10 +224,8 @@ class _Step(Earlier):
         self._ids = ids
         self._head = head
         self._is_inline = versions[-1].pipeline.is_inline
-        sources = [version.pipeline.source for version in versions]
-        self._horizon = horizon = max(source.horizon for source in sources)
-        # Ingest holds an id for a horizon longer than it takes its records, and a little more.
-        self._kept_ms = 2 * horizon + max(source.remember or horizon for source in sources)
+        self._horizon = horizon = max(version.pipeline.source.horizon for version in versions)
+        self._kept_ms = ids_kept_ms(versions)
         self._recent_ms = max(self.reached.values(), default=NEVER) - 2 * horizon - _SPARE_MS
         self.proven_from: int = head.dropped + horizon
         """An earlier duplicate may be of a record whose id is no longer kept here."""

@@ -13,6 +13,7 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
+from surecount.audit.dedup.arrivals import original_ms
 from surecount.audit.dedup.events import CLEAN, DUPLICATES, ID, REJECTS, ids_of
 from surecount.audit.dedup.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
 from surecount.audit.dedup.markers import Markers, is_own_replay
@@ -111,7 +112,7 @@ class RawIntake:
     def _take(self, run: Run, origins: Origins, version: int) -> None:
         (topic, _), messages = run
         truth, headers = self._truths[version], header_columns(messages)
-        timestamps = [*map(_replayed_ms, messages)] if topic == self._replay else timestamps_of(messages)
+        timestamps = [*map(original_ms, messages)] if topic == self._replay else timestamps_of(messages)
         envelopes = [*map(self._envelope, origins.tolist(), messages)] if truth.needs_envelopes(messages) else []
         judged = truth.judge_columns([*map(Message.value, messages)], timestamps, envelopes)
         self._note_too_large(run, origins, headers, self._limits[version])
@@ -161,12 +162,6 @@ class RawIntake:
                 early[name][rows[accepted]] = column[accepted]
             if not len(rows := rows[~accepted]):
                 return
-
-
-def _replayed_ms(message: Message) -> int:
-    """The original Kafka timestamp of a replayed record, or that of the replay if the original was not a valid time."""
-    headers = headers_of(message)
-    return header_ms(headers, "timestamp") if _TIMESTAMP in headers else message.timestamp()[1]
 
 
 class CopyIntake:

@@ -93,7 +93,17 @@ class IdTable:
 
     def with_ids(self, sought: IdSet) -> Rows:
         """The rows with some ids."""
-        return self._rows_at(*self._entries_of(sought))
+        found_ids = [np.zeros(0, np.uint64)]
+        found_numbers = [np.zeros(0, np.int64)]
+        for number in sought.parts(self._bits):
+            part = self._part(number)
+            likely = sought.likely(part.hash_fronts)
+            if len(likely):
+                ids, row_numbers = part.entries()
+                chosen = likely[sought.has(ids[likely])]
+                found_ids.append(ids[chosen])
+                found_numbers.append(row_numbers[chosen])
+        return self._rows_at(np.concatenate(found_ids), np.concatenate(found_numbers))
 
     def in_part(self, number: int, parts: int) -> Rows:
         """The rows whose ids are in one of so many equal parts of all hashes."""
@@ -107,12 +117,13 @@ class IdTable:
             is_inside = leading_bits(ids, _SHARED_BITS) * parts >> _SHARED_BITS == number
             found_ids.append(ids[is_inside])
             found_numbers.append(row_numbers[is_inside])
-        numbers = np.concatenate(found_numbers)
-        order = np.argsort(numbers)
-        return self._rows_at(np.concatenate(found_ids)[order], numbers[order])
+        return self._rows_at(np.concatenate(found_ids), np.concatenate(found_numbers))
 
     def _rows_at(self, ids: U64, row_numbers: Ints) -> Rows:
         """The rows of some entries of the index, with their repeats."""
+        order = np.argsort(row_numbers)
+        ids = ids[order]
+        row_numbers = row_numbers[order]
         found = [np.zeros(0, self._kind)]
         for number in np.unique(row_numbers // _BLOCK_ROWS).tolist():
             block = np.empty(min(_BLOCK_ROWS, self._size - number * _BLOCK_ROWS), self._kind)
@@ -122,22 +133,6 @@ class IdTable:
             rows["id"] = ids[row_numbers.searchsorted(indexed[chosen])]
             found.append(rows)
         return joined_rows(found)
-
-    def _entries_of(self, sought: IdSet) -> tuple[U64, Ints]:
-        """The ids that the index has, and their rows' numbers in ascending order."""
-        found_ids = [np.zeros(0, np.uint64)]
-        found_numbers = [np.zeros(0, np.int64)]
-        for number in sought.parts(self._bits):
-            part = self._part(number)
-            likely = sought.likely(part.hash_fronts)
-            if len(likely):
-                ids, row_numbers = part.entries()
-                chosen = likely[sought.has(ids[likely])]
-                found_ids.append(ids[chosen])
-                found_numbers.append(row_numbers[chosen])
-        numbers = np.concatenate(found_numbers)
-        order = np.argsort(numbers)
-        return np.concatenate(found_ids)[order], numbers[order]
 
     def _part(self, number: int) -> _IndexPart:
         return _IndexPart(self._archive.read(f"ids-{number}"), number, self._bits)

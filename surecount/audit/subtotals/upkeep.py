@@ -15,6 +15,7 @@ from surecount.audit.subtotals.subtotal import added
 from surecount.audit.subtotals.volumes import Series, volume_of
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
+from surecount.history.versions import ConfigVersion
 from surecount.model.spec import DAY_MS
 
 AT_ONCE = 16
@@ -107,10 +108,11 @@ def seal(store: Subtotals) -> None:
     manifest.remove_empty(before=volume_of(row[0].name))
 
 
-def ids_kept_ms(store: Subtotals) -> int:
+def ids_kept_ms(versions: Sequence[ConfigVersion]) -> int:
     """For how much event time the proof of deduplication needs an id."""
-    sources = [version.pipeline.source for version in store.rules.versions]
+    sources = [version.pipeline.source for version in versions]
     horizon = max(source.horizon for source in sources)
+    # Ingest holds an id for a horizon longer than it takes its records, and a little more.
     return int(2 * horizon + max(source.remember or horizon for source in sources))
 
 
@@ -124,7 +126,7 @@ def _expired(store: Subtotals, row: Sequence[File], begins: Offsets) -> Iterator
         own = {at: end for at, (begin, end) in file.ranges.items() if begin < end}
         raw = {at: end for at, end in own.items() if at[0] != replay}
         is_deleted = all(end <= begins.get(at, end) for at, end in raw.items()) and any(begins.values())
-        has_ids = is_inline and any(end > newest_ms - ids_kept_ms(store) for _, end in file.times)
+        has_ids = is_inline and any(end > newest_ms - ids_kept_ms(store.rules.versions) for _, end in file.times)
         if has_ids or not is_deleted:
             return
         yield file
