@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from hashlib import sha256
 from typing import Annotated, Any, Literal, NamedTuple
 
@@ -294,19 +295,24 @@ class Rebuild(_Entry):
 Entry = Recount | Void | Close | Rebuild
 Stored = Close | Restated
 """What has rows in the topic of periods."""
-_ADAPTER: TypeAdapter[Entry] = TypeAdapter(Annotated[Entry, Field(discriminator="kind")])
+
+
+@cache
+def _adapter() -> TypeAdapter[Entry]:
+    """Built at its first use: all commands import this module, and few read an entry."""
+    return TypeAdapter(Annotated[Entry, Field(discriminator="kind")])
 
 
 def to_dict(entry: Entry) -> dict[str, Any]:
     """The JSON object of an entry."""
     version, left_out = _format_of(entry)
-    return {"version": version, **_ADAPTER.dump_python(entry, mode="json", exclude=left_out)}
+    return {"version": version, **_adapter().dump_python(entry, mode="json", exclude=left_out)}
 
 
 def encode(entry: Entry) -> bytes:
     """The value of an entry's record."""
     version, left_out = _format_of(entry)
-    return b'{"version":%d,' % version + _ADAPTER.dump_json(entry, exclude=left_out)[1:]
+    return b'{"version":%d,' % version + _adapter().dump_json(entry, exclude=left_out)[1:]
 
 
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
@@ -324,4 +330,4 @@ def _format_of(entry: Entry) -> tuple[int, set[str]]:
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
     version_of(orjson.loads(value), _EVIDENCE_VERSION, what)
-    return _ADAPTER.validate_json(value)
+    return _adapter().validate_json(value)
