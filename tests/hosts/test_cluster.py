@@ -12,7 +12,7 @@ from tests.hosts.network import BROKERS, TASKMANAGERS
 from tests.hosts.sandbox import sandbox
 from tests.support.pipelines import FAILED, KEPT_LOGS
 from tests.support.postgres import needs_postgres
-from tests.support.s3 import needs_s3, plugin_jar
+from tests.support.s3 import WEED, needs_s3, plugin_jar
 from tests.support.shifted_stack import library
 
 pytestmark = [needs_s3, needs_postgres, pytest.mark.timeout(3_600)]
@@ -20,6 +20,7 @@ pytestmark = [needs_s3, needs_postgres, pytest.mark.timeout(3_600)]
 
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory, request):
+    assert WEED is not None, "SeaweedFS is not installed"  # the other hosts would wait ten minutes for it
     logs = tmp_path_factory.mktemp("hosts")
     with sandbox(logs) as running:
         running.call(servers.start, str(plugin_jar("hadoop")), str(library()), host="")
