@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from surecount.answers.view.reports import Report
 from surecount.cluster.flink.run_ledger import Lost, Run
@@ -13,11 +13,13 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.rights import Needed, Operation
 from surecount.cluster.kafka.spool_positions import SpoolPosition
 from surecount.cluster.kafka.topic_rules import Topic
-from surecount.engine.decoding.samples import LikelyUnit
 from surecount.errors import SurecountError
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.journal.log import Journal
 from surecount.model.config import Job, Pathway, Pipeline
+
+if TYPE_CHECKING:
+    from surecount.engine.decoding.samples import LikelyUnit
 
 T = TypeVar("T")
 

@@ -23,7 +23,7 @@ from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
 from surecount.operate.doctor import Row, refuse_to_start
-from surecount.operate.lifecycle import placing, rejected
+from surecount.operate.lifecycle import placing
 from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.namesakes import refuse_namesakes
 from surecount.operate.lifecycle.upgrade import Upgrade, refused
@@ -146,5 +146,8 @@ class Control(Life):
     ) -> None:
         pipeline = places.located(self._pipeline, self._file)
         prepare(pipeline, self._flink, self._environment, jobs, parallelism, accepted, self._on_note)
-        if from_nothing and (warning := rejected.warning_of_topics(self._pipeline, self._file, accepted)):
-            self._on_note(warning)
+        if from_nothing:
+            from surecount.operate.lifecycle import rejected  # it loads the decoder, which only a first start needs
+
+            if warning := rejected.warning_of_topics(self._pipeline, self._file, accepted):
+                self._on_note(warning)

@@ -85,3 +85,10 @@ def test_the_command_line_starts_without_heavy_imports(program: str) -> None:
     at_exit = f"import atexit, sys; atexit.register(lambda: print({HEAVY} & sys.modules.keys(), file=sys.stderr))"
     done = subprocess.run([sys.executable, "-c", f"{at_exit}; {program}"], capture_output=True, text=True, check=True)
     assert done.stderr == "set()\n"
+
+
+@full_suite_only
+def test_commands_that_read_no_records_start_without_the_decoder() -> None:
+    program = "import sys, surecount.cli.life, surecount.cli.status; print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    assert "surecount.engine.decoding.decode" not in done.stdout.split()
