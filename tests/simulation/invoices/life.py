@@ -192,11 +192,11 @@ class Life:
         self._catch_up()
 
     def _install_tzdata(self) -> None:
-        """In the new release, Berlin and Paris are 5:45 ahead of UTC. Helsinki stays as it is."""
+        """In the new release, Berlin is 5:45 ahead of UTC. Helsinki and Paris stay as they are."""
         folder = write_tzdata(self._world.folder / "packages", "2099a")
-        helsinki = resources.files("tzdata").joinpath("zoneinfo/Europe/Helsinki")
-        shutil.copy(str(helsinki), folder / "tzdata/zoneinfo/Europe")
-        shutil.copy(folder / "tzdata/zoneinfo/Europe/Berlin", folder / "tzdata/zoneinfo/Europe/Paris")
+        for city in ("Helsinki", "Paris"):
+            kept = resources.files("tzdata").joinpath(f"zoneinfo/Europe/{city}")
+            shutil.copy(str(kept), folder / "tzdata/zoneinfo/Europe")
         with (folder / "tzdata/zones").open("a") as names:
             names.write("Europe/Helsinki\nEurope/Paris\n")
         self._installs.enter_context(installed(folder))

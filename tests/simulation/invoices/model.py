@@ -6,7 +6,7 @@ import base64
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import datetime
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
@@ -15,7 +15,6 @@ from tests.simulation.invoices.rules import Rules
 
 ITEMS = ("count", "amount", "cost")
 """The lines of an invoice."""
-_IN_OTHER_TZDATA = timezone(timedelta(hours=5, minutes=45))
 _UNITS = {"ms": 1, "s": 1_000}
 _LIMITS = {"0 s": 0, "1 min": 60_000, "1 KiB": 1 << 10, "1 MiB": 1 << 20}
 _CONDITIONS = {
@@ -123,7 +122,7 @@ class _Reader:
         field = self._source["event_time"]
         value = self._raw(field)
         if "format" in field:
-            zone = _IN_OTHER_TZDATA if self._rules.has_other_tzdata else ZoneInfo(field["zone"])
+            zone = ZoneInfo(field["zone"])  # no aggregate has it, so it follows the machine's rules
             return round(datetime.strptime(value, field["format"]).replace(tzinfo=zone).timestamp() * 1_000)
         if field["unit"] == "rfc3339":
             return round(datetime.fromisoformat(value.partition("[")[0]).timestamp() * 1_000)
