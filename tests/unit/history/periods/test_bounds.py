@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from surecount.audit import Difference, Report
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Cut, Recount, Span, Void
 from surecount.history.journal.log import Journal
@@ -95,7 +96,9 @@ def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatc
 
 
 def test_a_difference_outside_the_period_needs_its_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    shop, report = pipeline(hourly={"window": "1 h"}), Mock(balanced=False, copies=None, differences_in=lambda *_: [])
+    shop = pipeline(hourly={"window": "1 h"})
+    in_march = Difference("missing", "no result", aggregate="hourly", start="2026-03-01T00:00:00Z")
+    report = Report("shop", (), (in_march,), 1, {}, (), 1.0)
     monkeypatch.setattr("surecount.operate.amend.close.audit", lambda *_, **__: report)
     period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
     candidate = Mock(period=period, view=None, rules=Mock(after_audit=lambda **_: []))
