@@ -29,8 +29,10 @@ _WHY = {
     INTERNAL_ERROR: "through a bug in surecount; "
     "`surecount rejects list --reason internal_error` shows which, "
     "`surecount rejects replay --reason internal_error` sends them again after an upgrade",
-    DECODE_FAILED: "but the audit judges them otherwise; source.decode must always return the same for a record",
-    TRANSFORM_FAILED: "but the audit judges them otherwise; source.transform must always return the same for a record",
+    DECODE_FAILED: "but the audit judges them otherwise; "
+    "either source.decode has changed since, or it does not always return the same for a record",
+    TRANSFORM_FAILED: "but the audit judges them otherwise; "
+    "either source.transform has changed since, or it does not always return the same for a record",
     UNKNOWN_SCHEMA: "but the registry knows their schemas now; "
     "`surecount rejects replay --reason unknown_schema` sends them again",
     INVALID_SCHEMA: "but the audit judges them otherwise; if their schemas are complete now, "
