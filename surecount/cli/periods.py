@@ -44,8 +44,12 @@ def list_(pipeline: PipelineFile, as_json: AsJson = False) -> None:
 
 def _cells(close: Close) -> list[Cell]:
     times = (shown(at, close.zone) for at in (close.begin, close.end, close.at // 1000 * 1000))
-    verdict = "proven" if is_proven(close) else "not proven"
-    return [close.name, *times, verdict, close.digest[:12], sum(totals["rows"] for totals in close.totals.values())]
+    rows = sum(totals["rows"] for totals in close.totals.values())
+    return [close.name, *times, _verdict(close), close.digest[:12], rows]
+
+
+def _verdict(close: Close) -> str:
+    return "proven" if is_proven(close) else "not proven"
 
 
 @app.command()
@@ -75,6 +79,7 @@ def print_period(close: Close) -> None:
     lines += [("rejects", f"{number:,} {reason}") for reason, number in close.audit.get("rejects", {}).items()]
     lines += [("note", line) for line in close.audit["notes"]]
     lines += [("accepted", ", ".join(close.accepted))] if close.accepted else []
+    lines.append(("verdict", _verdict(close)))
     lines += [("digest", close.digest)] if close.digest else []
     for label, text in lines:
         style = "yellow" if label in ("unproven", "rejects", "accepted") else ""

@@ -167,9 +167,11 @@ def test_a_lower_bound_is_refused_until_a_recount_and_is_never_shown_as_proven(s
     assert "only a lower bound" in refusal
     estimate = meter.ask("close", *JANUARY, "--name", "estimate", "--accept", "lower_bound")
     assert (estimate["accepted"], estimate["proven"]) == (["lower_bound"], False)
+    assert "verdict not proven" in " ".join(meter.command("periods show", "estimate").split())
     as_of_an_earlier_release = replace(read_journal(meter.run.pipeline).periods["estimate"], accepted=())
     assert not summary(as_of_an_earlier_release)["proven"]
     do_as_told(meter, refusal)
+    assert "verdict proven" in " ".join(meter.command("close", *JANUARY, "--name", "jan", "--dry-run").split())
     assert meter.close()["proven"]
     [row] = meter.ask("query", "--period", "jan", "--key", "customer=ada")["rows"]
     assert row["distinct"] == {"id": 2}
