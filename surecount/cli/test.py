@@ -37,10 +37,11 @@ _STYLES = {"+": "green", "-": "red", "@": "cyan"}
 
 @dataclass(frozen=True)
 class Case:
-    """The outcome of a case; ``diff`` is empty if the output is as expected."""
+    """The outcome of a case; ``diff`` is empty if the output is as expected. ``causes`` explain its new rejects."""
 
     name: str
     diff: list[str]
+    causes: tuple[str, ...] = ()
 
 
 def test(
@@ -93,7 +94,8 @@ def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | N
     if not expected.exists() and not update:
         raise SurecountError(f"{expected} does not exist", "write it, or create it with --update")
     wanted = _read_expected(expected) if expected.exists() else []
-    found = _compared(pipeline, run(pipeline, _read(file, pipeline, written)), wanted, update=update)
+    outcome = run(pipeline, _read(file, pipeline, written))
+    found = _compared(pipeline, outcome, wanted, update=update)
     if not update and sorted(found) == sorted(wanted):
         return Case(file.parent.name, [])
     # Cases of earlier versions have blank lines as empty records, and expect their rejects.
@@ -103,7 +105,18 @@ def _run(pipeline: Pipeline, file: Path, written: Callable[[Record], Record] | N
     if update and found != wanted:
         expected.write_bytes("".join(line + "\n" for line in found).encode())
     diff = [*unified_diff(wanted, found, "expected", "found", lineterm="", n=1)]
-    return Case(file.parent.name, diff)
+    return Case(file.parent.name, diff, _causes(outcome, wanted))
+
+
+def _causes(outcome: Outcome, wanted: list[str]) -> tuple[str, ...]:
+    """For each reason, the detail of the first reject that a case did not expect."""
+    known = set(wanted)
+    causes: dict[str, str] = {}
+    for reject in outcome.rejects:
+        [line] = Outcome(rejects=[reject]).lines()
+        if line not in known:
+            causes.setdefault(reject.reason, f"record {reject.record} is {reject.reason}: {reject.detail}")
+    return tuple(causes.values())
 
 
 def _compared(pipeline: Pipeline, outcome: Outcome, wanted: list[str], *, update: bool) -> list[str]:
@@ -136,6 +149,8 @@ def _print(case: Case, *, update: bool) -> None:
     out.print(Text.assemble(("•", "yellow") if update else ("✗", "red"), f" {case.name}"))
     for line in case.diff[2:]:
         out.print(Text(f"  {line}", style=_STYLES.get(line[:1], "")), soft_wrap=True)
+    for cause in case.causes:
+        out.print(Text(f"  {cause}", style="yellow"), soft_wrap=True)
 
 
 def _read_expected(file: Path) -> list[str]:

@@ -32,7 +32,9 @@ def test_the_command_compares_and_updates_cases(tmp_path: Path) -> None:
     case.mkdir(parents=True)
     (case / "records.jsonl").write_text((ORDERS / "cases" / "late_and_bad" / "records.jsonl").read_text())
     assert "expected.jsonl does not exist" in command(file, expect=2)
-    assert "1 case, 1 updated" in command(file, "--update", expect=0)
+    updated = command(file, "--update", expect=0)
+    assert "1 case, 1 updated" in updated
+    assert "record 2 is decode_failed: ValueError" in updated
     assert "1 case passed" in command(file, expect=0)
     expected = case / "expected.jsonl"
     lines = expected.read_text().splitlines()
@@ -43,8 +45,11 @@ def test_the_command_compares_and_updates_cases(tmp_path: Path) -> None:
     expected.write_text("\n".join(lines[1:]))
     message = command(file, expect=1)
     assert f"+{lines[0]}" in message
+    assert "record 2 is decode_failed: ValueError" in message
     assert "1 case, 1 differs" in message
     assert json.loads(command(file, "--json", expect=1))[0]["passed"] is False
+    expected.write_text("\n".join(lines[:-1]))
+    assert "is decode_failed" not in command(file, expect=1)
 
 
 @pytest.mark.parametrize(
