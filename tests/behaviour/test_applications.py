@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from itertools import count
 
@@ -92,6 +93,7 @@ def test_a_start_without_state_is_refused_and_its_cure_counts_once(run, launcher
         end_day(run)
     said = refusal(launcher)
     assert "spec.job.initialSavepointPath" in said
+    assert "without Kubernetes, name the snapshot with --fromSavepoint" in said
     launcher.deploy(said.partition("start it from ")[2].partition(";")[0])
     assert end_day(run) == 5
     assert proven_count(run) == 5
@@ -118,7 +120,7 @@ def test_an_older_savepoint_is_refused(run, launcher):
     first = launcher.suspend()
     launcher.deploy(first)
     send(run, 1)
-    assert "is newer" in refusal(launcher, first)
+    assert re.search(r"it is savepoint \d+ of run 1, but checkpoint \d+ of run 2 is newer", refusal(launcher, first))
 
 
 def test_runs_that_share_a_job_id_keep_their_own_snapshots_and_rules(run, launcher):
@@ -212,7 +214,9 @@ def test_without_a_folder_for_the_ledger_a_job_starts_but_not_twice(run):
     "command", [("stop",), ("start",), ("submit",), ("rescale", "--parallelism", 2), ("upgrade", "--parallelism", 2)]
 )
 def test_commands_leave_starts_and_stops_to_the_launcher(run, launcher, command):
-    assert "FlinkDeployment" in run.command(*command, expect=1)
+    said = " ".join(run.command(*command, expect=1).split())
+    assert "FlinkDeployment" in said
+    assert "without Kubernetes, `flink stop JOB_ID`" in said
     assert run.flink.state(launcher.job_id) == "RUNNING"
 
 

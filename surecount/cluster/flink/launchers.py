@@ -58,6 +58,7 @@ def refuse_on_application(flink: Flink) -> None:
     if not is_application(flink.settings()):
         return
     cures = [f"to {verb} it, {cure}" for verb, cure in IN_DEPLOYMENT.items()]
+    cures.append("without Kubernetes, `flink stop JOB_ID` stops it, and its next start takes --fromSavepoint")
     cures.append("for a backup or a recovery, suspend it, and `surecount start PIPELINE` it on a session cluster")
     raise SurecountError(
         f"{flink.url} is the cluster of an application: it takes no other job, and only its launcher starts and stops "

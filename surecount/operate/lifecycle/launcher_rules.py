@@ -120,5 +120,6 @@ def in_words_of(launcher: str, error: SurecountError, accepting: Acceptance) -> 
     text = text.replace("with --from", f"as {_SNAPSHOT_FIELD}").replace("set --parallelism", "set spec.job.parallelism")
     return (
         f"{text}\n  → in the FlinkDeployment, name the snapshot in {_SNAPSHOT_FIELD}, and change "
-        "spec.job.savepointRedeployNonce; --accept goes into spec.job.args"
+        "spec.job.savepointRedeployNonce; --accept goes into spec.job.args\n"
+        "  → without Kubernetes, name the snapshot with --fromSavepoint, and pass --accept as the last argument"
     )

@@ -107,8 +107,7 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
     if newest is not None and snapshot.path != newest.path:
         yield Refusal(
             "not_newest",
-            f"it is checkpoint {snapshot.id} of run {snapshot.run.number}, but checkpoint {newest.id} of run "
-            f"{newest.run.number} is newer",
+            f"it is {_named(snapshot)}, but {_named(newest)} is newer",
             f"start from {newest.path}",
         )
     if snapshot.drained:
@@ -117,6 +116,11 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
             "it was taken with --drain, which closed every window before its end",
             "start from a snapshot that was taken without --drain",
         )
+
+
+def _named(snapshot: Snapshot) -> str:
+    kind = "savepoint" if snapshot.savepoint else "checkpoint"
+    return f"{kind} {snapshot.id} of run {snapshot.run.number}"
 
 
 def _unchecked(job: Job) -> Iterator[Refusal]:
