@@ -422,7 +422,7 @@ def test_commands_and_options_in_documents_exist() -> None:
     for document in DOCUMENTS:
         for name, rest in re.findall(r"\bsurecount ([a-z]+)((?: +[^\s`|#]+)*)", document.read_text(encoding="utf-8")):
             if name in COMMANDS and "--" in rest:
-                options = {option for parameter in load(name).params for option in parameter.opts}
+                options = {option for one in load(name).params for option in (*one.opts, *one.secondary_opts)}
                 assert set(re.findall(r"--[a-z-]+", rest)) <= options, (document, name, rest)
                 seen.add(name)
     assert "submit" in seen
