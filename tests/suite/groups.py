@@ -60,6 +60,7 @@ _SLOW_UNIT = """
     unit/operate/lifecycle/test_restore_rules unit/udfs/test_recount unit/udfs/test_subtasks
     unit/answers/view/test_adjustments unit/answers/view/test_amended_histories unit/answers/view/test_statements
     unit/test_docs unit/test_measure_names unit/test_private_parts unit/test_python_reference unit/test_transform
+    unit/cli/test_deadline unit/cluster/kafka/test_token_command unit/feed/send/test_hints
 """
 """Files that take many seconds even with few examples."""
 _ALL_CORES = "-n auto --dist worksteal"
