@@ -98,20 +98,30 @@ def test_metrics_of_a_running_pipeline_and_without_flink(
                 process.kill()
 
 
+def missing_in(scraped: Served) -> set[str]:
+    """The metrics that a scrape lacks, the checks that are unknown, and the counts that are still zero."""
+    # This pipeline has no view and no spool.
+    wanted = {metric.name for metric in METRICS if not metric.name.startswith(("surecount_view_", "surecount_spool_"))}
+    unknown = {check for (check,), state in scraped.get(catalog.CHECK_STATE.name, {}).items() if state == 3}
+    counts = {
+        "verdicts": scraped.get(catalog.AUDIT_WINDOWS.name, {}).get(()),
+        "rejects": scraped.get(catalog.RECENT.name, {}).get(("aggregate", "rejected")),
+    }
+    return (wanted - scraped.keys()) | unknown | {name for name, count in counts.items() if not count}
+
+
 def check_all_metrics(served: Callable[[], Served], source: str) -> None:
-    """Wait until all metrics are served, and check their values."""
+    """Wait for a scrape that has all metrics, and check the values of that scrape.
 
-    def missing() -> set[str]:
-        found = served()
-        unknown = {check for (check,), state in found.get(catalog.CHECK_STATE.name, {}).items() if state == 3}
-        # This pipeline has no view and no spool.
-        wanted = {one.name for one in METRICS if not one.name.startswith(("surecount_view_", "surecount_spool_"))}
-        return wanted - found.keys() | unknown
+    A later one may lack the retention's headroom, which is absent whenever the job has read all records.
+    """
 
-    wait_until(lambda: not missing(), KNOWN_S, "all metrics and checks", poll_s=1, seen=missing)
-    wait_until(lambda: served()[catalog.AUDIT_WINDOWS.name][()], KNOWN_S, "the first verdicts", poll_s=1)
-    wait_until(lambda: served()[catalog.RECENT.name]["aggregate", "rejected"], KNOWN_S, "the first rejects", poll_s=1)
-    found, now = served(), time.time()
+    def complete_scrape() -> Served | None:
+        scraped = served()
+        return None if missing_in(scraped) else scraped
+
+    found = wait_until(complete_scrape, KNOWN_S, "all metrics and checks", poll_s=1, seen=lambda: missing_in(served()))
+    now = time.time()
 
     def value(metric: Metric, *labels: str) -> float:
         return found[metric.name][labels]
