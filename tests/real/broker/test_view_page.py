@@ -193,13 +193,18 @@ def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser:
         assert "late" not in section(page, "Over time").text_content()
 
 
-def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]) -> Pipeline:
-    """Send orders, and write their results as a job would. One whose amount is a text is rejected."""
+def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]], zeros=()) -> Pipeline:
+    """Send orders, and write their results as a job would. One whose amount is a text is rejected.
+
+    ``zeros`` are further sums before the amount, of fields that are 0 in each order.
+    """
+    nothing = dict.fromkeys(zeros, 0)
+    orders = [order | nothing for order in orders]
     (folder / "shop.toml").write_text(f"""
         name = "{name}"
         kafka.bootstrap_servers = "{broker.bootstrap_servers}"
         source = {{ topics = ["{name}.in"], event_time = {{ field = "ts", unit = "ms" }} }}
-        aggregate = [{{ name = "per_customer", key = ["customer"], sum = ["amount"], window = "1 min" }}]
+        aggregate = [{{ name = "per_customer", key = ["customer"], sum = {[*zeros, "amount"]}, window = "1 min" }}]
         view.store = "sqlite:///{folder}/shop.db"
     """)
     pipeline = config.load(folder / "shop.toml")
@@ -218,7 +223,7 @@ def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]
         headers = [(f"surecount.{header}", str(text).encode()) for header, text in told.items()]
         producer.produce(pipeline.topics.rejects, json.dumps(order).encode(), headers=headers)
     for (minute, customer), amounts in windows.items():
-        value = json.loads(record(customer, minute, len(amounts), 0)) | {"sum": {"amount": sum(amounts)}}
+        value = json.loads(record(customer, minute, len(amounts), 0)) | {"sum": nothing | {"amount": sum(amounts)}}
         value |= {part: value[part].replace("+00:00", "Z") for part in ("start", "end")}
         key = {part: value[part] for part in ("aggregate", "key", "start")}
         written = (json.dumps(one, separators=(",", ":"), ensure_ascii=False).encode() for one in (value, key))
@@ -305,11 +310,11 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
     browser: Browser, broker: Stack, tmp_path: Path
 ) -> None:
     orders = [{"customer": "ada", "amount": 10, "ts": NINE_MS + minute * 60_000} for minute in (0, 1, 5)]
-    pipeline = counted(broker, tmp_path, "billed", orders)
+    pipeline = counted(broker, tmp_path, "billed", orders, zeros=["ads"])
     Client(tmp_path / "shop.toml", directory=tmp_path).close(
         "first", since="2026-01-31T09:00", until="2026-01-31T09:02"
     )
-    late = json.loads(record("ada", 1, 1, 5, late_ms=5)) | {"sum": {"amount": 5}}
+    late = json.loads(record("ada", 1, 1, 5, late_ms=5)) | {"sum": {"ads": 0, "amount": 5}}
     late |= {part: late[part].replace("+00:00", "Z") for part in ("start", "end")}
     key = {part: late[part] for part in ("aggregate", "key", "start")}
     producer = Producer(clients.properties(pipeline.kafka))
@@ -344,7 +349,7 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
         [statement] = cells(page, "Closed periods")
         assert statement == [
             *("first", "2026-01-31 09:00 to 2026-01-31 09:02", "not proven"),  # it has no run ledger
-            *("2", "20", "+5 amount in 1 row", "statement · adjustments"),
+            *("2", "0", "20", "+5 amount in 1 row", "statement · adjustments"),
         ]
         for size in (PHONE, SCREEN):
             page.set_viewport_size(size)
@@ -352,7 +357,11 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
         page.screenshot(path=KEPT_LOGS / "view-page" / "periods.png", full_page=True)
         page.get_by_role("button", name="first").click()
         since = "Since first was closed"
-        assert cells(page, since) == [["statement", "2", "20"], ["adjustments", "+1", "+5"], ["now", "3", "25"]]
+        assert cells(page, since) == [
+            ["statement", "2", "0", "20"],
+            ["adjustments", "+1", "0", "+5"],
+            ["now", "3", "0", "25"],
+        ]
         with page.expect_download() as download:
             page.get_by_role("button", name="statement").click()
         assert [row["amount"] for row in csv.DictReader(download.value.path().read_text().splitlines())] == ["10", "10"]

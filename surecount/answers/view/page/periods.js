@@ -45,14 +45,19 @@ function readLater() {
   });
 }
 
-// The change of the first sum, or else of the count.
-function laterCell(name, period, [sum]) {
+// The sums that have changed, or else the count.
+function changeOf({ sum, count }, sums) {
+  const changed = sums.filter((name) => Number(sum?.[name] ?? 0) !== 0);
+  if (!changed.length) return `${count > 0 ? "+" : ""}${plural(count, "record")}`;
+  return changed.map((name) => `${signed(sum[name])} ${visible(name)}`).join(", ");
+}
+
+function laterCell(name, period, sums) {
   const answer = known.later.get(JSON.stringify([name, period]));
   if (!answer && known.error) return "unknown";
   if (!answer) return newest(name).includes(period) ? LOADING : link("show", () => choose(period), [period, "later"]);
   const changes = answer.totals?.adjustments;
-  const change = changes && (sum ? `${signed(changes.sum?.[sum] ?? 0)} ${visible(sum)}` : `${changes.count > 0 ? "+" : ""}${plural(changes.count, "record")}`);
-  const text = !changes ? "unknown" : `${changes.rows ? `${change} in ${plural(changes.rows, "row")}` : "none"}${answer.complete ? "" : ", incomplete"}`;
+  const text = !changes ? "unknown" : `${changes.rows ? `${changeOf(changes, sums)} in ${plural(changes.rows, "row")}` : "none"}${answer.complete ? "" : ", incomplete"}`;
   return { node: element("span", { className: text === "none" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
