@@ -93,7 +93,7 @@ def test_a_start_without_state_is_refused_and_its_cure_counts_once(run, launcher
         end_day(run)
     said = refusal(launcher)
     assert "spec.job.initialSavepointPath" in said
-    assert "without Kubernetes, name the snapshot with --fromSavepoint" in said
+    assert "without Kubernetes, name the snapshot with --fromSavepoint as the first option" in said
     launcher.deploy(said.partition("start it from ")[2].partition(";")[0])
     assert end_day(run) == 5
     assert proven_count(run) == 5

@@ -116,10 +116,10 @@ def in_words_of(launcher: str, error: SurecountError, accepting: Acceptance) -> 
     text = re.sub(r"(?:→ or|or start with) --accept (\w+)", option, str(error))
     if launcher != APPLICATION:
         text = text.replace("with --from", "with --fromSavepoint")
-        return f"{text}\n  → `flink run` takes the snapshot with --fromSavepoint, and --accept as the last argument"
+        return f"{text}\n  → `flink run` takes --fromSavepoint before -py, and --accept as the last argument"
     text = text.replace("with --from", f"as {_SNAPSHOT_FIELD}").replace("set --parallelism", "set spec.job.parallelism")
     return (
         f"{text}\n  → in the FlinkDeployment, name the snapshot in {_SNAPSHOT_FIELD}, and change "
         "spec.job.savepointRedeployNonce; --accept goes into spec.job.args\n"
-        "  → without Kubernetes, name the snapshot with --fromSavepoint, and pass --accept as the last argument"
+        "  → without Kubernetes, name the snapshot with --fromSavepoint as the first option, and pass --accept last"
     )
