@@ -11,9 +11,9 @@ With ``deduplicate = "inline"``, records go by their event id first:
 
 ``surecount submit`` submits the job. By hand:
 
-    flink run -py jobs/aggregate.py -pyfs FOLDER --pipeline shop.toml
+    flink run -py jobs/aggregate.py --pipeline shop.toml
 
-FOLDER contains the package surecount, and your modules if the pipeline names functions.
+The workers then need surecount installed. docs/guides/applications.md has the details.
 
 Its three steps are in surecount/datastream/__init__.py: read that next. Your own PyFlink job can use them, too.
 docs/internals/architecture.md explains each step, docs/about/glossary.md the terms.

@@ -43,10 +43,14 @@ main()
 
 
 class Prepared(NamedTuple):
-    """What a job is built with, besides environment variables: more ``arguments``, and Flink ``settings``."""
+    """What a job is built with, besides environment variables: more ``arguments``, and Flink ``settings``.
+
+    ``users_code`` is a folder with the user's functions and their files, unless the launcher provides them.
+    """
 
     arguments: Sequence[str]
     settings: Mapping[str, str]
+    users_code: str | None = None
 
 
 @contextmanager
@@ -80,12 +84,15 @@ def prepared(job: str, arguments: Namespace, j_environment: Any = None, uid_pref
             "recovery_number": arguments.recovery_number,
             "search_path": sys.path,
             "uid_prefix": uid_prefix,
+            "python_path": _python_path(),
         }
         answer = _ask(request, Path(folder))
         if refusal := answer.get("refusal"):
             _refuse(jvm, refusal, is_application=target == _APPLICATION)
         os.environ.update(answer.get("variables", {}))
-        yield Prepared([*plain, *answer.get("arguments", ())], _EXACT | answer.get("settings", {}))
+        yield Prepared(
+            [*plain, *answer.get("arguments", ())], _EXACT | answer.get("settings", {}), answer.get("users_code")
+        )
 
 
 def _parallelism(argument: int | None, settings: Mapping[str, str]) -> int:
@@ -109,8 +116,7 @@ def _is_recovered(jvm: Any, j_environment: Any) -> bool:
 
 def _ask(request: Mapping[str, object], folder: Path) -> dict[str, Any]:
     """Run the admission with the installed package. The one that travels with a job, if any, has no commands."""
-    entries = os.environ.get("PYTHONPATH", "").split(os.pathsep)
-    search_path = os.pathsep.join(entry for entry in entries if entry and not _has_only_job_code(Path(entry)))
+    search_path = os.pathsep.join(entry for entry in _python_path() if not _has_only_job_code(Path(entry)))
     # With the port, its JVMs would be this one.
     environment = {name: value for name, value in os.environ.items() if name != "PYFLINK_GATEWAY_PORT"}
     done = subprocess.run(
@@ -124,6 +130,10 @@ def _ask(request: Mapping[str, object], folder: Path) -> dict[str, Any]:
         return {"refusal": f"the check of this start ended with exit code {done.returncode}; see the log above it"}
     answer: dict[str, Any] = json.loads((folder / "answer.json").read_bytes())
     return answer
+
+
+def _python_path() -> list[str]:
+    return [entry for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep) if entry]
 
 
 def _has_only_job_code(folder: Path) -> bool:

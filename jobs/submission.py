@@ -58,7 +58,7 @@ def run(
     if arguments.placement is None:  # no command has prepared this job
         with own_start.prepared(f"{kind}.{arguments.pathway}" if arguments.pathway else kind, arguments) as start:
             arguments = _arguments(description, start.arguments)
-            _run(kind, build, bundles, {**settings, **start.settings}, arguments)
+            _run(kind, build, bundles, {**settings, **start.settings}, arguments, start.users_code)
     else:
         _run(kind, build, bundles, settings, arguments)
 
@@ -69,6 +69,7 @@ def _run(
     bundles: Callable[[Pipeline], Mapping[str, Bundle]],
     settings: Mapping[str, str],
     arguments: argparse.Namespace,
+    users_code: str | None = None,
 ) -> None:
     pipeline = pipeline_to_run(arguments)
     name = arguments.name or default_name(pipeline, kind, arguments.pathway)
@@ -76,6 +77,8 @@ def _run(
         plan_without_beam()
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, settings))
     environment.set_parallelism(arguments.parallelism or 1)
+    if users_code is not None:
+        environment.add_python_file(users_code)
     keep_rocksdb_logs_in_place(java_of(environment))
     build(environment, pipeline, arguments)
     execute(environment, name, bundles(pipeline), awaits_savepoint=arguments.await_savepoint)

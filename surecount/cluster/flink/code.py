@@ -94,6 +94,14 @@ def add_audit(target: Path) -> None:
     _write(target, _with_bytecode(_matching(_SHIPPED_FOR_AUDITS)))
 
 
+def copy_users_files(folder: Path, target: Path) -> bool:
+    """Copy the user's part of a folder of :func:`package_for` into ``target``. Returns whether there is one."""
+    paths = (path.relative_to(folder) for path in _files_in(folder))
+    theirs = {str(path): (folder / path).read_bytes() for path in paths if path.parts[0] != PACKAGE.name}
+    _write(target, theirs)
+    return bool(theirs)
+
+
 def _package(target: Path, theirs: Mapping[str, Path]) -> None:
     # Without an __init__.py, any other package of that name on a worker would hide the user's.
     tops = {name.partition("/")[0] for name in theirs}

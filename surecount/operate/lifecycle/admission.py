@@ -7,15 +7,17 @@ no commands. It reads a :class:`Request` as JSON, and writes an :class:`Answer` 
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import launch
-from surecount.cluster.flink.code import check_decode
+from surecount.cluster.flink.code import check_decode, copy_users_files
 from surecount.cluster.flink.job_jars import JobJars
 from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, LAUNCHER, is_application
 from surecount.cluster.flink.rest import Flink, FlinkJob
@@ -67,6 +69,7 @@ class Request:
     - ``folder``: an empty one, for the files that the job is built with.
     - ``search_path``: more folders with modules of the user.
     - ``uid_prefix``: in a user's own job, what the uids of surecount's operators begin with.
+    - ``python_path``: the entries of PYTHONPATH, to which Flink has added those of ``-pyfs``.
     """
 
     file: str
@@ -80,6 +83,7 @@ class Request:
     recovery_number: int = 0
     search_path: Sequence[str] = ()
     uid_prefix: str = ""
+    python_path: Sequence[str] = ()
 
     @property
     def launcher(self) -> str:
@@ -98,12 +102,16 @@ class Request:
 
 @dataclass(frozen=True)
 class Answer:
-    """A ``refusal``, or else what the job is built with: more ``arguments``, ``variables`` and Flink ``settings``."""
+    """A ``refusal``, or else what the job is built with: more ``arguments``, ``variables`` and Flink ``settings``.
+
+    ``users_code`` is a folder for the workers, with the user's files as the run has recorded them.
+    """
 
     refusal: str | None = None
     arguments: Sequence[str] = ()
     variables: Mapping[str, str] = field(default_factory=dict)
     settings: Mapping[str, str] = field(default_factory=dict)
+    users_code: str | None = None
 
 
 class OwnCluster(Flink):
@@ -234,10 +242,22 @@ class _Admission:
             else:
                 for new in (*known[len(runs) :], run):
                     submit.record(new, ledger, known, code, jars)
+            users_code = self._users_code(code)
         if run.recovery_number:
             submit.commit_offsets(job, origin)
         self._on_note(f"{job.name} is run {run.number} in the run ledger, and starts from {run.snapshot or 'nothing'}")
-        return self._built_with(start, run, origin, ledger, known)
+        return replace(self._built_with(start, run, origin, ledger, known), users_code=users_code)
+
+    def _users_code(self, code: Path) -> str | None:
+        """A folder with the user's part of the recorded ``code``, unless the launcher provides the functions.
+
+        A copy would hide the launcher's modules, which may read files beside them that ``source.files`` does not name.
+        """
+        packages = (re.split(r"[.:]", function)[0] for function in self._pipeline.source.functions.values())
+        if any(PathFinder.find_spec(package, self._request.python_path) for package in packages):
+            return None
+        target = Path(self._request.folder, "users_code")
+        return str(target) if copy_users_files(code, target) else None
 
     def _before_this_start(self, folders: Folders, runs: Sequence[Run]) -> Sequence[Run]:
         """The runs without the attempts of this start whose JobManager has died before the first checkpoint."""

@@ -30,7 +30,7 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from tests.support.commands import run_command
 from tests.support.own_jobs import flink_run, produce
-from tests.support.pipelines import PIPELINE, Running, life_of, read_committed, send
+from tests.support.pipelines import PIPELINE, Running, changed, life_of, read_committed, send
 from tests.support.projects import write_packages
 
 pytestmark = pytest.mark.usefixtures("no_jobs_left")
@@ -156,16 +156,29 @@ def test_the_program_of_the_reference_page_counts_a_file(stack: Stack, project: 
     assert done.stdout.splitlines()[-2:] == ["sale 1 3", "spring 2 3"]
 
 
+PRICES = """
+import json
+from pathlib import Path
+
+def priced(value):
+    return json.loads(value) | {"amount": int(Path(__file__).with_name("price.txt").read_text())}
+"""
+
+
 def test_the_aggregate_job_can_be_submitted_by_hand(make: Callable[..., Running], project: Path) -> None:
     run = make(PIPELINE, partitions=1)
+    run = changed(run, run.file.read_text().replace("[source]", '[source]\ndecode = "prices:priced"'))
     send(run, 3, int(time.time()) * 1000)
+    run.file.with_name("prices.py").write_text(PRICES)
     package_for(project / "code", run.file, run.pipeline)
+    (project / "code" / "price.txt").write_text("20")  # only -pyfs has it, so the job must not ship another prices.py
     program = ("-py", PROJECT / "jobs" / "aggregate.py", "-pyfs", project / "code")
 
     job = flink_run(run.stack, project, *program, "--pipeline", run.file, "--bounded")
 
     wait_until(lambda: run.flink.state(job) == "FINISHED" or run.flink.cause(job), WAIT_S, "the job to end")
-    assert [json.loads(result.value())["count"] for result in run.read(run.pipeline.topics.results)] == [3]
+    results = [json.loads(result.value()) for result in run.read(run.pipeline.topics.results)]
+    assert [(result["count"], result["sum"]["amount"]) for result in results] == [(3, 60)]
     assert [one.job_id for one in life_of(run).ledger(run.job).runs()] == [job]
     with pytest.raises(AssertionError, match="is started without state"):
         flink_run(run.stack, project, *program, "--pipeline", run.file, "--bounded")
