@@ -82,10 +82,16 @@ class Closed:
         entry, warnings = self.entry, []
         if not any(totals["rows"] for totals in entry.totals.values()):
             warnings.append(f"period {entry.name} has no rows: check its bounds, and the pipeline's topics and filters")
-        if entry.audit.get("unproven"):
+        unproven = entry.audit.get("unproven", ())
+        close_again = f"close these times {'again under another name' if entry.digest else 'then'}"
+        if close_verdict.NO_LEDGER in unproven:
             warnings.append(
-                f"period {entry.name} is not proven; if Kafka has all its raw records, {REBUILD}, and close these "
-                f"times {'again under another name' if entry.digest else 'then'}"
+                "no run ledger was read; if the job has one, try this first: name its cluster with --flink, and "
+                f"{close_again}"
+            )
+        if unproven:
+            warnings.append(
+                f"period {entry.name} is not proven; if Kafka has all its raw records, {REBUILD}, and {close_again}"
             )
         return warnings
 

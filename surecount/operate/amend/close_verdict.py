@@ -20,6 +20,8 @@ from surecount.operate.amend.close_input import PeriodInput
 from surecount.operate.amend.close_rules import PeriodRules
 from surecount.operate.amend.period_rows import FromView
 
+NO_LEDGER = "no run ledger tells whether the whole period was counted by the present rules"
+
 
 class Followed(NamedTuple):
     """What a continuous audit has proven: the aggregates that it has ``judged``, their ``rows``, and ``entries``."""
@@ -67,7 +69,7 @@ def verdict(
     if lost := lost_rejects(pipeline, candidate.journal, history, period.begin):
         unproven.append(lost)
     if not any(one.is_recorded for one in history.get("aggregate", NO_PAST).versions):
-        unproven.insert(0, "no run ledger tells whether the whole period was counted by the present rules")
+        unproven.insert(0, NO_LEDGER)
 
     notes = [*report.notes, *candidate.of_input.notes]
     if proven.judged:
