@@ -84,7 +84,7 @@ CORE = (
     _real("life", 25),
     _real("records", 22, may_be_cut=True),
     _real("broker", 18.5, may_be_cut=True),
-    _real("own_stacks", 15.5, may_be_cut=True),
+    _real("own_stacks", 17, may_be_cut=True),
     _real("security", 9.5),
     _real("released", 5),
     _real("no_server", 1.5),

@@ -134,7 +134,7 @@ def test_an_application_is_started_stopped_and_restored(broker, terminals, tmp_p
     send(0, 1)
     send(2, 10)
     jobmanager = terminals.start(START)
-    terminals.start(TASKMANAGER)
+    terminals.start(f"cd scratch; {TASKMANAGER}")  # as on another machine, its workers do not find prices.py
     terminals.await_checkpoint()
     assert wait_until(cents, WAIT_S, "the first day's result") == [7]
 
