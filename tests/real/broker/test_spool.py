@@ -22,10 +22,6 @@ import pytest
 from confluent_kafka import Message
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AdminClient,
-    AlterConfigOpType,
-    ConfigEntry,
-    ConfigResource,
-    ResourceType,
 )
 
 from surecount._util.waiting import wait_until
@@ -50,7 +46,7 @@ from tests.support.clients import clients, wait_for
 from tests.support.commands import run_command
 from tests.support.faults import frozen_broker
 from tests.support.healthy_pipeline import examined
-from tests.support.pipelines import read_committed
+from tests.support.pipelines import alter, read_committed
 from tests.support.spool_processes import PIPELINE, TIMEOUT_S, Spools
 from tests.support.spools import UnixConnection, append, entry, open_log
 from tests.support.terminal import invoke, refusal
@@ -216,10 +212,10 @@ def test_an_event_that_only_kafka_knows_to_be_wrong(spools: Spools) -> None:
     with opened(spools) as (spool, problems):
         assert append(spool._log, entry(b"first")) == ["accepted"]
         assert spool.forwarder.wait_until_sent(TIMEOUT_S)
-        limit = ConfigEntry("max.message.bytes", "100000", incremental_operation=AlterConfigOpType.SET)
-        resource = ConfigResource(ResourceType.TOPIC, spools.pipeline.source.topics[0], incremental_configs=[limit])
-        admin = AdminClient(properties(spools.pipeline.kafka))
-        admin.incremental_alter_configs([resource])[resource].result(30)
+        kafka, topic = spools.pipeline.kafka, spools.pipeline.source.topics[0]
+        alter(kafka, topic, "max.message.bytes", "100000")
+        # A broker reports a setting just before it applies it, and applies it before it reports the next one.
+        alter(kafka, topic, "segment.jitter.ms", "1")
         good = [b"%d" % number for number in range(5)]
         assert append(spool._log, entry(*good, os.urandom(200_000), *good)) == ["accepted"]
         problems.wait("event 6 is put aside")
@@ -294,7 +290,7 @@ def test_an_old_folder_does_not_skip_new_events(spools: Spools, tmp_path: Path) 
 
 
 def test_the_commands(spools: Spools) -> None:
-    with opened(spools, drain_s=0.0) as (spool, _), frozen_broker(spools.stack):
+    with frozen_broker(spools.stack), opened(spools, drain_s=0.0) as (spool, _):
         assert append(spool._log, entry(b"a", b"b")) == ["accepted"]
     where = ["--dir", str(spools.folder)]
 

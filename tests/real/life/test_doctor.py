@@ -261,9 +261,14 @@ def test_status_reports_running_jobs_without_results(make: Callable[..., Running
         assert rows["shares"]["state"] == "fail", rows["shares"]
         assert rows["watermarks"]["state"] == "ok", rows["watermarks"]
 
-        wait_until(lambda: problems(aggregate), 90, "status to report waiting windows", poll_s=1)
-        (waits,) = problems(aggregate)
-        assert f"cannot close before it gets there; it waits for {waiting.pipeline.name}.in partition 1" in waits
+        waits = f"cannot close before it gets there; it waits for {waiting.pipeline.name}.in partition 1"
+        wait_until(
+            lambda: [waits in problem for problem in problems(aggregate)] == [True],
+            90,
+            "status to report waiting windows, and nothing else",
+            poll_s=1,
+            seen=lambda: problems(aggregate),
+        )
         output = command(waiting, "status", expect=1)
         assert f"problem: {waiting.pipeline.name}.aggregate: its watermark is " in output
         assert f"problem: {rejecting.pipeline.name}.ingest: " in output
