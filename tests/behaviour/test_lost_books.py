@@ -74,6 +74,7 @@ def test_a_job_without_a_ledger_can_have_an_unproven_close(simulate):
     owner.lose_state()
     closed = owner.close()
     assert (closed["accepted"], closed["proven"]) == ([], False)
-    assert "surecount rebuild" in closed["warnings"][0]
+    with_ledger, without_ledger = closed["warnings"]
+    assert "--flink" in with_ledger and "surecount rebuild" in without_ledger
     assert closed["totals"]["monthly"]["sum"] == {"amount": 1}
     assert "no run ledger" in closed["audit"]["unproven"][0]
