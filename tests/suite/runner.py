@@ -99,13 +99,12 @@ class _Process:
         return Outcome(self.group, state, minutes, "the time was up; no test had failed until then")
 
     def close(self, deadline: float) -> None:
-        """Let it clean up until ``deadline``, then kill it. Print its output."""
-        try:
+        """Let it clean up until ``deadline``, then kill it, and the workers that it has left. Print its output."""
+        with suppress(subprocess.TimeoutExpired):
             self._popen.wait(max(0, deadline - time.monotonic()))
-        except subprocess.TimeoutExpired:
-            with suppress(ProcessLookupError):
-                os.killpg(self._popen.pid, signal.SIGKILL)
-            self._popen.wait()
+        with suppress(ProcessLookupError):
+            os.killpg(self._popen.pid, signal.SIGKILL)
+        self._popen.wait()
         output = self._log.read_text(encoding="utf-8", errors="replace")
         print(f"── {self.group.name} has ended\n{output}", flush=True)
 

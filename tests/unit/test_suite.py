@@ -9,8 +9,10 @@ from fnmatch import fnmatch
 from pathlib import Path
 from types import SimpleNamespace
 
+import psutil
 import pytest
 
+from surecount._util.waiting import wait_until
 from tests.suite import __main__ as command
 from tests.suite import runner
 from tests.suite.commands import not_run
@@ -147,6 +149,20 @@ def test_a_group_that_may_be_cut_has_overtime_and_is_then_left_out(monkeypatch) 
     monkeypatch.setattr(runner, "OVERTIME_MINUTES", 0)
     endless = replace(program("endless", "import signal; signal.pause()", SECOND, WHOLE), may_be_cut=True)
     assert [outcome.state for outcome in run([endless, quick], SECOND / 2)] == [LEFT_OUT, LEFT_OUT]
+
+
+def test_no_worker_outlives_its_group(tmp_path):
+    pid_file = tmp_path / "pid"
+    code = f"import os, signal\nif not (pid := os.fork()): signal.pause()\nopen(r'{pid_file}', 'w').write(str(pid))"
+    assert [outcome.state for outcome in run([program("forking", code)], 1)] == [PASSED]
+
+    def has_ended():
+        try:
+            return psutil.Process(int(pid_file.read_text())).status() == psutil.STATUS_ZOMBIE
+        except psutil.NoSuchProcess:
+            return True
+
+    wait_until(has_ended, 30, "the end of the worker")
 
 
 def test_optional_groups_have_no_overtime() -> None:
