@@ -10,6 +10,7 @@ from surecount.answers.view import database
 from surecount.audit.proofs.copies import earlier
 from surecount.audit.proofs.copies.raw_ids import uncovered
 from surecount.history.stores import SUBTOTALS
+from tests.simulation.flink.sources import Source
 from tests.simulation.histories.rules import HOUR, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, NO_IDS, REBUILD, Owner
@@ -148,6 +149,35 @@ def test_later_records_do_not_hide_that_a_mirror_was_behind(simulate, ids, is_be
         owner.send(amount, at="2025-02-01")
     owner.skip_to("2025-02-04")
     owner.set_generation(2)
+
+    done = owner.run.attempt(*REBUILD)
+    assert (done.code, "--accept records_gone" in " ".join(done.err.split())) == (is_behind, is_behind), done.err
+
+
+@pytest.mark.parametrize("is_behind", [True, False])
+def test_a_later_copy_that_the_rebuild_reads_first_is_no_sign_of_a_short_mirror(simulate, is_behind, monkeypatch):
+    owner = Owner(lambda toml: simulate(toml, 2), INLINE, has_past=False)
+
+    def send(event_id, partition, at="2025-02-01"):
+        event = {"id": event_id, "ts": ms_of(f"{at}T12:00:00Z"), "customer": "ada", "env": "live", "amount": 1}
+        owner.run.produce("shop.in", json.dumps(event), partition)
+        assert owner.cluster.settle()
+
+    owner.skip_to("2025-02-01")
+    send("a", 0)
+    send("b", 1)
+    send("last", 1)
+    owner.skip_to("2025-02-03")
+    send("clock", 1, "2025-02-03")
+    owner.world.advance(HOUR)
+    owner.command("view", "--once")
+    owner.mirror(skip=lambda record: is_behind and b'"last"' in (record.value() or b""))
+    owner.world.advance(HOUR)
+    send("b", 0)
+    send("new", 0)
+    owner.set_generation(2)
+    unread = Source.unread
+    monkeypatch.setattr(Source, "unread", lambda source: sorted(unread(source))[:1])  # partition 0 goes first
 
     done = owner.run.attempt(*REBUILD)
     assert (done.code, "--accept records_gone" in " ".join(done.err.split())) == (is_behind, is_behind), done.err

@@ -184,7 +184,7 @@ class Comparison:
         if self._pipeline.has_ingest and report.ingest is not None:  # no list tells which it has dropped
             younger -= report.ingest.total.duplicates + report.rejected_by_reason.get(BEYOND_HORIZON, 0)
         if pair._replace(younger=younger).lacking:
-            younger -= witness.counted_twice(windows)
+            younger -= witness.counted_twice(windows) + witness.overtaking_copies(windows, self._cut)
         with_younger = pair._replace(younger=younger)
         return with_younger if with_younger.lacking else pair
 

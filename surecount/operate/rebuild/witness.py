@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing
-from functools import cached_property
-from itertools import compress
+from functools import cached_property, partial
+from itertools import compress, islice
 
+import numpy as np
 from confluent_kafka import Message
 
 from surecount.audit import audit
@@ -17,12 +18,12 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
 from surecount.engine.windowing import window_bounds
 from surecount.feed.rejects.duplicates import parts
-from surecount.feed.rejects.event_ids import stated_ms
+from surecount.feed.rejects.event_ids import EventIds, stated_ms
 from surecount.feed.rejects.event_windows import EventWindows
 from surecount.feed.rejects.of_period import outstanding
 from surecount.feed.rejects.origins import as_rejected
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, first_timestamps
-from surecount.history.dropped import KEPT
+from surecount.history.dropped import DIFFERING, DUPLICATE, KEPT
 from surecount.history.journal.entries import Cut, Span, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.kept import CommittedFates
@@ -33,6 +34,8 @@ from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.rebuild.memory import ByWindow, Memory, add
+
+_BATCH = 10_000
 
 
 class TopicWitness:
@@ -46,6 +49,7 @@ class TopicWitness:
     ) -> None:
         self._history = history
         self._younger: Counter[Span] | None = None
+        self._overtaking: Counter[Span] | None = None
         self._pipeline, self._journal, self._memory, self._timeout_s = pipeline, journal, memory, timeout_s
 
     def came_later(self, window: Span) -> int:
@@ -60,8 +64,19 @@ class TopicWitness:
         if any(recount.adjustments.records for recount in self._journal.recounts):  # it may have taken some out
             return 0
         if self._younger is None:
-            self._younger = self._count(self._kept(self._since_view(cut), cut))
-        return sum(count for window, count in self._younger.items() if windows.has(window.aggregate, window.begin))
+            self._younger = self._count(self._with_fate(self._since_view(cut), cut, [KEPT]))
+        return _within(self._younger, windows)
+
+    def overtaking_copies(self, windows: Span, cut: Cut) -> int:
+        """How many records of :meth:`counted_since_view` are copies of an older one, which a view may have seen.
+
+        In a backlog, inline deduplication may read the younger copy first, and then drops the older.
+        """
+        if not self._pipeline.is_inline:
+            return 0
+        if self._overtaking is None:
+            self._overtaking = self._count(self._overtaking_records(cut))
+        return _within(self._overtaking, windows)
 
     def taken_in(self, windows: Span) -> int:
         """How many more of their records the old generation has rejected than the new one."""
@@ -145,15 +160,28 @@ class TopicWitness:
         firsts = first_timestamps(self._pipeline.kafka, log.bounds(begins))
         return {at: (begins[at], ends[at]) for at, first_ms in firsts.items() if first_ms < since_ms}
 
-    def _kept(self, ranges: Ranges, cut: Cut) -> Iterator[Message]:
-        """The records of some ranges, without those that inline deduplication has dropped."""
+    def _overtaking_records(self, cut: Cut) -> Iterator[Message]:
+        younger, ends = self._since_view(cut), offsets(cut.read)
+        lows = {at: low for at, (low, _) in KafkaLog(self._pipeline.kafka).bounds(ends).items()}
+        older = between(lows, ends | {at: begin for at, (begin, _) in younger.items()})
+        dropped = {event_id for event_id, _ in self._with_ids(self._with_fate(older, cut, [DUPLICATE, DIFFERING]))}
+        kept = self._with_ids(self._with_fate(younger, cut, [KEPT]))
+        return (message for event_id, message in kept if event_id is not None and event_id in dropped)
+
+    def _with_ids(self, messages: Iterator[Message]) -> Iterator[tuple[bytes | None, Message]]:
+        ids = EventIds(self._pipeline.spec())
+        while batch := [*islice(messages, _BATCH)]:
+            yield from zip(ids.of_raw(batch, partial(as_rejected, self._pipeline)), batch, strict=True)
+
+    def _with_fate(self, ranges: Ranges, cut: Cut, wanted: Sequence[int]) -> Iterator[Message]:
+        """The records of some ranges. With inline deduplication, only those with a ``wanted`` fate."""
         with closing(KafkaLog(self._pipeline.kafka)) as log:
             fates = CommittedFates(log, self._pipeline, offsets(cut.read)) if self._pipeline.is_inline else None
             for at, messages in (run for runs in log.scan(ranges) for run in runs):
                 if fates is None:
                     yield from messages
                 else:
-                    yield from compress(messages, fates.of(at, [*map(offset_of, messages)]) == KEPT)
+                    yield from compress(messages, np.isin(fates.of(at, [*map(offset_of, messages)]), wanted))
 
     def _count(self, messages: Iterable[Message]) -> Counter[Span]:
         """The number of events in each window."""
@@ -163,6 +191,10 @@ class TopicWitness:
             for events in windows.of(records, [*map(stated_ms, records)]):
                 later.update(Span(event.aggregate, event.start, event.end) for event in events)
         return later
+
+
+def _within(counts: Counter[Span], windows: Span) -> int:
+    return sum(count for window, count in counts.items() if windows.has(window.aggregate, window.begin))
 
 
 def _rejected(pipeline: Pipeline, journal: Journal, windows: Span) -> int:
