@@ -46,6 +46,8 @@ class Model:
     """The events that ingest has passed."""
     too_old: list[tuple[int, str]] = field(default_factory=list)
     """The rejects that a replay would send: when each came, and its event."""
+    left_out: list[str] = field(default_factory=list)
+    """The events of rejects that a replay has left out, since they counted. Later replays look at these again."""
     records: int = 0
     sent_ms: dict[str, int] = field(default_factory=dict)
     """When the first record of each event was sent."""
@@ -126,10 +128,17 @@ class Model:
             # Rejects that a replay has left out are looked at again, and may reach an aggregate that was added since.
             unsure = [name for name in self.were_too_old if self.window("daily", self.events[name]) in self.warned]
             self.warned |= {self.window(one, self.events[name]) for name in unsure for one in self.added_ms}
+        uncounted = self.uncounted_since_replay()
+        self.left_out = [name for name in self.left_out if name not in uncounted]
+        self.left_out += [name for _, name in self.too_old if not self.is_missing(name)]
         for _, name in self.too_old:
             if self.is_missing(name) and name not in self.passed and self.rules.passes(self.events[name]):
                 self._count(name, now_ms)
         self.too_old.clear()
+
+    def uncounted_since_replay(self) -> list[str]:
+        """The events that a replay has left out, and that a recount by a narrower filter has taken out since."""
+        return [name for name in self.left_out if self.is_missing(name) and not self.rules.passes(self.events[name])]
 
     def is_missing(self, name: str) -> bool:
         """Whether an event counts nowhere, and is not void. A replay may send no other."""
@@ -215,6 +224,7 @@ class Model:
         self.amended |= {(one, start) for one, start in voided if self.rules.window(one, start)[1] > now_ms}
         self.too_old = [(now_ms, name) for name in too_old.elements()]
         self.were_too_old = too_old
+        self.left_out.clear()
         for aggregate in rules.aggregates:
             if times := [self.events[name]["ts"] for name in too_old if self.is_due(aggregate, name)]:
                 self.recount(min(times), max(times) + 1, now_ms, [aggregate])

@@ -333,6 +333,7 @@ class Owner:
             # The job drops most of what is sent in vain, so the totals would not tell.
             sent = sum(one["count"] for summary in summaries for one in summary["replayed"])
             missing = [name for _, name in self._model.too_old if self._model.is_missing(name)]
+            missing += self._model.uncounted_since_replay()
             if sent > len(missing) and not has_warned:
                 raise Fault("a replay sends events that count or are void", f"{summaries} for {missing}")
             self._model.replay(self._stage.now_ms, has_warned=has_warned)
