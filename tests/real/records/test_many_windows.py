@@ -9,7 +9,9 @@ from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
 from surecount.audit import audit
+from surecount.cluster.flink.bounded import wait_for_end
 from surecount.cluster.kafka import clients
+from surecount.operate.lifecycle.submit import submit
 from tests.support.pipelines import wait_for_checkpoint
 
 HOUR_MS = 3_600_000
@@ -35,13 +37,20 @@ window = "1 h"
 [state]
 buckets = 64
 
-[performance]
-# The limit must be known before the source has read all.
-batch_records = 250
-
 [checkpoint]
 interval = "500 ms"
 """
+
+
+def wait_for_limit(run, job_id):
+    """The source hears how far the watermark may jump within ``2 * ClosingLimit.EXCHANGE_MS``. No metric shows it."""
+
+    def latest_ms():
+        return run.flink.checkpoints(job_id)["latest"]["completed"]["trigger_timestamp"]
+
+    wait_for_checkpoint(run, (HOURS + 1) * CUSTOMERS)
+    read_ms = latest_ms()
+    wait_until(lambda: latest_ms() > read_ms + 2_500, 60, "checkpoints without records", seen=latest_ms)
 
 
 @pytest.mark.parametrize("bounded", [False, True])
@@ -50,11 +59,11 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
     producer = Producer(clients.properties(run.pipeline.kafka) | {"queue.buffering.max.messages": 1_000_000})
     first = (time.time_ns() // 1_000_000 // HOUR_MS - HOURS - 2) * HOUR_MS
 
-    def send(partition, hour, customer):
+    def send(partition, hour, customer, by=producer):
         # With long keys, and few of many buckets in use, few records reach a bucket's share of the limit.
         value = {"ts": first + round(hour * HOUR_MS), "customer": f"{customer:x>300}", "amount": 1}
-        producer.produce(f"{run.pipeline.name}.in", json.dumps(value).encode(), partition=partition)
-        producer.poll(0)
+        by.produce(f"{run.pipeline.name}.in", json.dumps(value).encode(), partition=partition)
+        by.poll(0)
 
     # Partition 1 holds the watermark at the first hour.
     send(1, 0, "early")
@@ -62,14 +71,31 @@ def test_checkpoints_complete_while_a_year_of_windows_closes(make, bounded):
         for customer in range(CUSTOMERS):
             send(0, hour, customer)
     producer.flush()
-    job_id = run.submit(bounded=bounded, parallelism=1 if bounded else 2)
-    expected = 2 * ((HOURS + bounded) * CUSTOMERS + 1)
-    if not bounded:
-        wait_for_checkpoint(run, (HOURS + 1) * CUSTOMERS)
-        assert run.read(run.pipeline.topics.results) == []
+    # An open transaction keeps a bounded input from ending before its source knows the limit.
+    transactional = {"transactional.id": run.pipeline.name, "transaction.timeout.ms": 300_000}
+    holding = Producer(clients.properties(run.pipeline.kafka) | transactional)
+    holding.init_transactions(60)
+    holding.begin_transaction()
+    send(0, HOURS, 0, by=holding)
+    holding.flush()
+    job_id = submit(
+        run.pipeline,
+        run.file,
+        run.flink,
+        run.stack.flink_env(),
+        bounded=bounded,
+        parallelism=1 if bounded else 2,
+    )
+    wait_for_limit(run, job_id)
+    assert run.read(run.pipeline.topics.results) == []
+    holding.commit_transaction(60)
+    if bounded:
+        wait_for_end(run.flink, job_id, lambda _records: None)
+    else:
         for partition in (0, 1):
             send(partition, HOURS + 0.5, "next")
         producer.flush()
+    expected = 2 * ((HOURS + bounded) * CUSTOMERS + 1)
     written = []
 
     def is_written():
