@@ -13,7 +13,7 @@ from surecount.errors import SurecountError as SurecountError
 from surecount.pipelines import Pipeline as Pipeline
 from surecount.settings import *  # noqa: F403  # generated: a type for each table of a pipeline
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 _released.install()
 released_names.install()
