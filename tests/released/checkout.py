@@ -44,8 +44,11 @@ RELEASES = (
     Release("0.2.0", "f40a30e9"),
     Release("0.3.0", "dbc5c7a5"),
     Release("0.4.0", "3928fc48"),
+    Release("0.5.0", "1eef47c4"),
 )
 FIRST = RELEASES[0]
+WITH_PYTHON_NAMES = RELEASES[:4]
+"""The releases whose Python names and modules are listed. No later one is added."""
 
 
 @dataclass(frozen=True)

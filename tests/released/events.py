@@ -89,6 +89,11 @@ class Scenario:
         return self.release not in RELEASES[:3]
 
     @property
+    def has_evidence(self) -> bool:
+        """Whether the release stores landmarks, days and notes, and the rules in its journal."""
+        return self.release not in RELEASES[:4]
+
+    @property
     def parallelism(self) -> int:
         """That of the jobs which the release runs."""
         return 2 if self.has_running else 1

@@ -11,7 +11,7 @@ from tests.released.events import SCENARIOS, Scenario
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
-PARTS = ("interface", "first-formats", "rebuilt", "samples")
+PARTS = ("interface", "first-formats", "rebuilt", "evidence", "samples")
 
 
 def main() -> None:
@@ -35,6 +35,8 @@ def main() -> None:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
         if "rebuilt" in parts and Scenario(release).has_subtotals:
             checkout.script("rebuilt", target / release.version)
+        if "evidence" in parts and Scenario(release).has_evidence:
+            checkout.script("evidence", target / release.version)
         if "samples" in parts:
             checkout.build_jars()
             for scenario in SCENARIOS:

@@ -1,11 +1,11 @@
-"""The modules of all releases. ``python -m tests.released.modules`` lists them again, and needs a full clone."""
+"""The modules up to 0.4.0. ``python -m tests.released.modules`` lists them again, and needs a full clone."""
 
 from __future__ import annotations
 
 import json
 import subprocess
 
-from tests.released.checkout import HERE, RELEASES, ROOT
+from tests.released.checkout import HERE, ROOT, WITH_PYTHON_NAMES
 
 _FILE = HERE / "modules.json"
 _PACKAGES = ("surecount", "jobs", "udfs")
@@ -26,11 +26,11 @@ def _modules(commit: str, pattern: str) -> set[str]:
 
 def _write() -> None:
     modules, programs = set(), set()
-    for release in RELEASES:
+    for release in WITH_PYTHON_NAMES:
         modules |= _modules(release.commit, "")
         programs |= _modules(release.commit, '^if __name__ == "__main__"')
     modules |= {module.rpartition(".")[0] for module in modules if "." in module}  # git finds nothing in empty files
-    listed = {"releases": [*map(str, RELEASES)], "modules": sorted(modules), "programs": sorted(programs)}
+    listed = {"releases": [*map(str, WITH_PYTHON_NAMES)], "modules": sorted(modules), "programs": sorted(programs)}
     _FILE.write_text(json.dumps(listed, indent=0) + "\n")
 
 

@@ -32,6 +32,7 @@ Listed = dict[str, list[str]]
 _WRITERS = re.compile(r"to_dict|as_json|\b_json\(|print_json\(|json\.dumps\(")
 _REFERENCED = {"sc": "surecount", "datastream": "surecount.datastream"}
 _ALL_NAMES_PUBLIC = ("0.1.0", "0.2.0")
+_REFERENCED_NAMES_PUBLIC = ("0.3.0", "0.4.0")
 _ALL_JSON = ("surecount.cli.plan", "surecount.cli.page_health")
 
 
@@ -273,6 +274,8 @@ if __name__ == "__main__":
     if surecount.__version__ in _ALL_NAMES_PUBLIC:
         parts["python"] = python()
         parts["documented"] = documented(parts["python"])
-    else:
+    elif surecount.__version__ in _REFERENCED_NAMES_PUBLIC:
         parts["python"] = referenced()
+    else:  # no Python name is kept, not even that of a module
+        parts["json_fields"] = sorted({name for names in parts["json_fields"].values() for name in names})
     print(json.dumps(parts, indent=0))

@@ -20,7 +20,7 @@ from surecount._released.moved import MOVED, present_name
 from surecount.audit.proofs.adjustments.outputs import Stated
 from surecount.audit.proofs.adjustments.tally import Tally
 from surecount.engine.windowing.partials import float_units
-from tests.released.checkout import FIRST, HERE, RELEASES, Release
+from tests.released.checkout import FIRST, HERE, RELEASES, WITH_PYTHON_NAMES, Release
 from tests.released.scripts import interface
 
 INTERNAL = tomllib.loads((FIRST.folder / "internal.toml").read_text())
@@ -66,6 +66,7 @@ def test_no_released_command_requires_more(released: dict[str, Any]) -> None:
     assert [(name, more) for name, was in released["required"].items() if (more := {*present[name]} - {*was})] == []
 
 
+@pytest.mark.parametrize("release", WITH_PYTHON_NAMES, ids=str)
 def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> None:
     """A tripwire that needs no cluster. test_samples.py and test_released_upgrade.py check real outputs."""
     files, lacking = interface.files(), []
@@ -75,6 +76,15 @@ def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> N
         source = "".join(files[home].read_text() for home in homes & files.keys())
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
     assert lacking == []
+
+
+@pytest.mark.parametrize("release", RELEASES[len(WITH_PYTHON_NAMES) :], ids=str)
+def test_some_module_still_writes_every_json_field_of_a_release_without_python_names(released: dict[str, Any]) -> None:
+    source = "".join(file.read_text() for file in interface.files().values())
+    written = {*re.findall(r'"(\w+)"', source), *re.findall(r"^    (\w+): ", source, re.MULTILINE)}
+    assert "python" not in released
+    assert "balanced" in released["json_fields"]
+    assert [name for name in released["json_fields"] if name not in written] == []
 
 
 def takes(present: str, released: str) -> bool:
@@ -128,6 +138,7 @@ def modules() -> set[str]:
     return {*interface.files()}
 
 
+@pytest.mark.parametrize("release", WITH_PYTHON_NAMES, ids=str)
 def test_every_released_python_name_is_there_and_takes_its_arguments(
     release: Release, released: dict[str, Any]
 ) -> None:

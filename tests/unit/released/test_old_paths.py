@@ -1,4 +1,4 @@
-"""Each module of each release is still found by its old name, although most have no file there."""
+"""Each module of the releases up to 0.4.0 is still found by its old name, although most have no file there."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from surecount._released.moved import present_name
 from surecount.cluster.flink import code
 from surecount.cluster.local.layout import PROJECT
 from tests.released import modules
-from tests.released.checkout import RELEASES
+from tests.released.checkout import RELEASES, WITH_PYTHON_NAMES
 from tests.unit.released.test_interface import INTERNAL
 
 KEPT = modules.kept()
@@ -43,9 +43,9 @@ def python(*arguments, folder=PROJECT):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
-def test_the_list_has_each_release():
-    assert KEPT["releases"] == [*map(str, RELEASES)], "run `python -m tests.released.modules`"
-    for release in RELEASES:
+def test_the_list_has_each_release_with_python_names():
+    assert KEPT["releases"] == [*map(str, WITH_PYTHON_NAMES)]
+    for release in WITH_PYTHON_NAMES:
         assert {*release.kept("interface.json")["python"]} <= {*KEPT["modules"]}
 
 

@@ -27,6 +27,7 @@ class Heir(Owner):
     def __init__(self, run, sample):
         self.run, self.world, self.cluster = run, run.world, run.cluster
         self.command, self.kafka = run.command, run.pipeline.kafka
+        self.release = sample.parent.name
         self.ids = run.pipeline.is_inline
         self._numbers = iter(range(1_000, 2_000))
         folder = run.world.folder
@@ -84,7 +85,8 @@ def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
     first_of = {entry["kind"]: entry for entry in reversed(written)}
     void, close, rebuild = first_of["void"], first_of["close"], first_of["rebuild"]
     assert close["parts"]["sections"] and rebuild["restated"] and void["ids" if owner.ids else "fingerprints"]
-    assert [entry["version"] for entry in (void, close, rebuild)] == [1 if owner.ids else 2, 2, 2]
+    versions = {"0.4.0": [1 if owner.ids else 2, 2, 2], "0.5.0": [3, 3, 3]}[owner.release]
+    assert [entry["version"] for entry in (void, close, rebuild)] == versions
     assert owner.kinds() == [entry["kind"] for entry in written]
 
     statement = (owner.world.folder / "jan.jsonl").read_bytes()

@@ -255,7 +255,7 @@ def test_the_statement_is_verified(scenario: Scenario, tmp_path: Path) -> None:
     close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
     statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     (tmp_path / "statement.jsonl").write_bytes(statement)
-    version = {"0.2.0": 1, "0.3.0": 2, "0.4.0": 3}[scenario.release.version]
+    version = {"0.2.0": 1, "0.3.0": 2, "0.4.0": 3, "0.5.0": 3}[scenario.release.version]
     assert json.loads(statement.splitlines()[0])["version"] == version
     assert PERIOD in invoke("periods", "verify", str(tmp_path / "statement.jsonl"), "--digest", close.digest)
     assert {totals["count"] for totals in close.totals.values()} == {len(scenario.counted(CLOSED))}
@@ -378,7 +378,7 @@ def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
 def test_the_id_log_knows_sealed_recent_remembered_and_void_ids(release: Release) -> None:
     with zipfile.ZipFile(release.folder / "id_log.zip") as archive:
         bucket = id_log.Bucket({name: archive.read(name) for name in archive.namelist()})
-    assert json.loads(bucket["manifest"])["v"] == {"0.3.0": 4, "0.4.0": 5}[release.version]
+    assert json.loads(bucket["manifest"])["v"] == {"0.3.0": 4, "0.4.0": 5, "0.5.0": 5}[release.version]
     log = id_log.log_of(bucket)
     for numbers, time_ms in ((id_log.SEALED, id_log.NOW), (id_log.RECENT, id_log.NOW), (id_log.OLD, id_log.OLD_TIME)):
         same, other = id_log.admit(log, numbers, time_ms), id_log.admit(log, numbers, time_ms, digest=2)

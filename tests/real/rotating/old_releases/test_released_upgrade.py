@@ -41,7 +41,7 @@ from tests.support.pipelines import KEPT_LOGS
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres, running_postgres
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800), needs_postgres]
-VIEW_VERSIONS = {"0.1.0": 1, "0.2.0": 4, "0.3.0": 5, "0.4.0": 5}
+VIEW_VERSIONS = {"0.1.0": 1, "0.2.0": 4, "0.3.0": 5, "0.4.0": 5, "0.5.0": 5}
 
 
 @pytest.fixture
