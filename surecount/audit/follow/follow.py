@@ -237,7 +237,7 @@ class Follower:
         cut = find_cut(stage, bounded=False, timeout_s=min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000))
         if cut.has_group and versions == self._ingest_past().versions:
             self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
-            ingest.step(newest, cut, versions, self._take_ingest)
+            ingest.step(newest, cut, versions, self._take_ingest, self._keeping.store)
 
     def _take_ingest(self, report: Report, passed: Mapping[str, list[int]]) -> None:
         self._count.report_all(Differences.of(report.differences, report.difference_count))
@@ -368,6 +368,7 @@ class Follower:
         with self._listed.opened(past.versions) if self._listed else nullcontext():
             read(self._count, sources, outputs, self._open_reader, cut.at_ms, self._save_at_times, stored)
             read_given_up(deleted.kept_given_up(), self._open_reader, self._count)
+        self._keeping.keep_landmarks()
         # After a restore from an older snapshot, the job first has to come back to where it was.
         if all(begin <= end for begin, end in sources.values()):
             read_through = {one: end for one, (_, end) in sources.items()}

@@ -139,6 +139,8 @@ class IngestFollower:
             upstream = Upstream(pipeline, versions, self._evidence, timeout_s=self._timeout_s)
             read_by_now = {at: ReadTime(begin, cut.at_ms) for at, (begin, _) in outputs.items()}
             report = upstream.ingest(cut, read_by_now, step.proven_from, step)
+            if store is not None:
+                store.keep_landmarks(upstream.last_raw.values())
         self.searched_s = step.searched_s
         if not self._is_lasting(report, is_quiet=cut.quiet):
             return

@@ -45,6 +45,8 @@ class Keeping:
         self._pipeline, self._kafka = pipeline, pipeline.kafka
         self._topic_ids = partial(ids_of, pipeline.kafka)
         self._count: RunningCount | None = None
+        self._landmarks: Landmarks | None = None
+        """They outlive a count, since some may wait for the store."""
         self._partitions: Collection[TopicPartition] = ()
         self._next_turn = -math.inf
         self._turn_began = 0.0
@@ -67,11 +69,17 @@ class Keeping:
             return None
         if count is not self._count or self.store is None:
             manifest = self.store.manifest if self.store and self.store.manifest.folder == past.store else None
-            landmarks = Landmarks(past.store, self._kafka)
-            self.store = Subtotals(manifest or Manifest(past.store), count.versions, self._topic_ids, landmarks)
+            if manifest is None:
+                manifest, self._landmarks = Manifest(past.store), Landmarks(past.store, self._kafka)
+            self.store = Subtotals(manifest, count.versions, self._topic_ids, self._landmarks)
             self.store.refresh()
         self._count = count
         return self.store
+
+    def keep_landmarks(self) -> None:
+        """Store the last records that were read. A verdict on them holds only while Kafka has them."""
+        if self._count is not None and self._count.collector is not None:
+            self._count.collector.keep_landmarks()
 
     def detach(self) -> None:
         """Write what is collected. Call it before the count is replaced, or skips offsets."""

@@ -10,6 +10,7 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 import numpy as np
+from confluent_kafka import Message
 
 from surecount._util import clock
 from surecount._util.garbage import rare_garbage_collection
@@ -99,6 +100,8 @@ class Upstream:
         journal: Journal | None = None,
         copies: CopyQuestion | None = None,
     ) -> None:
+        self.last_raw: dict[TopicPartition, Message] = {}
+        """The last record that :meth:`ingest` has read of each raw partition."""
         self._copies = copies
         self._journal = journal
         self._has_kafka = open_reader is None
@@ -140,7 +143,13 @@ class Upstream:
             intake = RawIntake(
                 pipeline, self._versions, raw, by_origin, beginnings, differences, markers, check, before
             )
-            self._read(pipeline.kafka, cut, intake.take)
+
+            def take_raw(run: Run) -> None:
+                if run.messages:
+                    self.last_raw[run.topic_partition] = run.messages[-1]
+                intake.take(run)
+
+            self._read(pipeline.kafka, cut, take_raw)
             log = KafkaLog(pipeline.kafka, timeout_s=self._timeout_s) if self._has_kafka else None
             for difference in markers.checked(cut.sources, log):
                 differences.add(difference)

@@ -66,10 +66,15 @@ class Collector:
             give_back_memory()  # writing the file is the peak
             self.flush(self._end)
 
+    def keep_landmarks(self) -> None:
+        """Store the last added records. Call it after each reading: a broker may lose them before the next one."""
+        self._is_final &= self._store.keep_landmarks(self._last_read.values())
+        self._last_read.clear()
+
     def flush(self, end: Offsets) -> None:
         """Write what was added, as the count of all records before ``end``. Continue from there."""
         ranges = {at: (self._begin.get(at, 0), offset) for at, offset in end.items()}
-        self._is_final &= self._store.keep_landmarks(self._last_read.values())
+        self.keep_landmarks()
         for version in range(len(self._store.rules.versions)) if self._is_final else ():
             if size(own := self._store.rules.part(version, ranges)):
                 self._write(version, own)

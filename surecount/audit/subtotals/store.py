@@ -193,12 +193,13 @@ class Subtotals:
 
     def keep_landmarks(self, records: Collection[Message]) -> bool:
         """Note the last records of a count, before it is written. Returns whether that has worked."""
-        if self._landmarks is None or not records:
+        if self._landmarks is None:
             return True
         try:
             self._look_up(record.topic() or "" for record in records)
-            topic_ids = (self._topic_ids[record.topic() or ""] or "" for record in records)
-            self.missed += self._landmarks.advance(map(Landmark.of, records, topic_ids))
+            with_ids = ((record, self._topic_ids[record.topic() or ""]) for record in records)
+            read = [Landmark.of(record, topic_id) for record, topic_id in with_ids if topic_id]
+            self.missed += self._landmarks.advance(read)
         except SurecountError as error:
             self.problem = error.message
             return False

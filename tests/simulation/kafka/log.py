@@ -94,6 +94,11 @@ class PartitionLog:
         self.end = offset
         self.leader_epoch += 1
 
+    def restore(self, offset: int) -> None:
+        """Lose the entries from an offset on, as when a broker gets an older disk. It uses its leader epoch again."""
+        self.truncate(offset)
+        self.leader_epoch -= 1
+
     def compact(self, before_ms: int, tombstones_before_ms: int) -> None:
         """Of the stable records up to a time, keep the last committed one of each key. Old tombstones go, too."""
         young = self.first_since(before_ms + 1)

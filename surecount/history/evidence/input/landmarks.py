@@ -3,8 +3,8 @@
 Offsets and topic ids then look as before. So whoever stores a count also keeps a *landmark*: the digest of the last
 record that it has read. While Kafka has that record, it has all earlier ones that retention has left.
 
-A partition loses its end only when it gets another leader epoch. So a later landmark of the same epoch replaces an
-earlier one at once. Any other does so after the earlier one was looked up.
+A later landmark replaces an earlier one only after that was looked up. Leader epochs cannot spare the look: a broker
+whose disk was restored uses its epochs again. A landmark that Kafka lacks is marked as missed, and is kept forever.
 """
 
 from __future__ import annotations
@@ -97,27 +97,38 @@ class Landmarks:
     def __init__(self, store: Folder, kafka: Kafka) -> None:
         self._folder = store.folder(_FOLDER)
         self._kafka = kafka
+        self._unsaved: list[Landmark] = []
 
     def advance(self, read: Iterable[Landmark]) -> list[Landmark]:
-        """Add the landmarks of newly read records. Returns the earlier ones that are missed for the first time."""
+        """Add the landmarks of newly read records. Returns the earlier ones that are missed for the first time.
+
+        If Kafka or the store fails, the next call adds them.
+        """
+        self._unsaved += read
+        if not self._unsaved:
+            return []
+
+        # This needs no store, so few landmarks pile up while the store is down.
+        self._unsaved = self._thinned(self._unsaved)
+
         names, known = self._load()
-        newest, superseded = divided([*known, *read])
-        missed = self._missed(superseded)
-        self._save(names, [*_already_missed(known), *missed, *newest])
-        return missed
+        kept = self._thinned([*known, *self._unsaved])
+        self._save(names, kept)
+        self._unsaved = []
+        missed_before = _already_missed(known)
+        return [landmark for landmark in _already_missed(kept) if landmark not in missed_before]
 
     def missed(self) -> list[Landmark]:
         """Look all landmarks up, and return those that are missing in the present topics, also from earlier looks."""
         names, known = self._load()
         if not known:
             return []
-        newest, superseded = divided(known)
-        missed = self._missed([*superseded, *newest])
+        present, missed = self._check([*{landmark for landmark in known if landmark.missed_ms is None}])
+        all_missed = _already_missed([*known, *missed])
         if missed:
-            unmarked = {replace(landmark, missed_ms=None) for landmark in missed}
+            newest, superseded = divided({*known} - {replace(landmark, missed_ms=None) for landmark in missed})
             with suppress(SurecountError):  # this user may only read
-                self._save(names, [*_already_missed(known), *missed, *({*newest} - unmarked)])
-        all_missed = [*_already_missed(known), *missed]
+                self._save(names, [*all_missed, *newest, *({*superseded} - {*present})])
         topic_ids = topics.ids_of(self._kafka, [landmark.topic for landmark in all_missed]) if all_missed else {}
         return [landmark for landmark in all_missed if topic_ids.get(landmark.topic) == landmark.topic_id]
 
@@ -125,24 +136,37 @@ class Landmarks:
         """Those of some topics, without a look at Kafka."""
         return [landmark for landmark in self._load()[1] if landmark.topic in names]
 
-    def _missed(self, landmarks: Sequence[Landmark]) -> list[Landmark]:
-        """Those whose offset Kafka has given to another record, or does not have yet."""
+    def _thinned(self, landmarks: Sequence[Landmark]) -> list[Landmark]:
+        """The landmarks to keep: all but those that a later one follows, and that Kafka was found to have."""
+        newest, superseded = divided(landmarks)
+        present, missed = self._check(superseded)
+        checked = {*present, *(replace(landmark, missed_ms=None) for landmark in missed)}
+        unchecked = [landmark for landmark in superseded if landmark not in checked]
+        return [*_already_missed([*landmarks, *missed]), *unchecked, *newest]
+
+    def _check(self, landmarks: Sequence[Landmark]) -> tuple[list[Landmark], list[Landmark]]:
+        """Look landmarks up. Returns those that show no loss, and the missed ones, with the present time.
+
+        A landmark is in neither list if its topic was replaced, or if the broker does not know it for a moment.
+        """
         if not landmarks:
-            return []
+            return [], []
         topic_ids = topics.ids_of(self._kafka, [landmark.topic for landmark in landmarks])
-        waiting = [landmark for landmark in landmarks if topic_ids.get(landmark.topic) == landmark.topic_id]
-        missed: list[Landmark] = []
+        of_present_topics = [landmark for landmark in landmarks if topic_ids.get(landmark.topic) == landmark.topic_id]
+        waiting = of_present_topics
+        lacking: list[Landmark] = []
         with closing(KafkaLog(self._kafka)) as log:
             while waiting:
                 one_each = {landmark.topic_partition: landmark for landmark in waiting}
                 waiting = [landmark for landmark in waiting if one_each[landmark.topic_partition] is not landmark]
-                with suppress(DeletedError):  # retention has taken one meanwhile, and the next look has the others
-                    missed += _look_up(log, one_each)
-            settings = log.settings({landmark.topic for landmark in missed}) if missed else {}
+                lacking += _look_up_beside_retention(log, one_each)
+            settings = log.settings({landmark.topic for landmark in lacking}) if lacking else {}
         # Compaction takes single records, too. That is another gap.
         compacted = {topic for topic, config in settings.items() if "compact" in config.get("cleanup.policy", "")}
+        missed = [landmark for landmark in lacking if landmark.topic not in compacted]
+        present = [landmark for landmark in of_present_topics if landmark not in missed]
         now_ms = clock.now_ms()
-        return [replace(landmark, missed_ms=now_ms) for landmark in missed if landmark.topic not in compacted]
+        return present, [replace(landmark, missed_ms=now_ms) for landmark in missed]
 
     def _load(self) -> tuple[list[str], list[Landmark]]:
         """The names of the files, and their landmarks."""
@@ -180,13 +204,9 @@ def lacking_in_copies(kafka: Kafka, landmarks: Sequence[Landmark]) -> list[Landm
 
 
 def divided(landmarks: Iterable[Landmark]) -> tuple[list[Landmark], list[Landmark]]:
-    """The last landmark of each partition, and the others for which no later one vouches. Pure."""
-    last_of_epoch: dict[tuple[object, ...], Landmark] = {}
-    for landmark in sorted(landmarks, key=lambda landmark: landmark.offset):
-        if landmark.missed_ms is None:
-            epoch = landmark if landmark.epoch is None else landmark.epoch
-            last_of_epoch[landmark.topic_id, landmark.topic_partition, epoch] = landmark
-    in_order = sorted(last_of_epoch.values(), key=lambda landmark: (landmark.epoch or 0, landmark.offset))
+    """The last landmark of each partition, and all others. Missed landmarks are left out. Pure."""
+    unmissed = {landmark for landmark in landmarks if landmark.missed_ms is None}
+    in_order = sorted(unmissed, key=lambda landmark: (landmark.offset, landmark.epoch or 0, landmark.digest))
     newest = {(landmark.topic_id, landmark.topic_partition): landmark for landmark in in_order}
     superseded = [landmark for landmark in in_order if landmark not in newest.values()]
     return [*newest.values()], superseded
@@ -197,6 +217,14 @@ def _already_missed(landmarks: Iterable[Landmark]) -> list[Landmark]:
     missed = [landmark for landmark in landmarks if landmark.missed_ms is not None]
     newest_first = sorted(missed, key=lambda landmark: -(landmark.missed_ms or 0))
     return [*{replace(landmark, missed_ms=None): landmark for landmark in newest_first}.values()]
+
+
+def _look_up_beside_retention(log: KafkaLog, landmarks: Mapping[TopicPartition, Landmark]) -> list[Landmark]:
+    """Look again if retention deletes a record during the look: the other landmarks still need their answer."""
+    for _ in range(_ATTEMPTS - 1):
+        with suppress(DeletedError):
+            return _look_up(log, landmarks)
+    return _look_up(log, landmarks)
 
 
 def _look_up(log: KafkaLog, landmarks: Mapping[TopicPartition, Landmark]) -> list[Landmark]:

@@ -16,6 +16,7 @@ from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import reads
+from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.errors import SurecountError
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.history.evidence.doubts import Doubt
@@ -124,10 +125,14 @@ class Witnesses:
 
     def missed_landmarks(self) -> list[Gap]:
         """Those of these gaps that the subtotals know."""
-        if (store := self.history.get("aggregate", NO_PAST).store) is not None:
-            with suppress(SurecountError):  # if the store is down, no subtotal is used either
-                return [*map(self._gap_of, Landmarks(store, self.pipeline.kafka).missed())]
-        return []
+        if (store := self.history.get("aggregate", NO_PAST).store) is None:
+            return []
+        try:
+            return [*map(self._gap_of, Landmarks(store, self.pipeline.kafka).missed())]
+        except (NoBrokerError, NoAnswerError, DeletedError):
+            raise  # a look without an answer does not show that Kafka has the records
+        except SurecountError:
+            return []  # if the store is down, no subtotal is used either
 
     def lacking_in_copies(self, names: Collection[str]) -> list[Gap]:
         """The last records that the audit has read, and that some raw topics or their copies lack."""
