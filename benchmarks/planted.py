@@ -81,10 +81,6 @@ PLANTED = {
         "all sinks of both jobs share one transactional id prefix",
         "surecount/jobs/sinks.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
     ),
-    "commit-skipped": Planted(
-        "transactions time out after 4 s, before a restarted job can commit them",
-        "surecount/jobs/sinks.py", "str(pipeline.sink.transaction_timeout)", '"4000"',
-    ),
     "duplicates-pass": Planted(
         "duplicates are not removed",
         "surecount/udfs/deduplicate.py", "~(admitted.duplicate | admitted.too_old)", "~admitted.too_old",

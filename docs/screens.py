@@ -123,8 +123,9 @@ _NEW_CLIENT = {
 
 
 def _doctor() -> RenderableType:
-    job = replace(healthy.JOB, workers=healthy.WORKERS, flow=replace(healthy.FLOW, **_NEW_CLIENT), lost=(healthy.LOST,))
-    facts = replace(healthy.FACTS, jobs={"aggregate": job}, lost={"aggregate": (healthy.LOST,)})
+    job = replace(healthy.JOB, workers=healthy.WORKERS, flow=replace(healthy.FLOW, **_NEW_CLIENT))
+    job = replace(job, failed_in_a_row=2, failed_why="Checkpoint expired before completing.")
+    facts = replace(healthy.FACTS, jobs={"aggregate": job})
     return doctor.view(examine(CHECKS, facts), show_all=False)
 
 

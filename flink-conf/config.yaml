@@ -11,21 +11,19 @@ execution.checkpointing.incremental: true
 execution.checkpointing.externalized-checkpoint-retention: RETAIN_ON_CANCELLATION
 execution.checkpointing.num-retained: 3
 execution.checkpointing.mode: EXACTLY_ONCE
-# Must stay well below the sink's transaction timeout (15 min at the broker): a transaction stays open from one
-# checkpoint to the commit after the next.
+# Keep it below the sink's transaction timeout (15 min at the broker): a transaction stays open from one checkpoint to
+# the commit after the next. If Kafka aborts it, the job restarts to write its records again.
 execution.checkpointing.timeout: 5 min
 # With Flink's default, 0, one slow upload restarts a healthy job.
 execution.checkpointing.tolerable-failed-checkpoints: 3
 
-# Wait 0.25, 0.5, 1 … 10 s between restarts. 100 attempts without 2 quiet minutes take some 16 min, about as long as
-# a broker keeps a transaction open. A later restart could lose records, so the job ends as FAILED.
+# Wait 0.25, 0.5, 1 … 10 s between restarts. A job never gives up, which is this strategy's default.
 restart-strategy.type: exponential-delay
 restart-strategy.exponential-delay.initial-backoff: 250 ms
 restart-strategy.exponential-delay.backoff-multiplier: 2.0
 restart-strategy.exponential-delay.max-backoff: 10 s
 restart-strategy.exponential-delay.jitter-factor: 0.1
 restart-strategy.exponential-delay.reset-backoff-threshold: 2 min
-restart-strategy.exponential-delay.attempts-before-reset-backoff: 100
 # A TaskManager that hangs is given up after 10 s (Flink's default: 50 s). One whose process has ended refuses
 # connections, and is given up after two heartbeats, 1 s.
 heartbeat.interval: 500 ms

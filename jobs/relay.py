@@ -20,8 +20,6 @@ from surecount.model.config import Pipeline
 _SETTINGS = {
     # Copies become readable at checkpoints. These are cheap here, since the job has hardly any state.
     "execution.checkpointing.interval": "2 s",
-    # The other cluster may be away for hours, so the job never gives up restarting.
-    "restart-strategy.exponential-delay.attempts-before-reset-backoff": str((1 << 31) - 1),
 }
 
 

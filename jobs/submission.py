@@ -191,6 +191,12 @@ UNALIGNED = "execution.checkpointing.unaligned.enabled"
 _PATIENT = {"execution.checkpointing.tolerable-failed-checkpoints": str((1 << 31) - 1)}
 """Checkpoints expire while decoding waits. The sinks restart the job if that endangers a transaction."""
 
+_ENDLESS_RESTARTS = {
+    "restart-strategy.type": "exponential-delay",
+    "restart-strategy.exponential-delay.attempts-before-reset-backoff": str((1 << 31) - 1),
+}
+"""A job restarts for as long as it takes. Unless the job names the type, Flink takes the cluster's whole strategy."""
+
 
 def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configuration:
     """Return the job's Flink settings. Flink's command line has those of ``flink-conf/``."""
@@ -206,6 +212,7 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             "pipeline.object-reuse": "true",
             "pipeline.global-job-parameters": ",".join(f"{name}:{value}" for name, value in _parameters(pipeline)),
             "python.execution-mode": "process",
+            **_ENDLESS_RESTARTS,
             **({} if max_uncommitted_ms(pipeline) is None else _PATIENT),
             **({UNALIGNED: "false"} if pipeline.is_inline else {}),
             **settings,

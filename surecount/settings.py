@@ -322,8 +322,8 @@ class Sink(TypedDict, total=False):
     """How jobs write their output topics."""
 
     transaction_timeout: str
-    """Time after which brokers abort an open transaction. A job that is down longer loses uncommitted output. Brokers
-    set an upper limit (`transaction.max.timeout.ms`). (10 s to 7 d)"""
+    """Time after which brokers abort an open transaction. Until then, that of a job that is down holds readers back.
+    The job writes aborted records again. Brokers set an upper limit (`transaction.max.timeout.ms`). (10 s to 7 d)"""
     compression: Literal["none", "gzip", "snappy", "lz4", "zstd"]
     """Compression of the written records."""
     max_record: str | None

@@ -38,10 +38,6 @@ Line = tuple[Drill, ...]
 
 _SINKS: Line = (
     Drill(
-        "another producer takes the transactional id of a sink", jobs.id_taken,
-        (Expected("SurecountLostCommit", "sinks", _JOB),),
-    ),
-    Drill(
         "someone cancels a job in Flink", jobs.cancelled,
         (Expected("SurecountJobDown", "sinks", _JOB),),
     ),
@@ -53,7 +49,7 @@ _SINKS: Line = (
     Drill(
         "someone submits a running job again", jobs.submitted_twice,
         (Expected("SurecountJobRunsTwice", "sinks"),),
-        also=("SurecountJobDown", "SurecountRestartLoop", "SurecountLostCommit"),
+        also=("SurecountJobDown", "SurecountRestartLoop"),
     ),
 )  # fmt: skip
 
@@ -61,7 +57,7 @@ _STORAGE: Line = (
     Drill(
         "the folder with a job's checkpoints is gone", jobs.no_storage,
         (Expected("SurecountNoCheckpoint", "storage", _JOB, after_s=240),),
-        also=("SurecountReadersBlocked", "SurecountTransactionTimeoutNear"),
+        also=("SurecountReadersBlocked",),
         settings="`checkpoint.interval` 2 min",
     ),
     Drill(
@@ -161,10 +157,7 @@ _SINGLE = (
     ),
     Drill(
         "a producer leaves a transaction open", kafka.left_open,
-        (
-            Expected("SurecountReadersBlocked", "watched", _KAFKA, after_s=11, seen_by="costly"),
-            Expected("SurecountTransactionTimeoutNear", "watched", _KAFKA, after_s=60, seen_by="costly"),
-        ),
+        (Expected("SurecountReadersBlocked", "watched", _KAFKA, after_s=11, seen_by="costly"),),
         settings="`checkpoint.timeout` 10 s, `sink.transaction_timeout` 2 min, `--every` 5 s",
     ),
     Drill(

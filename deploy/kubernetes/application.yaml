@@ -102,7 +102,6 @@ spec:
     restart-strategy.exponential-delay.max-backoff: "10 s"
     restart-strategy.exponential-delay.jitter-factor: "0.1"
     restart-strategy.exponential-delay.reset-backoff-threshold: "2 min"
-    restart-strategy.exponential-delay.attempts-before-reset-backoff: "100"
     job-result-store.delete-on-commit: "false"
     application-result-store.delete-on-commit: "false"
     heartbeat.interval: "500 ms"

@@ -50,7 +50,7 @@ spec:
       ports:
         - { port: 6121, protocol: TCP } # data
         - { port: 6122, protocol: TCP } # RPC
-        - { port: 6125, protocol: TCP } # metric queries: without them, the REST API shows no failed commits
+        - { port: 6125, protocol: TCP } # metric queries: without them, the REST API shows no watermarks
     - from:
         - namespaceSelector:
             matchLabels: { kubernetes.io/metadata.name: monitoring } # change to the namespace of Prometheus

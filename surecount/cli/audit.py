@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -13,7 +12,6 @@ from typing import Annotated, NoReturn
 import typer
 
 from surecount import audit as auditing
-from surecount._util import clock
 from surecount._util.garbage import make_no_more_heaps, sparing_modules
 from surecount._util.wording import plural
 from surecount.audit.count.share import Share
@@ -48,9 +46,6 @@ from surecount.history.versions import NO_PAST, History, Past
 from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
 from surecount.operate.lifecycle.clusters import cluster_and_history
-
-_METRICS_S = 10.0
-"""Flink fetches its metrics at most this often. So a continuous audit looks no more often for failed commits."""
 
 
 def audit(
@@ -159,15 +154,11 @@ class _Pasts:
         self._pipeline = pipeline
         self._directory = directory
         self._flink = flink
-        self._noted_s = -math.inf
 
     def __call__(self, job: str = "aggregate") -> Past:
-        notes_commits = clock.monotonic() - self._noted_s >= _METRICS_S
-        if notes_commits:
-            self._noted_s = clock.monotonic()
         try:
             with Flink(flink_url(self._directory, self._flink)).one_look() as flink:
-                return history(self._pipeline, flink, notes_commits=notes_commits).get(job, NO_PAST)
+                return history(self._pipeline, flink).get(job, NO_PAST)
         except SurecountError as error:
             raise NoAnswerError(f"the run ledger cannot be read: {error.message}") from error
 

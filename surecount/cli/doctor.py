@@ -16,7 +16,6 @@ from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.history.ledger import history
 from surecount.model import config
 from surecount.operate.doctor import Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
@@ -34,7 +33,7 @@ def doctor(
     flink: FlinkUrl = None,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar=_LOST, help="Accept that the failed commits up to now are lost."),
+        typer.Option(metavar=_LOST, help="Accept the commits that a release before 0.6.0 has lost."),
     ] = None,
     show_all: Annotated[bool, typer.Option("--all", help="Show passed checks, too.")] = False,
     as_json: AsJson = False,
@@ -48,7 +47,6 @@ def doctor(
     loaded = config.load(pipeline)
     cluster, environment = find_cluster(directory, flink)
     if accept:
-        history(loaded, cluster)  # adds the failed commits of running jobs to the run ledger
         for job in loaded.jobs:
             Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):

@@ -64,10 +64,6 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
             ),
             "state": "at most two rows for each key of an open window, plus 256 KiB for each open window and bucket "
             f"({pipeline.state.buckets} buckets){_sets(pipeline)}",
-            "outage": (
-                "the job must be restored within sink.transaction_timeout "
-                f"({format_duration(pipeline.sink.transaction_timeout)}) of its last checkpoint"
-            ),
             "memory": f"Python and Java hold up to {plural(pipeline.performance.batch_records, 'records')} at a time",
             "fixed": f"{pipeline.state.buckets} buckets and max parallelism {pipeline.state.max_parallelism} "
             "cannot change while state is kept",

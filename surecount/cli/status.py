@@ -38,7 +38,7 @@ def status(
 
     A job has a problem if it failed, runs twice, or restarted within 10 minutes or since its last checkpoint.
     So has one that waits for its schema registry, or because your function raises Retry.
-    Failed or overdue checkpoints are problems, and so are failed commits that were not accepted. So are a recreated
+    Failed or overdue checkpoints are problems, and so are commits that an earlier release has lost. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.
     So are outputs without a run ledger, markers or adjustments without a journal, and a broker that is not in sync.

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 
-from surecount.cluster.flink.metrics import note_failed_commits
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders, lineage
@@ -36,17 +35,10 @@ def whole_lineage(runs: Sequence[Run]) -> list[Run]:
         raise LostRunError(error.message, f"restore the run ledger; or {REBUILD}", exit_code=1) from error
 
 
-def history(pipeline: Pipeline, flink: Flink, *, notes_commits: bool = True) -> History:
-    """Read the past of each job that has runs.
-
-    With ``notes_commits``, failed commits of running jobs are added to the ledger first. Raises SurecountError if the
-    ledger cannot be read.
-    """
+def history(pipeline: Pipeline, flink: Flink) -> History:
+    """Read the past of each job that has runs. Raises SurecountError if the ledger cannot be read."""
     folders = Folders.of(flink)
     ledgers = {job: Ledger(folders.savepoints, job.name) for job in pipeline.jobs}
-    for job, ledger in ledgers.items():
-        if notes_commits and (running := flink.running(job.name)):
-            note_failed_commits(flink, ledger, running.id)
     lineages = {job: whole_lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
     found = {
         job.short_name: replace(past(pipeline, job, runs), runs=runs, savepoints=folders.savepoints)

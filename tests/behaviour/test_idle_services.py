@@ -3,7 +3,6 @@
 import shutil
 from collections import Counter
 from itertools import pairwise
-from statistics import median
 
 import pytest
 
@@ -121,14 +120,6 @@ def test_an_audit_rests_in_silence_and_still_follows_the_job(meter, monkeypatch)
     assert 2 <= sum(250 < at_s <= 400 for at_s, _ in steps) <= 3, steps
     woken = [at_s for at_s, read in steps if read > steps[0][1]]
     assert woken[3] - woken[0] < 45, steps
-
-
-def test_an_audit_asks_for_failed_commits_once_at_each_step(meter, monkeypatch):
-    noted = []
-    monkeypatch.setattr("surecount.history.ledger.note_failed_commits", lambda *_: noted.append(clock.monotonic()))
-    assert meter.follow() == []
-    pauses = [later - earlier for earlier, later in pairwise(noted)]
-    assert 10 <= min(pauses) <= median(pauses) < 20
 
 
 def test_the_ids_of_many_topics_take_one_listing(meter, monkeypatch):

@@ -119,6 +119,20 @@ def test_a_pipeline_that_runs_on_another_flink_cluster_is_refused(simulate):
     assert life_of(run).ledger(run.job).runs()[-1].accepted == ("namesake",)
 
 
+def test_compacted_results_are_refused_until_the_topic_is_corrected(simulate):
+    run = simulate(PIPELINE)
+    settings, refusal = run.world.kafka.topics["shop.results"].own, "'shop.results' has cleanup.policy=compact"
+    settings["cleanup.policy"] = "compact"
+    assert refusal in run.command("submit", expect=2)
+    assert refusal in run.command("doctor", expect=1)
+    run.command("topics", "--apply")
+    run.command("submit")
+    run.command("stop")
+    settings["cleanup.policy"] = "compact,delete"
+    assert refusal in run.command("start", expect=2)
+    assert not run.cluster.running
+
+
 def test_a_compacted_source_is_accepted_only_once(simulate):
     run = simulate(PIPELINE)
     run.world.kafka.topics["shop.in"].own["cleanup.policy"] = "compact,delete"

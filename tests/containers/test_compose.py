@@ -5,11 +5,9 @@ The tests are one story, in their order.
 
 from __future__ import annotations
 
-import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
 
 import pytest
 
@@ -134,7 +132,7 @@ def test_a_stopped_job_starts_after_down_and_up(cluster):
     assert cluster.done == documented_commands()
 
 
-def test_a_running_job_is_exact_after_a_night_and_the_cure_of_a_lost_commit(cluster):
+def test_a_running_job_is_exact_after_a_night(cluster):
     before = records_in(cluster.audit())
     # Rejects and corrections keep transactions open all the time.
     sent = cluster.surecount("generate", "--events", 2_000, "--rate", 200, "--late", 0.1, "--seed", 2)
@@ -147,26 +145,8 @@ def test_a_running_job_is_exact_after_a_night_and_the_cure_of_a_lost_commit(clus
         report = cluster.audit()
         return None if any(books["open"] for books in report["books"]) else report
 
-    # Whether `down` comes between a checkpoint and its commit is chance. If so, follow the runbook.
-    report = wait_until(closed_books, PATIENCE_S, "all windows to close", poll_s=5)
-    if lost_commits(cluster):
-        recount_named_windows(cluster, report)
-        cluster.surecount("doctor", "--accept", "lost_commits", codes=(0, 1))
-    assert lost_commits(cluster) == []
+    wait_until(closed_books, PATIENCE_S, "all windows to close", poll_s=5)
     assert records_in(cluster.audit()) == before + 2_000, sent
-
-
-def lost_commits(cluster):
-    status = json.loads(cluster.compose("run --rm surecount status --json", codes=(0, 1)).stdout)
-    return [problem for problem in status["problems"] if "commits failed" in problem]
-
-
-def recount_named_windows(cluster, report):
-    """A report names only its first differences, so the recount runs from the first of them to the last window."""
-    starts = [difference["start"] for difference in report["differences"] if difference.get("start")]
-    if starts:
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        cluster.surecount("recount", "--from", min(starts), "--to", now, "--reason", "a lost commit", "--yes")
 
 
 def test_the_audit_fails_if_the_job_of_an_image_loses_a_record(cluster):

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from tests.released import retired
+
 # Their keys are data: names of jars and libraries, and Flink's settings.
 _DATA = ("versions", "settings")
 
@@ -33,5 +35,5 @@ def missing(released: Mapping[str, list[str]], printed: Mapping[str, Any]) -> li
         f"{command}: {path}"
         for command in present
         for path in released.get(command, ())
-        if path not in present[command]
+        if path not in present[command] and path not in retired.JSON_PATHS
     ]

@@ -28,11 +28,11 @@ def recent(kind: str) -> str:
     return series("recent_records", job="aggregate", kind=kind)
 
 
-EXPECTED, RUNS, RESTARTS, CHECKPOINT, WATERMARK, PENDING, LOST = (
+EXPECTED, RUNS, RESTARTS, CHECKPOINT, WATERMARK, PENDING = (
     series(name, job="aggregate")
     for name in (
         *("job_expected", "job_running", "job_restarts", "checkpoint_timestamp_seconds"),
-        *("watermark_timestamp_seconds", "pending_records", "lost_commits"),
+        *("watermark_timestamp_seconds", "pending_records"),
     )
 )
 COLLECTED = series("collected_timestamp_seconds")
@@ -74,7 +74,7 @@ HEALTHY = {
         "0+9x120",
     ),
     **dict.fromkeys(
-        (*(check(one.id) for one in CHECKS), RESTARTS, LOST, UNDER_REPLICATED, LEADERLESS, DIFFERENCES, BEHIND), "0x120"
+        (*(check(one.id) for one in CHECKS), RESTARTS, UNDER_REPLICATED, LEADERLESS, DIFFERENCES, BEHIND), "0x120"
     ),
     **dict.fromkeys((COLLECTED, CHECKPOINT, WATERMARK, VERDICT, JUDGED, STORE_COMPLETE), "-5+60x120"),
     **dict.fromkeys((ENTRIES, series("adjustments", kind="void"), series("voided_records")), "2x120"),

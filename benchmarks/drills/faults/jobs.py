@@ -10,39 +10,15 @@ from tempfile import TemporaryDirectory
 from uuid import uuid4
 
 from benchmarks.drills.scene import Scene
-from benchmarks.drills.traffic import producer
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.code import package
 from surecount.cluster.flink.launch import launch
-from surecount.cluster.flink.transactions import transactions
 from surecount.operate.chaos.inject import missing
 
 SINKS, STORAGE = "sinks", "storage"
 _WITHIN_S = 240.0
 _LOOP = 5
-
-
-@contextmanager
-def id_taken(scene: Scene) -> Iterator[None]:
-    """Another producer takes the transactional id of a sink that has written, so that its commit fails."""
-    pipeline = scene.pipeline(SINKS)
-    raw = producer(pipeline.kafka)
-    raw.produce(pipeline.source.topics[0], b"no JSON", partition=0)
-    raw.flush(30)
-    prefix = pipeline.aggregate_job.transactional_id_prefix("rejects")
-
-    def opened() -> str:
-        found = transactions(pipeline.kafka, scene.environment)
-        return next((one.id for one in found if one.id.startswith(prefix) and one.topic_partitions), "")
-
-    taken = wait_until(opened, _WITHIN_S, "a transaction with the reject", poll_s=1)
-    producer(pipeline.kafka, transactional_id=taken).init_transactions(30)
-    scene.checkpoint(SINKS)
-    yield
-    # A restart from the present checkpoint would repeat the commit, and fail again.
-    scene.checkpoint(SINKS)
-    scene.life(SINKS).ledger(pipeline.aggregate_job).settle()
 
 
 @contextmanager

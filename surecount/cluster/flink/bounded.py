@@ -17,7 +17,7 @@ from surecount.errors import SurecountError
 from surecount.model.config import Job
 
 MAX_RESTARTS = 5
-"""After so many restarts without progress, the wait for a bounded job ends. Flink itself tries for 16 minutes."""
+"""After so many restarts without progress, the wait for a bounded job ends. Flink itself never gives up."""
 
 _START_TIMEOUT_S = 120.0
 _POLL_S = 0.5

@@ -1,26 +1,20 @@
-"""Read metrics of a job over Flink's REST API: make sure that they are current, and count failed commits."""
+"""Read metrics of a job over Flink's REST API: make sure that they are current, and read waits and restarts."""
 
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from itertools import product
 from urllib.parse import quote
 
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.flink.run_ledger import Ledger
 from surecount.errors import SurecountError
 
 _CPU = "Status.JVM.CPU.Time"
 _FRESH_MS = 15_000
 _REFRESH_S = 5.0
 _BETWEEN_FETCHES_S = 10.0
-_RESTARTED_MS = 30_000
-"""For so long after a restart, Flink may return the metrics of the tasks that have ended."""
-_FAILED_COMMITS = "failedCommittables"
 _WAITS_MS, _WAITS_FOR = "decodingWaitsMs", "decodingWaitsFor"
 """Gauges of WaitNote.java."""
 
@@ -64,27 +58,6 @@ def _age_ms(flink: Flink, job_id: str) -> float:
     return float("inf") if uptime is None or not since else details["now"] - since - uptime
 
 
-def failed_commits(flink: Flink, job_id: str, vertices: Iterable[str]) -> dict[str, int]:
-    """Commits that failed since the job last restarted, by sink: Flink counts no further.
-
-    Right after a restart there are none, as they might be those of before it.
-    """
-    found: dict[str, int] = {}
-    if restarts(flink, job_id):
-        details = flink.get(f"/jobs/{job_id}")
-        if details["now"] - details["timestamps"]["RUNNING"] < _RESTARTED_MS:
-            return found
-    for vertex in vertices:
-        for name, value in flink.metric(job_id, vertex, _FAILED_COMMITS):
-            found[_sink(name)] = found.get(_sink(name), 0) + int(value)
-    return found
-
-
-def _sink(metric: str) -> str:
-    """The sink in a metric's name, such as ``results[12]__Committer.failedCommittables``."""
-    return re.sub(r"(\[\d+])?__Committer$", "", metric.removesuffix(f".{_FAILED_COMMITS}"))
-
-
 def waits(flink: Flink, job_id: str, names: Mapping[str, Iterable[str]]) -> dict[str, int]:
     """Why a job's decoding waits, each reason with its longest time in ms. ``names`` are the metrics by vertex."""
     reasons: dict[str, int] = {}
@@ -106,16 +79,3 @@ def waits(flink: Flink, job_id: str, names: Mapping[str, Iterable[str]]) -> dict
 def restarts(flink: Flink, job_id: str) -> int:
     """How often Flink has restarted a job."""
     return int(flink.job_metric(job_id, "numRestarts") or 0)
-
-
-def note_failed_commits(flink: Flink, ledger: Ledger, job_id: str) -> None:
-    """Write failed commits of a running job into the run ledger, since Flink forgets them at a restart.
-
-    Best effort: errors are ignored, because the calling command does not depend on it.
-    """
-    with suppress(SurecountError):
-        refresh(flink)
-        vertices = [vertex["id"] for vertex in flink.vertices(job_id)]
-        for run in ledger.runs():
-            if run.job_id == job_id:
-                ledger.note_lost(run, restarts(flink, job_id), failed_commits(flink, job_id, vertices))

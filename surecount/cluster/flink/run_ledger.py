@@ -8,7 +8,7 @@ Each event is a small JSON file. Files are created exclusively and never changed
 - ``000001-refused-JOBID.json``: Flink has refused the run.
 - ``000001-stopped-JOBID.json``: the job has stopped with a savepoint, and all its output is committed.
 - ``000001-finished-JOBID.json``: a bounded run has come to the end of its input. Flink forgets that.
-- ``000001-lost-JOBID-RESTARTS-COMMITS.json``: a :class:`Lost`, written when a command notices failed commits.
+- ``000001-lost-JOBID-RESTARTS-COMMITS.json``: a :class:`Lost`, which only releases before 0.6.0 have written.
 - ``settled-MS.json``: a person has accepted the loss of those commits.
 - ``000001-moved-JOBID.json``: a :class:`Moved`, written when a recovery has restored the run's savepoint.
 - ``recovery.json`` and ``recovered.json``: a recovery from a backup has begun, and has copied all files.
@@ -307,15 +307,6 @@ class Ledger:
         """
         content = {"version": VERSION, "at_ms": now_ms(), **asdict(moved)}
         self._create_or_match(_file(run, "moved"), content, f"another recovery has restored {self._name}")
-
-    def note_lost(self, run: Run, restarts: int, commits: Mapping[str, int]) -> None:
-        """Record failed commits of a run, by sink. Flink forgets them when the job restarts."""
-        if not any(commits.values()):
-            return
-        name = f"{run.number:06}-lost-{run.job_id}-{restarts}-{sum(commits.values())}.json"
-        if not self._folder.has(name):
-            lost = Lost(run.number, run.job_id, restarts, dict(commits), now_ms())
-            self._create(name, {"version": VERSION, **asdict(lost)})
 
     def lost(self) -> list[Lost]:
         """The failed commits that nobody has accepted yet: one entry per run and restart."""

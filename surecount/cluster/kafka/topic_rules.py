@@ -257,8 +257,8 @@ def _keeping_faults(topic: Topic, wanted: Topic, pipeline: Pipeline) -> Iterator
     if topic.name in _running(pipeline):
         if topic.config.get("cleanup.policy", "compact") != "compact":
             yield _fault(topic, "cleanup.policy", "compact", ": retention would delete the totals of quiet keys")
-    elif topic.name != pipeline.topics.results and "compact" in topic.config.get("cleanup.policy", ""):
-        why = ": several records have the same key, and compaction keeps only the last"
+    elif "compact" in topic.config.get("cleanup.policy", ""):
+        why = ": compaction keeps only the last record of a key, and removes aborted ones that a job must write again"
         yield _fault(topic, "cleanup.policy", "delete", why)
 
 
@@ -331,7 +331,10 @@ def _retention_faults(topic: Topic, wanted: Topic, pipeline: Pipeline, raw: Sequ
         )
         yield _fault(topic, "retention.ms", wanted_ms, why)
     else:
-        why = ", less than a source topic: windows whose outputs are deleted cannot be explained or recounted"
+        why = (
+            ", less than a source topic: a job that is down must be back within that time, and windows whose outputs "
+            "are deleted cannot be explained or recounted"
+        )
         yield _fault(topic, "retention.ms", wanted_ms, why, blocks=False)
 
 

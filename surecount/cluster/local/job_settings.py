@@ -2,9 +2,9 @@
 
 flink-conf/config.yaml has their values and reasons. For each setting, the first of these counts:
 
-1. the pipeline file (``jobs/submission.py``);
+1. the job itself (``jobs/submission.py``): the pipeline file, and restarts without an end;
 2. the ``config.yaml`` of Flink's command line, which a local stack writes from flink-conf/ and ``--set``;
-3. the cluster's ``config.yaml``, unless its value would make results inexact or a job unrestorable;
+3. the cluster's ``config.yaml``, unless its value would make results inexact, or let a job end or be unrestorable;
 4. flink-conf/config.yaml.
 """
 
@@ -26,6 +26,8 @@ _NEVER_THE_CLUSTERS = (
     "execution.checkpointing.mode",
     "execution.checkpointing.externalized-checkpoint-retention",
     "python.execution-mode",
+    RESTART,
+    "restart-strategy.exponential-delay.attempts-before-reset-backoff",
 )
 # Flink reads these from the job alone. A restart strategy takes all its settings from where its type is set.
 _PASSED_ON = ("restart-strategy.", "python.executable", "python.pythonpath", "state.backend.rocksdb.options-factory")
@@ -53,8 +55,4 @@ def in_effect(cluster: Mapping[str, str], environment: Mapping[str, str]) -> dic
 def _brought(cluster: Mapping[str, str]) -> dict[str, str]:
     ours = {key: value for key, value in conf().items() if key.startswith(_OF_JOBS) and key != RETAINED}
     theirs = {key: value for key, value in cluster.items() if key in ours or key.startswith(_PASSED_ON)}
-    return ours | {key: value for key, value in theirs.items() if _is_safe(key, value)}
-
-
-def _is_safe(key: str, value: str) -> bool:
-    return key not in _NEVER_THE_CLUSTERS and not (key == RESTART and value.lower() in NO_RESTARTS)
+    return ours | {key: value for key, value in theirs.items() if key not in _NEVER_THE_CLUSTERS}

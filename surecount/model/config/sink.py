@@ -19,8 +19,8 @@ class Sink(Model):
     dumped_if_set = ("max_record",)
 
     transaction_timeout: duration("10 s", "7 d") = 900_000  # type: ignore[valid-type]
-    """Time after which brokers abort an open transaction. A job that is down longer loses uncommitted output. Brokers
-    set an upper limit (`transaction.max.timeout.ms`)."""
+    """Time after which brokers abort an open transaction. Until then, that of a job that is down holds readers back.
+    The job writes aborted records again. Brokers set an upper limit (`transaction.max.timeout.ms`)."""
     compression: Literal["none", "gzip", "snappy", "lz4", "zstd"] = "lz4"
     """Compression of the written records."""
     max_record: size_between("128 KiB", "64 MiB") | None = None  # type: ignore[valid-type]

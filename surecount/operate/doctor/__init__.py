@@ -97,7 +97,7 @@ def gather(
         topic_ids={job.short_name: away_from[job] or topic_ids.current_ids(pipeline, job) for job in pipeline.jobs},
         versions=away or ask_flink.versions(flink, environment) if costly else NOT_ASKED,
         lacking=(own if isinstance(own, Away) else lacking(pipeline, hidden)) if costly else NOT_ASKED,
-        lost={} if away else ask_flink.lost_commits(pipeline, flink),
+        lost=away or ask_flink.lost_commits(pipeline, flink),
         views=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: reports.read(pipeline)),
         spools=ask_kafka.or_unknown(lambda: tuple(positions(pipeline).values())) if costly else NOT_ASKED,
         checkpoints=away or ask_checkpoints(pipeline, flink) if costly else NOT_ASKED,

@@ -14,7 +14,7 @@ from surecount._util import clock
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.launchers import is_application
 from surecount.cluster.flink.rest import Flink, FlinkJob
-from surecount.cluster.flink.run_ledger import Ledger, Lost, Run, run_of
+from surecount.cluster.flink.run_ledger import Ledger, Lost, Run
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local import job_settings
 from surecount.errors import SurecountError
@@ -77,7 +77,6 @@ def job_facts(flink: Flink, job: FlinkJob, topics: Collection[str] = (), stale: 
         failed_lately=sum(checkpoint["status"] == "FAILED" for checkpoint in found["history"]),
         failed_in_a_row=in_a_row,
         failed_why=failed["failure_message"] or "" if in_a_row and failed else "",
-        failed_commits=metrics.failed_commits(flink, job.id, names),
         workers=frozenset(workers),
         waits=metrics.waits(flink, job.id, names),
         flow=Unknown(flow_now.why) if isinstance(flow_now, Unknown) and details["state"] != "RUNNING" else flow_now,
@@ -103,28 +102,15 @@ def _workers(names: Iterable[str]) -> set[tuple[str, str]]:
 def jobs(pipeline: Pipeline, flink: Flink) -> dict[str, JobFacts | None] | Unknown:
     """Gather facts about each of the pipeline's jobs. None for a job that does not run."""
 
-    folders, stale = or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink))
+    stale = or_unknown(lambda: metrics.refresh(flink))
 
     def look(job: Job) -> JobFacts | None:
         if not (found := flink.all_running(job.name)):
             return None
         first, *others = found
-        facts = replace(job_facts(flink, first, job.inputs, stale), other_ids=tuple(other.id for other in others))
-        return facts if isinstance(folders, Unknown) else with_lost_commits(Ledger(folders.savepoints, job.name), facts)
+        return replace(job_facts(flink, first, job.inputs, stale), other_ids=tuple(other.id for other in others))
 
     return or_unknown(lambda: {job.short_name: look(job) for job in pipeline.jobs})
-
-
-def with_lost_commits(ledger: Ledger, job: JobFacts) -> JobFacts:
-    """Note the job's failed commits in the ledger, and add all that the ledger knows of."""
-
-    def look() -> tuple[Lost, ...]:
-        if run := run_of(ledger.runs(), job.id):
-            ledger.note_lost(run, job.restarts, job.failed_commits)
-            return tuple(ledger.lost())
-        raise SurecountError(f"the ledger does not know job {job.id}")
-
-    return replace(job, lost=or_unknown(look))
 
 
 def runs(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Run, ...]] | Unknown:
@@ -137,15 +123,14 @@ def runs(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Run, ...]] | Unkno
     return or_unknown(look)
 
 
-def lost_commits(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Lost, ...]]:
-    """Read each job's failed commits from the ledger. Empty if that fails, which :func:`runs` reports."""
+def lost_commits(pipeline: Pipeline, flink: Flink) -> dict[str, tuple[Lost, ...]] | Unknown:
+    """Read from each job's ledger the commits that earlier releases have lost."""
 
     def look() -> dict[str, tuple[Lost, ...]]:
         folder = Folders.of(flink).savepoints
         return {job.short_name: tuple(Ledger(folder, job.name).lost()) for job in pipeline.jobs}
 
-    found = or_unknown(look)
-    return {} if isinstance(found, Unknown) else found
+    return or_unknown(look)
 
 
 def slots(

@@ -23,8 +23,9 @@ from surecount.operate.doctor.findings import Check
 CHECKS: tuple[Check, ...] = (
     Check(
         "transaction_max_timeout",
-        "`sink.transaction_timeout` against each broker's `transaction.max.timeout.ms`",
-        "a broker refuses a longer timeout, so the job fails at every start",
+        "`sink.transaction_timeout` against `checkpoint.interval` and each broker's `transaction.max.timeout.ms`",
+        "a broker refuses a longer timeout, so the job fails at every start; with one that ends before the next "
+        "checkpoint, the job never commits",
         "lower sink.transaction_timeout, or raise transaction.max.timeout.ms on every broker",
         kafka_rules.transaction_max_timeout,
         before_start=True,
@@ -45,15 +46,6 @@ CHECKS: tuple[Check, ...] = (
         "a broker closes the connection on a larger request, so a job that starts lowers its limit, and rejects more",
         "raise socket.request.max.bytes on every broker to its default, 104857600, or lower sink.max_record",
         kafka_rules.request_size,
-        before_start=True,
-    ),
-    Check(
-        "outage",
-        "the time that `sink.transaction_timeout` leaves for an outage, after `checkpoint.timeout` and "
-        "`checkpoint.interval`",
-        "a broker aborts a transaction at its timeout, even if a checkpoint needs it: its records are lost",
-        "raise sink.transaction_timeout (and the brokers' transaction.max.timeout.ms), or lower checkpoint.timeout",
-        kafka_rules.outage,
         before_start=True,
     ),
     Check(
@@ -85,8 +77,8 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "outputs",
         "timestamps, clean-up policy, size limits, replicas and retention of output topics",
-        "retention by event time deletes old results at once, and compaction loses records; a record that exceeds a "
-        "limit of the topic stops the job forever",
+        "retention by event time deletes old results at once, and compaction loses records; a job that is down must be "
+        "back before retention deletes its last output; a record that exceeds a limit of the topic stops the job",
         "run `surecount topics PIPELINE --apply`",
         kafka_rules.outputs,
     ),
@@ -153,9 +145,8 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "open_transactions",
         "open transactions by prefix and age: the pipeline's own, and others' on its topics",
-        "a transaction that a job left open blocks readers, and its records are lost if the broker aborts it before "
-        "the job is back",
-        "start the job before that: it commits or aborts its transactions; never abort this pipeline's by hand",
+        "a transaction that a job left open blocks readers until the job is back, or the broker aborts it",
+        "start the job: it commits its transactions, and writes the records of aborted ones again",
         reading_rules.open_transactions,
         costly=True,
     ),
@@ -227,7 +218,7 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "restart_strategy",
         "`restart-strategy.type`",
-        "without restarts, the first failure ends the job, even a broker's restart",
+        "a job must restart for as long as it takes; one that gives up stays down after the cause is gone",
         "remove it from the config.yaml here: jobs bring exponential-delay",
         flink_rules.restart_strategy,
         before_start=True,
@@ -260,7 +251,7 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "slots",
         "free slots, against those that stopped jobs need",
-        "a job without slots waits for them, and fails after 5 minutes",
+        "a job without slots waits for them, and counts nothing",
         "add TaskManagers or slots, or stop other jobs; some clusters start TaskManagers on demand",
         job_rules.slots,
         before_start=True,
@@ -282,7 +273,7 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "running",
         "whether jobs run that were started and not stopped",
-        "a job that is down counts nothing, and loses the output of its last checkpoint at sink.transaction_timeout",
+        "a job that is down counts nothing, and must be back before the retention of its inputs and outputs ends",
         "`surecount start`",
         job_rules.running,
     ),
@@ -321,12 +312,10 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "failed_commits",
-        "failed commits of each sink: in Flink's metric `failedCommittables`, which a restart resets, and in the run "
-        "ledger",
-        "the job runs on after a failed commit, but its records are lost. After a restart, a failed commit of an "
-        "aborted checkpoint may be harmless",
-        "`surecount audit` finds the missing results once later windows can be read; then note the loss as known with "
-        "`surecount doctor PIPELINE --accept lost_commits`",
+        "failed commits that a release before 0.6.0 has noted in the run ledger",
+        "such a release ran on after a failed commit, and its records are lost",
+        "`surecount audit` names the missing results, and `surecount recount` restores them; then note the loss as "
+        "known with `surecount doctor PIPELINE --accept lost_commits`",
         job_rules.failed_commits,
     ),
     Check(

@@ -144,8 +144,7 @@ class Flow:
 class JobFacts:
     """A running job in Flink's REST API. Times are in ms since 1970.
 
-    - ``restarts``, ``failed_commits`` (by sink): Flink's current counts.
-    - ``lost``: all failed commits in the run ledger.
+    - ``restarts``: Flink's current count.
     - ``failed_lately``: failed checkpoints in Flink's history.
     - ``failed_in_a_row``: failed checkpoints since the last completed one.
     - ``workers``: packages and versions of the Python workers.
@@ -166,10 +165,8 @@ class JobFacts:
     failed_lately: int = 0
     failed_in_a_row: int = 0
     failed_why: str = ""
-    failed_commits: Mapping[str, int] = field(default_factory=dict)
     workers: frozenset[tuple[str, str]] = frozenset()
     flow: Flow | Unknown = NOT_ASKED
-    lost: tuple[Lost, ...] | Unknown = NOT_ASKED
     other_ids: tuple[str, ...] = ()
     waits: Mapping[str, int] = field(default_factory=dict)
 
@@ -262,7 +259,7 @@ class Facts:
     """All facts for the rules. Facts about jobs are keyed by the job's short name.
 
     - ``kafka``: the pipeline's own cluster. ``remote``: those of relayed pathways, by pathway.
-    - ``runs``, ``lost``: each job's runs and failed commits in the run ledger.
+    - ``runs``, ``lost``: each job's runs in the run ledger, and the commits that earlier releases have lost.
     - ``jobs``: each job in Flink, None if it does not run.
     - ``committed``: the offsets that each job's group has committed.
     - ``topic_ids``: the current ids of the topics that each job reads and writes.
@@ -289,7 +286,7 @@ class Facts:
     topic_ids: Mapping[str, Mapping[str, str] | Unknown] = field(default_factory=dict)
     lacking: tuple[Lacking, ...] | Unknown | None = NOT_ASKED
     accepted: frozenset[str] = frozenset()
-    lost: Mapping[str, tuple[Lost, ...]] = field(default_factory=dict)
+    lost: Mapping[str, tuple[Lost, ...]] | Unknown = NOT_ASKED
     views: Mapping[str, Report] | Unknown = NOT_ASKED
     spools: tuple[SpoolPosition, ...] | Unknown = NOT_ASKED
     checkpoints: Mapping[str, str | SurecountError | None] | Unknown = NOT_ASKED

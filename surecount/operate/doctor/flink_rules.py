@@ -25,7 +25,7 @@ _OF_CLUSTER = {
     "taskmanager.jvm-exit-on-oom": "a TaskManager continues after an OutOfMemoryError",
     "heartbeat.interval": "a killed TaskManager is noticed after up to 20 s",
     "heartbeat.timeout": "a TaskManager that hangs stops results for 50 s",
-    "web.timeout": "after a TaskManager's death, metrics may stay old for 10 min, and hide failed commits",
+    "web.timeout": "after a TaskManager's death, metrics may stay old for 10 min",
     "web.submit.enable": "a web page in an operator's browser can upload a jar",
     "web.access-control-allow-origin": "a web page in an operator's browser can read Flink's answers",
 }
@@ -99,9 +99,14 @@ def python_mode(facts: Facts) -> Iterator[Finding]:
 
 
 def restart_strategy(facts: Facts) -> Iterator[Finding]:
-    """A failure restarts the job."""
-    value = require(facts.settings).get(RESTART, "exponential-delay")
-    yield Finding("fail" if value.lower() in NO_RESTARTS else "ok", f"{RESTART} is {value}")
+    """The settings here ask for no other restarts than those that jobs bring."""
+    ours = conf()[RESTART]
+    value = require(facts.settings).get(RESTART, ours)
+    if value == ours:
+        yield Finding("ok", f"{RESTART} is {value}")
+    else:
+        state: State = "fail" if value.lower() in NO_RESTARTS else "warn"
+        yield Finding(state, f"{RESTART} is {value}, but surecount's jobs restart with {ours}, and never give up")
 
 
 def cluster_settings(facts: Facts) -> Iterator[Finding]:

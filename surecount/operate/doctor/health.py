@@ -17,7 +17,7 @@ from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.model.config import Kafka
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
-from surecount.operate.doctor.ask_flink import job_facts, with_lost_commits
+from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import NOT_ASKED, JobFacts, Unknown
 from surecount.operate.doctor.findings import Finding, is_blind, unchecked
@@ -145,7 +145,7 @@ def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: b
     ledger = cluster.ledger(job)
     if job.state in _CHECKED:
         findings += _check_running(cluster, job, ledger)
-    elif not replaced and not isinstance(ledger, Unknown):
+    if not replaced and not isinstance(ledger, Unknown):
         lost = or_unknown(ledger.lost)
         findings.append(unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost))
     return findings
@@ -168,7 +168,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
     pipeline = or_unknown(run.pipeline) if isinstance(run, Run) else run
     if pipeline is None:
         return check_job(cluster.facts(job), now_ms)
-    if isinstance(pipeline, Unknown) or not isinstance(run, Run) or isinstance(ledger, Unknown):
+    if isinstance(pipeline, Unknown) or not isinstance(run, Run):
         cause = pipeline if isinstance(pipeline, Unknown) else NOT_ASKED
         return [
             *check_job(cluster.facts(job), now_ms),
@@ -176,7 +176,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
             Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
         ]
     ours = pipeline.job(job.name.removeprefix(pipeline.aggregate_job.name.removesuffix("aggregate")))
-    facts = with_lost_commits(ledger, cluster.facts(job, ours.inputs))
+    facts = cluster.facts(job, ours.inputs)
     findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
     if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
         ids = Unknown(ids.why)  # no alarm: the brokers may require client properties, which the ledger does not hold

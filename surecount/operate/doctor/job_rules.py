@@ -24,9 +24,9 @@ _STALLED_MS = 60_000
 
 
 def check_job(job: JobFacts, now_ms: int) -> list[Finding]:
-    """Check a running job: what it waits for, restarts, commits, and checkpoints if it takes any."""
+    """Check a running job: what it waits for, restarts, and checkpoints if it takes any."""
     checkpoints_ = [] if job.interval_ms is None else [check_checkpoints(job, now_ms)]
-    return [*check_waits(job), check_restarts(job, now_ms), *checkpoints_, check_commits(job)]
+    return [*check_waits(job), check_restarts(job, now_ms), *checkpoints_]
 
 
 def check_waits(job: JobFacts) -> list[Finding]:
@@ -82,20 +82,11 @@ def check_checkpoints(job: JobFacts, now_ms: int) -> Finding:
     return Finding("ok", message + failed)
 
 
-def check_commits(job: JobFacts) -> Finding:
-    """No transaction failed to commit: its records are lost, while the job runs on."""
-    if not isinstance(job.lost, Unknown):
-        return check_lost_commits(job.name, job.lost)
-    if failed := {operator: number for operator, number in job.failed_commits.items() if number}:
-        return Finding("fail", f"{job.name}: commits failed since its last restart: {_commits(failed)}")
-    return Finding("ok", f"{job.name}: no commit failed since its last restart")
-
-
 def check_lost_commits(name: str, lost: Iterable[Lost]) -> Finding:
-    """The same, for all failed commits in the ledger."""
+    """The ledger has no commit that a release before 0.6.0 has lost, and that nobody has accepted."""
     if failures := [f"{_commits(one.commits)} in run {one.number}, seen {timestamp(one.at_ms)}" for one in lost]:
         return Finding("fail", f"{name}: commits failed: {'; '.join(failures)}")
-    return Finding("ok", f"{name}: no commit is known to have failed")
+    return Finding("ok", f"{name}: the run ledger has no lost commit")
 
 
 def _commits(failed: Mapping[str, int]) -> str:
@@ -146,14 +137,10 @@ def checkpoints(facts: Facts) -> Iterator[Finding]:
 
 
 def failed_commits(facts: Facts) -> Iterator[Finding]:
-    """Check the commits of running jobs, and those of other jobs in the ledger."""
-    jobs, found = require(facts.jobs), []
+    """Check each job's ledger for commits that earlier releases have lost."""
+    lost = require(facts.lost)
     for job in facts.pipeline.jobs:
-        if (of_job := jobs.get(job.short_name)) is not None:
-            found.append(check_commits(of_job))
-        elif lost := facts.lost.get(job.short_name):
-            found.append(check_lost_commits(job.name, lost))
-    yield from found or _NONE_RUNS
+        yield check_lost_commits(job.name, lost.get(job.short_name, ()))
 
 
 _NONE_RUNS = [Finding("ok", "no job runs")]

@@ -34,8 +34,6 @@ CONSUMER_OFFSETS = "__consumer_offsets"
 INTERNAL = (TRANSACTION_STATE, CONSUMER_OFFSETS)
 
 ENOUGH_BROKERS = 3
-OUTAGE_MS = 300_000
-"""An outage that a job should survive without loss."""
 
 COMPACTED = "compacted_source"
 """The ``--accept`` code for compacted raw topics."""
@@ -65,8 +63,16 @@ def per_cluster(rule: Callable[[Facts, str, KafkaFacts], Iterator[Finding]]) -> 
 
 
 def transaction_max_timeout(facts: Facts) -> Iterator[Finding]:
-    """The brokers allow the sinks' transaction timeout."""
-    asked = facts.pipeline.sink.transaction_timeout
+    """The sinks' transactions last until the next checkpoint, and the brokers allow their timeout."""
+    asked, interval = facts.pipeline.sink.transaction_timeout, facts.pipeline.checkpoint.interval
+    wanted = f"sink.transaction_timeout is {format_duration(asked)}"
+    if interval >= asked:
+        yield Finding(
+            "fail",
+            f"{wanted}, and checkpoint.interval is {format_duration(interval)}: brokers abort transactions before "
+            "their commit",
+            "lower checkpoint.interval, or raise sink.transaction_timeout",
+        )
     limits = {
         broker: int(settings["transaction.max.timeout.ms"])
         for broker, settings in require(require(facts.kafka).settings).items()
@@ -75,7 +81,6 @@ def transaction_max_timeout(facts: Facts) -> Iterator[Finding]:
     if not limits:
         yield Finding("unknown", "the brokers do not report their transaction.max.timeout.ms")
         return
-    wanted = f"sink.transaction_timeout is {format_duration(asked)}"
     if low := {broker: limit for broker, limit in limits.items() if limit < asked}:
         allowed = ", ".join(f"broker {broker} allows {format_duration(limit)}" for broker, limit in low.items())
         yield Finding("fail", f"{wanted}, and {allowed}")
@@ -102,25 +107,6 @@ def request_size(facts: Facts) -> Iterator[Finding]:
     allowed = f"the brokers accept requests of up to {min(limits)} bytes"
     enough = min(limits) >= needed
     yield Finding("ok" if enough else "warn", allowed if enough else f"{allowed}: one may need {needed}")
-
-
-def outage(facts: Facts) -> Iterator[Finding]:
-    """A transaction lasts for a checkpoint and an outage."""
-    pipeline = facts.pipeline
-    timeout, checkpoint = pipeline.sink.transaction_timeout, pipeline.checkpoint
-    left = timeout - checkpoint.timeout - checkpoint.interval
-    spent = (
-        f"sink.transaction_timeout is {format_duration(timeout)}, of which checkpoints may take "
-        f"{format_duration(checkpoint.timeout)} (checkpoint.timeout) and {format_duration(checkpoint.interval)} "
-        "(checkpoint.interval)"
-    )
-    if left <= 0:
-        yield Finding("fail", f"{spent}: no outage is survived")
-    else:
-        yield Finding(
-            "warn" if left < OUTAGE_MS else "ok",
-            f"{spent}: an outage of {rough_duration(left)} is survived without loss",
-        )
 
 
 def rights(facts: Facts) -> Iterator[Finding]:

@@ -43,7 +43,7 @@ def with_witnesses(facts: Facts, flink: Flink) -> Facts:
         return facts
     pipeline, views = facts.pipeline, memories_of(facts.pipeline)
     with suppress(SurecountError):  # the other checks name what does not answer
-        witnesses = Witnesses(pipeline, history(pipeline, flink, notes_commits=False), facts.journal.log, views)
+        witnesses = Witnesses(pipeline, history(pipeline, flink), facts.journal.log, views)
         gaps = [gap for gap in witnesses.losses() if not gap.is_accepted]
         facts = replace(facts, gaps=(*gaps, *witnesses.of_views()))
         return replace(facts, journal=ask_journal.journal(pipeline, views)) if views else facts

@@ -142,8 +142,6 @@ def _group(facts: Facts, prefix: str, job: Job | None, members: list[Transaction
     if job is None:
         mend = "its producer has to commit or abort it; if it is gone, the broker aborts it in " + rough_duration(left)
         return Finding("warn", message, mend) if age > patience_ms(facts.pipeline) else Finding("ok", message)
-    if age > oldest.timeout_ms / 2:
-        return Finding("fail", f"{message}; the broker aborts it in {rough_duration(left)}")
     if not isinstance(facts.jobs, Unknown) and facts.jobs[job.short_name] is None:
         return Finding("warn", f"{message}, and job {job} does not run; the broker aborts it in {rough_duration(left)}")
     return Finding("warn" if age > patience_ms(facts.pipeline) else "ok", message)

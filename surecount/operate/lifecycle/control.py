@@ -94,7 +94,7 @@ def refuse_outdated(pipeline: Pipeline) -> None:
 def refuse_lost_input(pipeline: Pipeline, flink: Flink, accepted: Collection[str], on_note: OnNote = log_note) -> None:
     """Raise SurecountError if the journal or the subtotals remember more than Kafka has. A view gets only a note."""
     try:
-        known = history(pipeline, flink, notes_commits=False)
+        known = history(pipeline, flink)
     except SurecountError:  # the doctor's checks say what Flink lacks
         return
     journal = Journal()

@@ -15,7 +15,6 @@ from surecount.cluster.flink.access import prove_ledgers, prove_restart
 from surecount.cluster.flink.bounded import wait_for_end, wait_until_running
 from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application
-from surecount.cluster.flink.metrics import note_failed_commits
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import Ledger, Run, config_of, hash_of, newest, run_of
 from surecount.cluster.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
@@ -272,7 +271,6 @@ class Life:
         self._on_step((Step.STOPPING if stop else Step.SAVEPOINT).of(job.name))
         wait_until_running(self._flink, running.id)  # during a failover Flink refuses savepoints
         timeout_s = self._pipeline.checkpoint.timeout / 1000 + 10
-        note_failed_commits(self._flink, self.ledger(job), running.id)
         state = "may have stopped, see `surecount jobs`" if stop else "continues as before"
         with noted(f"{job.name} {state}"):
             return self._flink.savepoint(running.id, timeout_s, stop=stop)

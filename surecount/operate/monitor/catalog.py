@@ -46,7 +46,6 @@ CHECKPOINT_TIME = Metric("surecount_checkpoint_timestamp_seconds", "When a job l
 FAILED_CHECKPOINTS = Metric(
     "surecount_failed_checkpoints_in_a_row", "Checkpoints that failed since the last completed one", _JOB
 )
-LOST_COMMITS = Metric("surecount_lost_commits", "Failed commits that nobody has accepted, by the run ledger", _JOB)
 WATERMARK = Metric("surecount_watermark_timestamp_seconds", "Event time up to which a job has closed windows", _JOB)
 PENDING = Metric("surecount_pending_records", "Records that wait to be read by a job", _JOB)
 RECENT = Metric(

@@ -215,8 +215,6 @@ def _runs(found: Collected) -> _Found:
         return
     for name, runs in facts.runs.items():
         yield catalog.JOB_EXPECTED, (name,), _is_expected(runs) and not has_other_cluster(facts, name)
-        if name in facts.lost:
-            yield catalog.LOST_COMMITS, (name,), sum(sum(lost.commits.values()) for lost in facts.lost[name])
         if name in found.snapshots:
             yield catalog.SNAPSHOT_TIME, (name,), found.snapshots[name] / 1000
 

@@ -64,7 +64,6 @@ def _overview() -> dashboard.Dashboard:
         "Broken checks": f"sum by (pipeline) ({catalog.CHECK_BROKEN.name})",
         "Jobs down": f"sum by (pipeline) ({_down(catalog.JOB_EXPECTED.name, catalog.JOB_RUNNING.name)})",
         "Clusters down": f"sum by (pipeline) ({catalog.CLUSTER_UP.name} == bool 0)",
-        "Lost commits": f"sum by (pipeline) ({catalog.LOST_COMMITS.name})",
         "Unread records": f"sum by (pipeline) ({catalog.PENDING.name})",
     }
     records = f'{catalog.RECENT.name}{{job="aggregate",kind="{flows.RECORDS}"}}'
@@ -96,7 +95,6 @@ def _pipeline() -> dashboard.Dashboard:
             ),
             Panel("Failed checks", "short", _checks(f"{_of_pipeline(catalog.CHECK_STATE)} == bool 2"), faults=True),
             Panel("Broken checks", "short", _checks(_of_pipeline(catalog.CHECK_BROKEN)), faults=True),
-            Panel("Lost commits", "short", {"{{job}}": _of_pipeline(catalog.LOST_COMMITS)}, faults=True),
         ],
         "Books": [
             Panel("Records of the last 5 minutes", "short", {"{{job}}: {{kind}}": _of_pipeline(catalog.RECENT)}),
@@ -200,11 +198,6 @@ def _operators() -> dashboard.Dashboard:
         ],
         "Commits": [
             Panel("Committed transactions a second", "short", {operator: _by("operator_name", "sum", committed)}),
-            Panel(
-                "Failed since the last restart",
-                "short",
-                {operator: _by("operator_name", "sum", _of_job(flink_metrics.FAILED_COMMITS))},
-            ),
             Panel("Pending", "short", {operator: _by("operator_name", "sum", _of_job(flink_metrics.PENDING_COMMITS))}),
         ],
         "Restarts and load": [

@@ -28,7 +28,6 @@ BACK_PRESSURED = f"{_TASK}_backPressuredTimeMsPerSecond"
 RECORDS_SENT = f"{_OPERATOR}_numRecordsSend"
 """Records that a sink has written. With the name of the sink's writer in the label ``operator_name``."""
 COMMITTED = f"{_OPERATOR}_successfulCommittables"
-FAILED_COMMITS = f"{_OPERATOR}_failedCommittables"
 PENDING_COMMITS = f"{_OPERATOR}_pendingCommittables"
 
 HEAP = f"{_STATUS}_JVM_Memory_Heap_Used"

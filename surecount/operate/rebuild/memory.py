@@ -105,7 +105,7 @@ class Memory:
     def ask_all(self, flink: Flink, timeout_s: float) -> None:
         """Do this before the cut of the new generation, which then has all records that are remembered."""
         with self.asking("the jobs"):
-            self.history = history(self.old, flink, notes_commits=False)
+            self.history = history(self.old, flink)
             if self._has_its_topics():
                 self.cut = take_cut(self.old, Weights, flink=flink, history=self.history, timeout_s=timeout_s)
         with self.asking("the outputs"):

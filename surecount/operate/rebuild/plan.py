@@ -163,7 +163,7 @@ def _gaps(pipeline: Pipeline, old: Pipeline, flink: Flink, journal: Journal, own
     savepoints = Folders.of(flink).savepoints
     known: dict[str, Past] = {}
     with suppress(LostRunError):
-        known.update(history(old, flink, notes_commits=False))
+        known.update(history(old, flink))
     known["aggregate"] = replace(known.get("aggregate", NO_PAST), store=store_of(old, savepoints))
     earlier = [
         run

@@ -129,7 +129,7 @@ def kill_taskmanager_during_a_fetch_of_metrics(run: Running) -> None:
         os.kill(pid, signal.SIGKILL)
 
 
-def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]) -> None:
+def test_status_reports_the_restart_after_a_failed_commit(make: Callable[..., Running]) -> None:
     # The only checkpoints are those triggered below, and only the first window closes. Another write after the
     # abort would fail, and restart the job before its commit does.
     settings = PIPELINE.replace('interval = "1 s"', 'interval = "1 h"').replace("5 s", "1 h", 1)
@@ -165,29 +165,17 @@ def test_status_reports_failed_commits_and_restarts(make: Callable[..., Running]
     def problems() -> tuple[str, ...]:
         return next(seen.problems for seen in health.of_jobs(run.flink) if seen.id == job)
 
-    lost = f"{run.pipeline.name}.aggregate: commits failed: 1 of results in run 1, seen "
-    failed_commits = wait_until(
-        lambda: [p for p in problems() if p.startswith(lost)], 60, "the failed commit", seen=problems
-    )
-    assert run.flink.state(job) == "RUNNING"  # Flink does not notice
-    assert f"problem: {failed_commits[0]}" in command(run, "status", expect=1)
-
-    take_checkpoint(run, job)  # a restart from the one before would repeat the commit, which would fail and count again
-    kill_taskmanager_during_a_fetch_of_metrics(run)
-    # The job may restart several times until the TaskManager is back.
     restarted = re.compile(rf"{run.pipeline.name}\.aggregate restarted [1-9]\d* times?, the last ")
     wait_until(lambda: restarted.search("\n".join(problems())), 60, "the restart", seen=problems)
+    assert doctor(run, expect=1)["failed_commits"]["state"] == "ok"  # nothing is lost
+
+    before = wait_until(lambda: metrics.restarts(run.flink, job), 90, "Flink to count the restart", poll_s=1)
+    kill_taskmanager_during_a_fetch_of_metrics(run)
     wait_until(lambda: run.stack.status().ok, 60, "the stack to be healthy again", seen=run.stack.status)
-    wait_until(lambda: metrics.restarts(run.flink, job), 90, "Flink to fetch metrics again", poll_s=1)
+    wait_until(lambda: metrics.restarts(run.flink, job) > before, 90, "Flink to fetch metrics again", poll_s=1)
     status = json.loads(command(run, "status", "--json", expect=1))
     (restart_problem,) = [problem for problem in status["problems"] if restarted.match(problem)]
     assert "ago: " in restart_problem  # followed by the exception
-    # After the restart, Flink counts failed commits from 0. The ledger keeps them until they are accepted.
-    assert any(problem.startswith(failed_commits[0]) for problem in status["problems"])
-    assert failed_commits[0] in command(run, "doctor", str(run.file), expect=1)
-    command(run, "doctor", str(run.file), "--accept", "lost_commits", expect=1)
-    # Other tests leave failed commits of their pipelines.
-    assert f"{run.pipeline.name}.aggregate: commits failed" not in command(run, "status", expect=1)
 
 
 REJECTING = """

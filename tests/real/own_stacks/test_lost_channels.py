@@ -46,6 +46,8 @@ def stack(tmp_path_factory, request):
         "taskmanager.memory.network.min": "32 mb",
         "taskmanager.memory.network.max": "32 mb",
         "restart-strategy.exponential-delay.max-backoff": "1 s",
+        # surecount's jobs must ignore this limit: each test below restarts its job more often.
+        "restart-strategy.exponential-delay.attempts-before-reset-backoff": "1",
     }
     with running_stack(running, request, slots=2, flink_settings=settings):
         yield running

@@ -131,7 +131,7 @@ def check_all_metrics(served: Callable[[], Served], source: str) -> None:
     assert not {check: state for check, state in states.items() if state > 1}
     assert found[catalog.CLUSTER_UP.name] == {("flink",): 1, ("kafka",): 1}
     assert value(catalog.JOB_RUNNING, "aggregate") == value(catalog.JOB_EXPECTED, "aggregate") == 1
-    for metric in (catalog.JOB_RESTARTS, catalog.FAILED_CHECKPOINTS, catalog.LOST_COMMITS):
+    for metric in (catalog.JOB_RESTARTS, catalog.FAILED_CHECKPOINTS):
         assert value(metric, "aggregate") == 0
     assert value(catalog.AUDIT_DIFFERENCES) == 0
     assert now - 120 < value(catalog.AUDIT_VERDICT) < now + 1

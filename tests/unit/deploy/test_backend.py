@@ -11,6 +11,7 @@ import pytest
 from wheel.wheelfile import WheelFile
 
 from surecount.cluster.local.layout import PROJECT
+from tests.released import retired
 from tests.released.checkout import RELEASES
 from tests.support.examples import full_suite_only
 from tests.unit.released.test_old_paths import MOVED
@@ -130,7 +131,8 @@ def test_mypy_checks_code_with_old_paths_against_a_wheel(installed, tmp_path):
     imports = "".join(f"import {name}\n" for name in MOVED)
     for module, names in RELEASES[1].kept("interface.json")["python"].items():  # all names of 0.2.0 are public
         if module in MOVED:
-            imports += "".join(f"{module}.{name}\n" for name in names if "." not in name)
+            kept = [name for name in names if name not in retired.PYTHON.get(module, ())]
+            imports += "".join(f"{module}.{name}\n" for name in kept if "." not in name)
     (tmp_path / "program.py").write_text(OLD_PATHS + imports)
     done = _python_with(installed, tmp_path, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "program.py")
     wrong = [f"program.py:{n}" for n, line in enumerate(OLD_PATHS.splitlines(), 1) if line.endswith("# wrong")]

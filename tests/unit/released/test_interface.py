@@ -20,6 +20,7 @@ from surecount._released.moved import MOVED, present_name
 from surecount.audit.proofs.adjustments.outputs import Stated
 from surecount.audit.proofs.adjustments.tally import Tally
 from surecount.engine.windowing.partials import float_units
+from tests.released import retired
 from tests.released.checkout import FIRST, HERE, RELEASES, WITH_PYTHON_NAMES, Release
 from tests.released.scripts import interface
 
@@ -55,10 +56,15 @@ def passed_on(module: str) -> dict[str, str]:
 @pytest.mark.parametrize("kind", ["commands", "settings", "routes", "metrics", "codes"])
 def test_every_released_name_is_there(kind: str, released: dict[str, Any]) -> None:
     present = getattr(interface, kind)()
-    assert [group for group in released[kind] if group not in present] == []
-    assert [
-        (group, name) for group, names in released[kind].items() for name in names if name not in present[group]
-    ] == []
+    kept = {group: {*names} - retired.NAMES for group, names in released[kind].items() if group not in retired.NAMES}
+    assert [group for group in kept if group not in present] == []
+    assert [(group, name) for group, names in kept.items() for name in names if name not in present[group]] == []
+
+
+def test_the_changelog_names_what_is_retired() -> None:
+    changelog = (HERE.parents[1] / "CHANGELOG.md").read_text()
+    names = {*retired.NAMES, *(path.removeprefix(".") for path in retired.JSON_PATHS)}
+    assert [name for name in names if f"`{name}`" not in changelog] == []
 
 
 def test_no_released_command_requires_more(released: dict[str, Any]) -> None:
@@ -75,7 +81,7 @@ def test_the_source_still_writes_every_json_field(released: dict[str, Any]) -> N
         homes |= {superseded for home in homes & modules() for superseded in passed_on(home).values()}
         source = "".join(files[home].read_text() for home in homes & files.keys())
         lacking += [(module, name) for name in names if not re.search(rf'"{name}"|^    {name}: ', source, re.MULTILINE)]
-    assert lacking == []
+    assert [(module, name) for module, name in lacking if name not in retired.JSON_FIELDS] == []
 
 
 @pytest.mark.parametrize("release", RELEASES[len(WITH_PYTHON_NAMES) :], ids=str)
@@ -84,7 +90,7 @@ def test_some_module_still_writes_every_json_field_of_a_release_without_python_n
     written = {*re.findall(r'"(\w+)"', source), *re.findall(r"^    (\w+): ", source, re.MULTILINE)}
     assert "python" not in released
     assert "balanced" in released["json_fields"]
-    assert [name for name in released["json_fields"] if name not in written] == []
+    assert [name for name in released["json_fields"] if name not in written | retired.JSON_FIELDS] == []
 
 
 def takes(present: str, released: str) -> bool:
@@ -142,7 +148,10 @@ def modules() -> set[str]:
 def test_every_released_python_name_is_there_and_takes_its_arguments(
     release: Release, released: dict[str, Any]
 ) -> None:
-    broken = {module: sorted(broken_in(module, names)) for module, names in released["python"].items()}
+    broken = {
+        module: sorted({*broken_in(module, names)}.difference(retired.PYTHON.get(module, ())))
+        for module, names in released["python"].items()
+    }
     excepted = {module: sorted(names) for module, names in INTERNAL.items() if release is FIRST}
     assert {module: names for module, names in broken.items() if names} == excepted
 

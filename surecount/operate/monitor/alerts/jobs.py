@@ -19,12 +19,12 @@ from surecount.operate.monitor.alerts.alert import (
 )
 
 _LOOP, _LOOP_WITHIN = 5, "15m"
-"""So many restarts in this time are a loop. Flink gives a job up after 100 restarts, which take some 16 minutes."""
+"""So many restarts in this time are a loop. Flink never gives a job up."""
 
 
 def alerts(pipeline: Pipeline) -> list[Alert]:
     """Jobs do not run, or do not complete checkpoints."""
-    name, checkpoint, timeout_ms = pipeline.name, pipeline.checkpoint, pipeline.sink.transaction_timeout
+    name, checkpoint = pipeline.name, pipeline.checkpoint
     expected, runs = select(pipeline, catalog.JOB_EXPECTED), select(pipeline, catalog.JOB_RUNNING)
     restarts = select(pipeline, catalog.JOB_RESTARTS)
     age = f"time() - {select(pipeline, catalog.CHECKPOINT_TIME)}"
@@ -38,8 +38,8 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
             "page",
             f"{expected} == 1 and {runs} == 0",
             RESTART_MS,
-            f"{name}: {JOB} has not run for {format_duration(RESTART_MS)}; after {format_duration(timeout_ms)} "
-            "(sink.transaction_timeout), its last output is lost",
+            f"{name}: {JOB} has not run for {format_duration(RESTART_MS)}; it must be back before the retention of "
+            "its inputs and outputs ends",
         ),
         Alert(
             "SurecountJobRunsTwice",
@@ -72,13 +72,5 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
             0,
             f"{name}: a transaction at {CLUSTER} has been open for {TIME}, and readers of committed records see "
             "nothing after it",
-        ),
-        Alert(
-            "SurecountTransactionTimeoutNear",
-            "page",
-            f"{transaction} > {seconds(timeout_ms / 2)}",
-            0,
-            f"{name}: a transaction at {CLUSTER} has been open for {TIME}; after {format_duration(timeout_ms)} "
-            "(sink.transaction_timeout), its records are lost",
         ),
     ]

@@ -27,7 +27,7 @@ _MOVES_WITHIN = "5m"
 
 
 def alerts(pipeline: Pipeline) -> list[Alert]:
-    """Results are lost, late or wrong."""
+    """Results are late or wrong."""
     name, source = pipeline.name, pipeline.source
     # While input is quiet, the clock advances the watermark of the aggregate job, but not that of ingest.
     watermark = select(pipeline, catalog.WATERMARK, job="aggregate")
@@ -37,13 +37,6 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
     unusual = "rejected|late" if len(pipeline.pathways) > 1 else f"rejected|late|{flows.DUPLICATES}"
     pending, differences = select(pipeline, catalog.PENDING), select(pipeline, catalog.AUDIT_DIFFERENCES)
     return [
-        Alert(
-            "SurecountLostCommit",
-            "page",
-            f"{select(pipeline, catalog.LOST_COMMITS)} > 0",
-            0,
-            f"{name}: {VALUE} commits of {JOB} failed, and their records are lost",
-        ),
         Alert(
             "SurecountResultsStale",
             "page",

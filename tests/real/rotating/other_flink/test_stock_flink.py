@@ -80,6 +80,7 @@ def shared(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
             "execution.checkpointing.mode": "AT_LEAST_ONCE",
             "restart-strategy.exponential-delay.initial-backoff": "200 ms",
             "restart-strategy.exponential-delay.max-backoff": "200 ms",
+            "restart-strategy.exponential-delay.attempts-before-reset-backoff": "100",
             "python.executable": environment["PYTHON"],
             "env.java.opts.jobmanager": CLEAR_SOFT_REFERENCES,
             "env.java.opts.taskmanager": CLEAR_SOFT_REFERENCES,
@@ -188,7 +189,7 @@ def test_a_job_moves_from_jars_in_lib_to_its_own_and_two_versions_run_side_by_si
     assert (config["mode"], config["tolerable_failed_checkpoints"]) == ("exactly_once", 3)
     assert config["externalization"] == {"enabled": True, "delete_on_cancellation": False}
     assert "rocksdb" in config["state_backend"].lower()
-    assert re.search(r"initialBackoffMS=200,.*attemptsBeforeResetBackoff=100\b", cluster.output(JOBMANAGER))
+    assert re.search(r"initialBackoffMS=200,.*attemptsBeforeResetBackoff=2147483647\b", cluster.output(JOBMANAGER))
 
     rows = {row["id"]: row for row in json.loads(run_command(tmp_path, "doctor", *remote, "--json"))}
     assert {"jars", "connector_versions", "checkpoint_retention", "checkpoint_mode", "state_backend"} <= {

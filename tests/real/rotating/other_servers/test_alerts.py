@@ -9,6 +9,6 @@ pytestmark = needs_prometheus
 
 
 def test_a_fault_raises_its_alert_alone_and_the_alert_ends_after_the_mend() -> None:
-    report = play(["SurecountLostCommit", "SurecountCheckFails"])
+    report = play(["SurecountJobDown", "SurecountCheckFails"])
     assert not report.problems
-    assert {one.expected.name for one in report.outcomes} == {"SurecountLostCommit", "SurecountCheckFails"}
+    assert {one.expected.name for one in report.outcomes} == {"SurecountJobDown", "SurecountCheckFails"}

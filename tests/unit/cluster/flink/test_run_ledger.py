@@ -12,6 +12,7 @@ import pytest
 from surecount.cluster.flink.run_ledger import LEDGER, Ledger, Lost, Moved, TakenError, begun, newest
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.errors import SurecountError
+from tests.support.lost_commits import write_lost_commits
 from tests.support.runs import a_run
 
 
@@ -159,30 +160,26 @@ def test_only_the_same_recovery_can_continue_after_an_interrupted_one(tmp_path: 
     assert here.job_id(2) != kept.job_id(2)  # the original stack may go on too
 
 
-def test_failed_commits_are_remembered_until_they_are_accepted(tmp_path: Path) -> None:
+def test_commits_that_an_earlier_release_has_lost_are_remembered_until_they_are_accepted(tmp_path: Path) -> None:
     first, second = a_run(1), a_run(2, "b" * 32)
     of_job = ledger(tmp_path)
     of_job.add(first)
     of_job.add(second)
     assert of_job.lost() == []
-    of_job.note_lost(first, 0, {"results": 0, "rejects": 0})
-    assert of_job.lost() == []
-    for seen in ({"results": 1}, {"results": 1}, {"results": 3}, {"results": 2}):
-        of_job.note_lost(first, 0, seen)
-    of_job.note_lost(first, 1, {"results": 1, "rejects": 4})  # Flink counts from 0 after a restart
-    of_job.note_lost(second, 0, {"rejects": 1})
+    folder = Folder(tmp_path.as_uri())
+    for seen in ({"results": 1}, {"results": 3}, {"results": 2}):
+        write_lost_commits(folder, "shop.aggregate", first, seen)
+    # Flink counted from 0 after a restart.
+    write_lost_commits(folder, "shop.aggregate", first, {"results": 1, "rejects": 4}, restarts=1)
+    write_lost_commits(folder, "shop.aggregate", second, {"rejects": 1})
 
-    # The next command reads them, even if it knows only the name of the job.
-    again = Ledger(Folder(tmp_path.as_uri()), "shop.aggregate")
-    known = [(lost.number, lost.restarts, lost.commits) for lost in again.lost()]
+    known = [(lost.number, lost.restarts, lost.commits) for lost in of_job.lost()]
     assert known == [(1, 0, {"results": 3}), (1, 1, {"results": 1, "rejects": 4}), (2, 0, {"rejects": 1})]
-    assert len(again.runs()) == 2
+    assert len(of_job.runs()) == 2
 
-    again.settle()
+    of_job.settle()
     assert of_job.lost() == []
-    of_job.note_lost(second, 0, {"rejects": 1})
-    assert of_job.lost() == []
-    of_job.note_lost(second, 0, {"rejects": 2})
+    write_lost_commits(folder, "shop.aggregate", second, {"rejects": 2})
     (lost,) = of_job.lost()
     assert lost == Lost(2, second.job_id, 0, {"rejects": 2}, lost.at_ms)
 

@@ -20,6 +20,7 @@ from surecount.cluster.kafka.topic_rules import (
 )
 from surecount.errors import SurecountError
 from surecount.model import config
+from tests.support.healthy_pipeline import RELAYED
 
 RAW = ["shop.orders", "shop.returns"]
 
@@ -272,9 +273,12 @@ def test_every_fault_is_named_at_once() -> None:
     assert "shop.corrections" in caught.value.message
 
 
-def test_compacted_results_are_accepted() -> None:
-    results = large("shop.results", message_timestamp_type="LogAppendTime", cleanup_policy="compact")
-    check_outputs(pipeline(), cluster(results), [])
+@pytest.mark.parametrize("shop", [pipeline(**INGEST), pipeline(event_id="id", deduplicate="inline"), RELAYED])
+def test_no_output_may_be_compacted(shop: config.Pipeline) -> None:
+    for wanted in wanted_outputs(shop, cluster(), []):
+        compacted = replace(wanted, config={**wanted.config, "cleanup.policy": "compact"})
+        with pytest.raises(SurecountError, match=f"'{wanted.name}' has cleanup.policy=compact"):
+            check_outputs(shop, cluster(compacted), [])
 
 
 def test_missing_sources_are_named_with_the_nearest() -> None:

@@ -71,15 +71,10 @@ def test_writes_to_zookeeper_survive_an_outage_that_is_shorter_than_a_session() 
     assert int(of_client("max-retry-attempts")) * 0.4 >= 10
 
 
-def test_a_job_goes_on_restarting_until_a_transaction_could_have_been_aborted() -> None:
-    """Until the broker aborts a transaction, after up to 15 min, a restart is exact.
-
-    So the number of attempts times the longest delay must be more than that.
-    """
-    strategy = "restart-strategy.exponential-delay."
-    attempts = int(flink.conf_value(CONF, f"{strategy}attempts-before-reset-backoff"))
-    assert flink.conf_value(CONF, f"{strategy}max-backoff") == "10 s"
-    assert attempts * 10 > 15 * 60
+def test_the_cluster_never_gives_a_job_up() -> None:
+    """By default, this strategy has no limit."""
+    assert flink.conf_value(CONF, "restart-strategy.type") == "exponential-delay"
+    assert "attempts-before-reset-backoff" not in CONF
 
 
 def test_host_and_port_of_a_taskmanager_are_read_from_its_rpc_address() -> None:

@@ -33,8 +33,7 @@ def test_a_job_brings_state_checkpoints_and_restarts_but_nothing_of_the_cluster(
 
 def test_the_clusters_tuning_is_passed_on_but_not_its_secrets_or_folders() -> None:
     tuning = {
-        "restart-strategy.type": "fixed-delay",
-        "restart-strategy.fixed-delay.attempts": "7",
+        BACKOFF: "1 min",
         "execution.checkpointing.incremental": "false",
         "python.executable": "/opt/python",
     }
@@ -48,11 +47,16 @@ def test_the_clusters_tuning_is_passed_on_but_not_its_secrets_or_folders() -> No
         {RETENTION: "DELETE_ON_CANCELLATION"},
         {"execution.checkpointing.mode": "AT_LEAST_ONCE"},
         {"restart-strategy.type": "None"},
+        {"restart-strategy.type": "fixed-delay"},
         {"python.execution-mode": "thread"},
     ],
 )
 def test_a_job_overrides_what_would_make_it_inexact_or_unrestorable(unsafe: dict[str, str]) -> None:
     assert to_add(unsafe, {}) == in_effect(unsafe, {}) == to_add({}, {})
+
+
+def test_a_clusters_limit_of_restarts_is_not_passed_on() -> None:
+    assert to_add({"restart-strategy.exponential-delay.attempts-before-reset-backoff": "100"}, {}) == to_add({}, {})
 
 
 def test_the_clients_setting_comes_before_the_clusters(tmp_path: Path) -> None:

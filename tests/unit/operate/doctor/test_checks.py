@@ -40,7 +40,7 @@ def test_checks_without_facts_are_unknown_and_say_why() -> None:
     )
     states = {row.check.id: row.state for row in rows}
     assert states == {check.id: "unknown" for check in CHECKS} | dict.fromkeys(
-        ("outage", "transactional_ids", "time_zones", "decoding"), "ok"
+        ("transactional_ids", "time_zones", "decoding"), "ok"
     )
     assert all("no broker answers" in f.seen or f.seen.endswith(NOT_ASKED.why) for r in rows for f in r.findings
                if r.state == "unknown")  # fmt: skip

@@ -49,6 +49,7 @@ PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
     ("tolerable_failures", "warn", {"settings": {}}, "is 0"),
     ("state_backend", "warn", {"settings": {}}, "hashmap"),
     ("restart_strategy", "fail", {"settings": {"restart-strategy.type": "none"}}, "is none"),
+    ("restart_strategy", "warn", {"settings": {"restart-strategy.type": "fixed-delay"}}, "never give up"),
     ("python_mode", "warn", {"settings": {"python.execution-mode": "thread"}}, "is thread"),
     ("flink_versions", "fail", {"versions": Versions(HERE, PACKAGES, HERE, {"TaskManager t": OLD})},
      "Flink of TaskManager t is 2.2.0, but here it is 2.3.0"),

@@ -41,9 +41,7 @@ PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
     ("restarts", "fail", job(restarts=2, restarted_ms=NOW - 90_000, cause="it broke"), "2 times, the last 90 s ago"),
     ("checkpoints", "fail", job(failed_in_a_row=2, failed_why="slow"), "the last 2 checkpoints failed: slow"),
     ("checkpoints", "fail", job(interval_ms=None, timeout_ms=None), "takes no checkpoints"),
-    ("failed_commits", "fail", job(failed_commits={"results": 1, "rejects": 0}),
-     "commits failed since its last restart: 1 of results"),
-    ("failed_commits", "fail", job(lost=(LOST,)), "shop.aggregate: commits failed: 1 of results in run 1, seen 2027-"),
+    ("failed_commits", "fail", {"lost": {"aggregate": (LOST,)}}, "shop.aggregate: commits failed: 1 of results in run"),
     ("failed_commits", "fail", {**NOT_RUNNING, "lost": {"aggregate": (LOST,)}}, "1 of results in run 1"),
 ]
 # fmt: on
@@ -73,23 +71,22 @@ def test_an_empty_replay_topic_is_not_an_idle_partition() -> None:
 @pytest.mark.parametrize(
     ("changes", "states"),
     [
-        ({}, ["ok", "ok", "ok"]),
+        ({}, ["ok", "ok"]),
         # A restart long ago, with checkpoints since: shown, no alarm.
-        ({"restarts": 1, "restarted_ms": NOW - 700_000}, ["warn", "ok", "ok"]),
-        ({"restarts": 1, "restarted_ms": NOW - 500_000}, ["fail", "ok", "ok"]),
-        ({"restarts": 0, "restarted_ms": NOW - 500_000}, ["fail", "ok", "ok"]),  # the metric is outdated
-        ({"restarts": 1, "restarted_ms": NOW - 700_000, "completed_ms": NOW - 800_000}, ["fail", "fail", "ok"]),
-        ({"failed_lately": 3}, ["ok", "ok", "ok"]),
-        ({"failed_in_a_row": 1, "failed_lately": 3}, ["ok", "fail", "ok"]),
-        ({"completed_ms": NOW - 41_000}, ["ok", "warn", "ok"]),
-        ({"completed_ms": NOW - 311_000, "started_ms": 0}, ["ok", "fail", "ok"]),
-        ({"completed_ms": None}, ["ok", "warn", "ok"]),
-        ({"completed_ms": None, "started_ms": NOW - 1_000}, ["ok", "ok", "ok"]),
-        ({"interval_ms": None}, ["ok", "ok"]),  # not a job of surecount
-        ({"failed_commits": {"results": 1}}, ["ok", "ok", "fail"]),
+        ({"restarts": 1, "restarted_ms": NOW - 700_000}, ["warn", "ok"]),
+        ({"restarts": 1, "restarted_ms": NOW - 500_000}, ["fail", "ok"]),
+        ({"restarts": 0, "restarted_ms": NOW - 500_000}, ["fail", "ok"]),  # the metric is outdated
+        ({"restarts": 1, "restarted_ms": NOW - 700_000, "completed_ms": NOW - 800_000}, ["fail", "fail"]),
+        ({"failed_lately": 3}, ["ok", "ok"]),
+        ({"failed_in_a_row": 1, "failed_lately": 3}, ["ok", "fail"]),
+        ({"completed_ms": NOW - 41_000}, ["ok", "warn"]),
+        ({"completed_ms": NOW - 311_000, "started_ms": 0}, ["ok", "fail"]),
+        ({"completed_ms": None}, ["ok", "warn"]),
+        ({"completed_ms": None, "started_ms": NOW - 1_000}, ["ok", "ok"]),
+        ({"interval_ms": None}, ["ok"]),  # not a job of surecount
     ],
 )
-def test_status_judges_restarts_checkpoints_and_commits(changes: dict[str, Any], states: list[str]) -> None:
+def test_status_judges_restarts_and_checkpoints(changes: dict[str, Any], states: list[str]) -> None:
     found = replace(JOB, **{"started_ms": NOW - 900_000, **changes})
     if changes.get("completed_ms", 0) is None:
         found = replace(found, started_ms=changes.get("started_ms", NOW - 60_000))

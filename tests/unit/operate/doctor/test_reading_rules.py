@@ -41,7 +41,7 @@ PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
      "till: 1 open on in, the oldest is till-4"),
     ("open_transactions", "warn", {**blocked_by(transaction(SINK_ID, 5_000)), **NOT_RUNNING},
      "job aggregate does not run"),
-    ("open_transactions", "fail", blocked_by(transaction(SINK_ID, 500_000)), "the broker aborts it in 6 min"),
+    ("open_transactions", "warn", blocked_by(transaction(SINK_ID, 500_000)), "open for 8 min of 15 min"),
     ("open_transactions", "warn", blocked_by(transaction(SINK_ID, 40_000)), "surecount.shop.aggregate.results: 1 open"),
 ]
 # fmt: on

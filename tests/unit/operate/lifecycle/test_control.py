@@ -31,7 +31,7 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
 
     def refuse(_pipeline, _flink, _environment, jobs, parallelism, _accepted):
         checked.append((tuple(jobs), parallelism))
-        raise SurecountError("outage: no outage is survived")
+        raise SurecountError("in_sync: no leader")
 
     monkeypatch.setattr(control.topics, "check_sources", lambda _: ["west has no topic"])
     monkeypatch.setattr(control, "refuse_outdated", lambda _: None)
@@ -39,7 +39,7 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
     monkeypatch.setattr(control, "refuse_lost_input", lambda *_: None)
     monkeypatch.setattr(control, "refuse_namesakes", lambda *_: None)
     monkeypatch.setattr(control, "refuse_to_start", refuse)
-    with pytest.raises(SurecountError, match="no outage"):
+    with pytest.raises(SurecountError, match="no leader"):
         operation(Control(RELAYED, Path("shop.toml"), None, {}, on_note=notes.append))  # no client of Flink to use
     assert checked == [(expected, 2)]
     assert notes == ["west has no topic\n  → the relay starts to read when it exists"]

@@ -23,8 +23,6 @@ from tests.support.promtool import (
     HEADROOM,
     HEALTHY,
     LEADERLESS,
-    LOST,
-    LSO_LAG,
     PENDING,
     RESTARTS,
     RUNS,
@@ -57,7 +55,6 @@ FAULTS: dict[str, dict[str, str]] = {
     "SurecountRestartLoop": {RESTARTS: "0x29 0+1x90"},
     "SurecountNoCheckpoint": {CHECKPOINT: STANDS},
     "SurecountReadersBlocked": {TRANSACTION: "9x29 400x90"},
-    "SurecountTransactionTimeoutNear": {TRANSACTION: "9x29 500x90", LSO_LAG: "0x120"},
     # Clusters, topics and pathways
     "SurecountClusterDown": {FLINK: ENDS},
     "SurecountPathwayDown": {WEST: ENDS},
@@ -68,8 +65,7 @@ FAULTS: dict[str, dict[str, str]] = {
     "SurecountRetentionNear": {HEADROOM: "90000-60x120", check("unread_records"): STARTS},
     "SurecountRecordsDeleted": {check("unread_records"): FAILS},
     "SurecountTopicReplaced": {check("same_topics"): FAILS},
-    # Lost, late and wrong results
-    "SurecountLostCommit": {LOST: FAILS},
+    # Late and wrong results
     "SurecountResultsStale": {WATERMARK: STANDS},
     "SurecountWindowsWait": {check("watermarks"): FAILS},
     "SurecountWatermarkInFuture": {WATERMARK: "-5+60x29 9000+60x90", check("watermarks"): FAILS},
@@ -120,12 +116,8 @@ def test_a_lacking_right_and_a_hiccup_raise_no_alert(tmp_path: Path) -> None:
 
 def test_thresholds_of_jobs_follow_from_the_pipeline_file() -> None:
     assert (holds(SHOP)["SurecountNoCheckpoint"], holds(SLOW)["SurecountNoCheckpoint"]) == (310, 8 * 60)
-    for name, default, changed in (
-        ("SurecountReadersBlocked", "> 310", "> 1260"),
-        ("SurecountTransactionTimeoutNear", "> 450", "> 1800"),
-    ):
-        assert default in exprs(SHOP)[name]
-        assert changed in exprs(SLOW)[name]
+    assert "> 310" in exprs(SHOP)["SurecountReadersBlocked"]
+    assert "> 1260" in exprs(SLOW)["SurecountReadersBlocked"]
 
 
 def test_pathways_have_their_own_alerts() -> None:

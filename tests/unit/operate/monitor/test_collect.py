@@ -33,7 +33,7 @@ from tests.support.healthy_pipeline import (
 )
 
 AWAY = Away("nobody answers")
-FLINK_AWAY: dict[str, Any] = dict.fromkeys(("settings", "slots", "runs", "jobs", "versions"), AWAY) | {"lost": {}}
+FLINK_AWAY: dict[str, Any] = dict.fromkeys(("settings", "slots", "runs", "jobs", "versions", "lost"), AWAY)
 
 
 def samples(changes: Mapping[str, Any] = {}, **found: Any) -> dict[str, dict[tuple[str, ...], float]]:
@@ -53,7 +53,6 @@ def value(metric: Metric, *labels: str, **changes: Any) -> float | None:
 
 def test_the_samples_of_a_healthy_pipeline() -> None:
     found = samples(
-        {"lost": {"aggregate": ()}},
         headrooms={("aggregate", "in"): 90_000},
         snapshots={"aggregate": NOW - 5_000},
         backup_ms=NOW - 60_000,
@@ -83,7 +82,6 @@ def test_the_samples_of_a_healthy_pipeline() -> None:
         "surecount_job_restarts": {("aggregate",): 0},
         "surecount_checkpoint_timestamp_seconds": {("aggregate",): now - 5},
         "surecount_failed_checkpoints_in_a_row": {("aggregate",): 0},
-        "surecount_lost_commits": {("aggregate",): 0},
         "surecount_watermark_timestamp_seconds": {("aggregate",): now - 6},
         "surecount_pending_records": {("aggregate",): 0},
         "surecount_recent_records": {
@@ -223,8 +221,8 @@ def test_kinds_of_records_are_summed_over_reasons_and_aggregates() -> None:
     assert "surecount_recent_records" not in samples(job(flow=Flow()))
 
 
-def test_lost_commits_are_counted() -> None:
-    assert value(catalog.LOST_COMMITS, "aggregate", lost={"aggregate": (LOST, replace(LOST, restarts=1))}) == 2
+def test_commits_that_an_earlier_release_has_lost_fail_a_check() -> None:
+    assert value(catalog.CHECK_STATE, "failed_commits", lost={"aggregate": (LOST,)}) == 2
 
 
 def test_partitions_in_trouble_are_counted_by_topic() -> None:

@@ -11,7 +11,7 @@ from surecount.operate.monitor.catalog import METRICS
 from surecount.operate.monitor.dashboards import dashboards
 from surecount.operate.monitor.flink_metrics import FLINK_METRICS, OCCASIONAL_METRICS
 from tests.support.installed import needs_prometheus
-from tests.support.promtool import BROKEN, HEADROOM, HEALTHY, LOST, run_promtool
+from tests.support.promtool import BROKEN, HEADROOM, HEALTHY, run_promtool
 
 DASHBOARDS = dashboards()
 PANELS = [(name, panel) for name, model in DASHBOARDS.items() for panel in model["panels"]]
@@ -72,7 +72,6 @@ def test_every_panel_shows_data(tmp_path: Path) -> None:
     metrics = {
         **HEALTHY,
         HEADROOM: "90000x120",
-        LOST: "1x120",
         BROKEN: "1x120",
         'surecount_check_state{pipeline="shop",check="x"}': "2x120",
     }
@@ -82,7 +81,7 @@ def test_every_panel_shows_data(tmp_path: Path) -> None:
 
 def test_state_panels_ask_for_the_present_and_are_not_green_without_data() -> None:
     states = [panel for _, panel in PANELS if panel["type"] == "stat"]
-    assert len(states) >= 8
+    assert len(states) >= 7
     for panel in states:
         assert all(target["instant"] and not target["range"] for target in panel["targets"])
         steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"]

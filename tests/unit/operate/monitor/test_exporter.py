@@ -45,9 +45,7 @@ key = ["k"]
 window = "1 min"
 """
 NOWHERE = "http://127.0.0.1:1"
-FLINK_AWAY: dict[str, Any] = dict.fromkeys(("settings", "slots", "runs", "jobs", "versions"), Away("no Flink")) | {
-    "lost": {}
-}
+FLINK_AWAY: dict[str, Any] = dict.fromkeys(("settings", "slots", "runs", "jobs", "versions", "lost"), Away("no Flink"))
 
 
 def write(folder: Path, name: str = "shop") -> Path:

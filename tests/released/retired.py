@@ -1,0 +1,21 @@
+"""Released names that have gone with what they stood for. The changelog has a step for each that the docs showed."""
+
+from __future__ import annotations
+
+NAMES = frozenset({"outage", "surecount_lost_commits", "SurecountLostCommit", "SurecountTransactionTimeoutNear"})
+"""Checks, metrics, alerts and other codes."""
+
+JSON_PATHS = frozenset({".costs.outage"})
+JSON_FIELDS = frozenset(path.rpartition(".")[2] for path in JSON_PATHS)
+
+PYTHON: dict[str, tuple[str, ...]] = {
+    "surecount.doctor.ask_flink": ("with_lost_commits",),
+    "surecount.doctor.facts": ("JobFacts", "JobFacts.failed_commits", "JobFacts.lost"),
+    "surecount.doctor.job_rules": ("check_commits",),
+    "surecount.doctor.kafka_rules": ("OUTAGE_MS", "outage"),
+    "surecount.flink.metrics": ("failed_commits", "note_failed_commits"),
+    "surecount.flink.run_ledger": ("Ledger.note_lost",),
+    "surecount.monitor.catalog": ("LOST_COMMITS",),
+    "surecount.monitor.flink_metrics": ("FAILED_COMMITS",),
+}
+"""By released module, the names that are gone or take other arguments. The reference has shown none of them."""
