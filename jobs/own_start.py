@@ -1,7 +1,7 @@
-"""The start of a job that ``surecount submit`` has not prepared: an application, or a job of ``flink run``.
+"""The start of a job that ``surecount submit`` has not prepared: by ``flink run``, or on a JobManager.
 
 Before such a job is built, surecount/operate/lifecycle/admission.py checks its start, and records its run in the
-run ledger.
+run ledger. If it cannot, the start is refused.
 """
 
 from __future__ import annotations
@@ -12,18 +12,20 @@ import subprocess
 import sys
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, NoReturn
 
+from py4j.protocol import Py4JJavaError
 from pyflink.java_gateway import get_gateway
 
 from surecount import __version__
 from surecount._util.private_parts import java_class, java_member
 
-_APPLICATION, _FLINK_RUN = "embedded", "remote"
-"""Values of Flink's ``execution.target``."""
+_APPLICATION, _SESSION_JOB, _LOCAL = "EmbeddedExecutorFactory", "WebSubmissionExecutorFactory", "LocalExecutorFactory"
+_TARGETS = {_APPLICATION: "embedded", _SESSION_JOB: "embedded", _LOCAL: "local"}
+"""Flink's executors that run a job in the JVM of its ``main()``. Any other submits it to a session cluster."""
 
 _EXACT = {"execution.checkpointing.mode": "EXACTLY_ONCE"}
 """With a cluster's AT_LEAST_ONCE, records would count twice after a failure."""
@@ -67,10 +69,21 @@ def prepared(job: str, arguments: Namespace, j_environment: Any = None, uid_pref
     settings = dict(j_settings.toMap())
     parallelism = _parallelism(arguments.parallelism, settings)
     plain = ["--parallelism", str(parallelism)]
-    target = settings.get("execution.target")
-    if target not in (_APPLICATION, _FLINK_RUN) or (target == _APPLICATION and _is_recovered(jvm, j_environment)):
+    if j_environment.getClass().getSimpleName() == "StreamPlanEnvironment":  # `flink info` starts nothing
         yield Prepared(plain, _EXACT)
         return
+    executor = _executor(jvm, j_environment)
+    if executor == _APPLICATION and _is_recovered(jvm, j_environment):
+        yield Prepared(plain, _EXACT)
+        return
+    if executor == _SESSION_JOB:
+        # The JobManager outlives an earlier refusal, and PyFlink would give it as the cause of any later failure.
+        java_member(jvm, "PythonEnvUtils.capturedJavaException").set(None, None)
+    cluster = None
+    if executor in _TARGETS:
+        settings["execution.target"] = _TARGETS[executor]
+    else:
+        cluster = _session_cluster(jvm, j_settings) + settings.get("rest.path", "")
     with TemporaryDirectory(prefix="surecount-start-") as folder:
         request = {
             "file": str(arguments.pipeline.absolute()),
@@ -85,14 +98,38 @@ def prepared(job: str, arguments: Namespace, j_environment: Any = None, uid_pref
             "search_path": sys.path,
             "uid_prefix": uid_prefix,
             "python_path": _python_path(),
+            "cluster": cluster,
+            "is_session_job": executor == _SESSION_JOB,
         }
         answer = _ask(request, Path(folder))
         if refusal := answer.get("refusal"):
-            _refuse(jvm, refusal, is_application=target == _APPLICATION)
-        os.environ.update(answer.get("variables", {}))
-        yield Prepared(
-            [*plain, *answer.get("arguments", ())], _EXACT | answer.get("settings", {}), answer.get("users_code")
-        )
+            _refuse(jvm, refusal, on_jobmanager=executor in (_APPLICATION, _SESSION_JOB))
+        os.environ.update(answer["variables"])
+        yield Prepared([*plain, *answer["arguments"]], _EXACT | answer["settings"], answer["users_code"])
+
+
+def _executor(jvm: Any, j_environment: Any) -> str:
+    """The class that is going to make the job's executor.
+
+    ``execution.target`` does not tell: a JobManager ignores it, and the operator passes that of its own client.
+    """
+    loader = java_member(jvm, "StreamExecutionEnvironment.executorServiceLoader").get(j_environment)
+    return str(loader.getExecutorFactory(j_environment.getConfiguration()).getClass().getSimpleName())
+
+
+def _session_cluster(jvm: Any, j_settings: Any) -> str:
+    """Find the URL of the target's REST API as Flink's client does: by the settings, or from Kubernetes or YARN."""
+    try:
+        factory = java_class(jvm, "DefaultClusterClientServiceLoader")().getClusterClientFactory(j_settings)
+        with closing(factory.createClusterDescriptor(j_settings)) as descriptor:
+            provider = descriptor.retrieve(factory.getClusterId(j_settings))
+            with closing(provider.getClusterClient()) as client:
+                return str(client.getWebInterfaceURL())
+    except Py4JJavaError as error:
+        raise SystemExit(
+            f"error: the job cannot keep its run ledger: Flink's client finds no cluster: {error.java_exception}\n"
+            "  → correct --target and the cluster's id, or name its REST API with --jobmanager"
+        ) from None
 
 
 def _parallelism(argument: int | None, settings: Mapping[str, str]) -> int:
@@ -124,8 +161,10 @@ def _ask(request: Mapping[str, object], folder: Path) -> dict[str, Any]:
         input=json.dumps(request), text=True, check=False,
     )  # fmt: skip
     if done.returncode == _NOT_INSTALLED:
-        print(f"the job keeps no run ledger: {sys.executable} does not have surecount {__version__}", flush=True)
-        return {}
+        return {
+            "refusal": f"the job cannot keep its run ledger: {sys.executable} does not have surecount {__version__}\n"
+            "  → install that version there, or name a Python that has it in python.client.executable"
+        }
     if done.returncode != 0:
         return {"refusal": f"the check of this start ended with exit code {done.returncode}; see the log above it"}
     answer: dict[str, Any] = json.loads((folder / "answer.json").read_bytes())
@@ -140,9 +179,9 @@ def _has_only_job_code(folder: Path) -> bool:
     return (folder / "surecount").is_dir() and not (folder / "surecount" / "operate").is_dir()
 
 
-def _refuse(jvm: Any, refusal: str, *, is_application: bool) -> NoReturn:
-    """End ``main()``. An application's refusal becomes the cause of its failed job, which its launcher shows."""
-    if is_application:
+def _refuse(jvm: Any, refusal: str, *, on_jobmanager: bool) -> NoReturn:
+    """End ``main()``. On a JobManager, the refusal becomes the cause of the failure, which its launcher shows."""
+    if on_jobmanager:
         cause = jvm.java.lang.IllegalStateException(" ".join(refusal.split()))
         failed = java_class(jvm, "JobStatus").FAILED
         # PyFlink passes on no other exception. Without it, the cause is only the exit code.

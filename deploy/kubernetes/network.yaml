@@ -2,7 +2,7 @@
 #
 # Flink's ports are open between its pods, its REST API also to surecount and to the operator, and its metrics to
 # Prometheus. PyFlink listens for its Python workers on random ports of all interfaces. The workers are in the same pod,
-# so no other pod needs these ports.
+# so no other pod needs these ports. A job that starts asks the REST API of its predecessor whether that still runs.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import re
 import shutil
 from itertools import count
+from urllib.parse import urlsplit
 
 import pytest
 
 from surecount._util import clock
+from surecount.cluster.flink import storage
 from surecount.cluster.flink.run_ledger import Ledger
-from surecount.cluster.flink.snapshots import SAVEPOINT_DIR, Folders, lineage
+from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, Folders, lineage
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE
 from tests.simulation.launcher import Launcher, RefusedError
 from tests.support.pipelines import results
@@ -198,25 +201,156 @@ def test_an_application_waits_for_its_source_topic(run, monkeypatch):
     assert end_day(run) == 5
 
 
-def test_a_failed_check_is_logged_and_its_period_is_not_proven(run):
+def test_a_failed_check_refuses_a_first_run_and_its_accepted_period_is_not_proven(run):
     run.world.kafka.topics["shop.in"].own["cleanup.policy"] = "compact"
     launcher = Launcher(run)
-    launcher.deploy()
-    assert launcher.notes[0].startswith("warning: raw_topics: shop.in has cleanup.policy=compact")
+    assert "raw_topics: shop.in has cleanup.policy=compact" in refusal(launcher)
+    assert runs(run) == []
+    launcher.deploy(accept=["compacted_source"])
     run.produce("shop.in", json.dumps({"ts": clock.now_ms(), "customer": "ada", "amount": 1}), key="ada")
     assert end_day(run) == 1
     closed = run.attempt("close", *FIRST_DAY, "--name", "day", "--json")
     assert "is compacted" in str(closed.json()["audit"]["unproven"] if closed.code == 0 else closed.err)
 
 
-def test_without_a_folder_for_the_ledger_a_job_starts_but_not_twice(run):
+def test_a_failed_check_keeps_no_later_run_down(run, launcher):
+    run.world.kafka.topics["shop.in"].own["cleanup.policy"] = "compact"
+    launcher.deploy(launcher.suspend())
+    assert any(note.startswith("warning: raw_topics: shop.in has cleanup.policy=compact") for note in launcher.notes)
+
+
+def test_a_first_run_is_checked_with_its_own_settings(run):
     launcher = Launcher(run)
-    del launcher.settings[SAVEPOINT_DIR]
+    launcher.own_settings["restart-strategy.type"] = "none"
+    assert "restart_strategy: restart-strategy.type is none" in refusal(launcher)
+    launcher.own_settings = {"execution.checkpointing.mode": "AT_LEAST_ONCE"}  # the job overrides it
     launcher.deploy()
-    assert "keeps no run ledger" in launcher.notes[-1]
+
+
+def test_a_first_run_that_would_count_in_1970_is_refused(run):
+    run.produce("shop.in", json.dumps({"ts": clock.now_ms() // DAY_MS, "customer": "ada", "amount": 1}))
+    assert "would count in 1970" in refusal(Launcher(run))
+
+
+@pytest.mark.parametrize("key", [SAVEPOINT_DIR, CHECKPOINT_DIR])
+def test_a_start_without_a_folder_is_refused(run, key):
+    launcher = Launcher(run)
+    del launcher.settings[key]
+    said = refusal(launcher)
+    assert "shop.aggregate cannot keep its run ledger" in said
+    assert f"set {key} in Flink's config.yaml" in said
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "why"), [("file:///nowhere/savepoint-1", "finds no snapshot"), (LAST_STATE, "has none of job")]
+)
+def test_a_start_from_a_snapshot_that_cannot_be_checked_is_refused(run, snapshot, why):
+    assert why in refusal(Launcher(run), snapshot)
+
+
+def test_the_older_keys_of_the_folders_serve_starts_and_commands(run):
+    launcher = Launcher(run)
+    launcher.settings["state.checkpoints.dir"] = launcher.settings.pop(CHECKPOINT_DIR)
+    launcher.settings["state.savepoints.dir"] = launcher.settings.pop(SAVEPOINT_DIR)
+    launcher.deploy()
     send(run, 5)
+    run.command("doctor")
     assert end_day(run) == 5
-    assert "without state" in refusal(launcher)
+    assert proven_count(run) == 5
+    edit(run, '["customer"]', '["country"]')
+    assert "aggregate 'usage' had key" in refusal(launcher, launcher.suspend())
+
+
+def fail_storage(monkeypatch, is_failing, *, after_the_write=False):
+    """Let each request fail for which ``is_failing()``. A write may have reached the storage before."""
+    put, system = storage._put_locally, storage.Folder._system
+
+    def check():
+        if is_failing():
+            raise OSError(errno.EIO, "Input/output error")
+
+    def put_and_check(*arguments, **options):
+        is_created = put(*arguments, **options)
+        check()
+        return is_created
+
+    if after_the_write:
+        monkeypatch.setattr(storage, "_put_locally", put_and_check)
+    else:
+        monkeypatch.setattr(storage.Folder, "_system", lambda folder: check() or system(folder))
+
+
+@pytest.mark.parametrize("after_the_write", [False, True])
+def test_a_start_waits_for_a_storage_that_fails_each_request_once(run, launcher, monkeypatch, after_the_write):
+    savepoint, requests = launcher.suspend(), count(1)
+    with monkeypatch.context() as patch:
+        fail_storage(patch, lambda: next(requests) % 2, after_the_write=after_the_write)
+        launcher.deploy(savepoint)
+    assert any(note.startswith("waiting for the storage") for note in launcher.notes)
+    assert [one.snapshot for one in runs(run)] == [None, savepoint]
+    assert end_day(run) == 5
+    assert proven_count(run) == 5
+
+
+def test_a_start_is_refused_if_the_storage_stays_down(run, launcher, monkeypatch):
+    savepoint, began_ms = launcher.suspend(), clock.now_ms()
+    with monkeypatch.context() as patch:
+        fail_storage(patch, lambda: True)
+        assert "cannot keep its run ledger" in refusal(launcher, savepoint)
+    assert clock.now_ms() - began_ms >= 900_000
+    assert (len(runs(run)), run.cluster.running) == (1, [])
+
+
+def with_address(run):
+    """A launcher whose cluster the next start can ask."""
+    launcher, url = Launcher(run), urlsplit(run.cluster.url)
+    launcher.own_settings = {"rest.address": url.hostname, "rest.port": str(url.port)}
+    return launcher
+
+
+@pytest.mark.parametrize("accept", [(), ("not_newest", "namesake")])
+@pytest.mark.parametrize(
+    ("interval", "answers", "sign"), [("5 min", True, "as RUNNING"), ("10 s", False, "has just completed")]
+)
+def test_a_second_application_beside_the_first_is_refused(run, interval, answers, sign, accept):
+    edit(run, '"10 s"', f'"{interval}"')
+    blue, green = with_address(run), Launcher(run)
+    blue.deploy()
+    send(run, 5)
+    savepoint = run.flink.savepoint(blue.job_id, 60, stop=False)
+    if not answers:
+        blue.hide()
+    said = refusal(green, savepoint, accept=accept)
+    assert "run 1 of shop.aggregate still runs" in said
+    assert sign in said
+    blue.show()
+    green.deploy(blue.suspend())
+    assert end_day(run) == 5
+
+
+def test_an_application_beside_a_job_of_submit_is_refused(run):
+    edit(run, '"10 s"', '"5 min"')
+    run.command("submit")
+    send(run, 5)
+    savepoint = run.flink.savepoint(runs(run)[-1].job_id, 60, stop=False)
+    assert "still runs" in refusal(Launcher(run), savepoint)
+
+
+@pytest.mark.parametrize("interval", ["10 s", "5 min"])
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_an_application_follows_one_that_has_died_within_half_a_minute(run, interval, is_listed):
+    edit(run, '"10 s"', f'"{interval}"')
+    first = with_address(run)
+    first.deploy()
+    send(run, 5)
+    savepoint = run.flink.savepoint(first.job_id, 60, stop=False)
+    first.delete()
+    if not is_listed:
+        first.hide()
+    died_ms = clock.now_ms()
+    Launcher(run).deploy(savepoint)
+    assert runs(run)[-1].started_ms - died_ms < (10_000 if is_listed else 40_000)
+    assert end_day(run) == 5
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,8 @@ class Launcher:
         self.settings = run.cluster.installation.settings
         if not uid_prefix:
             self.settings["execution.target"] = "embedded"
+        self.own_settings: dict[str, str] = {}
+        """Those that the job's ``main()`` sees, and the simulated cluster does not."""
         self.job_id = ""
         self.notes: list[str] = []
 
@@ -51,7 +53,7 @@ class Launcher:
     ) -> None:
         """Replace the job, which is killed if it runs. Raises RefusedError."""
         self._replace(keeps_id=keeps_id)
-        settings = self.settings | {launch.JOB_ID: self.job_id}
+        settings = self.settings | self.own_settings | {launch.JOB_ID: self.job_id}
         with TemporaryDirectory() as folder:
             request = Request(
                 str(self._file),

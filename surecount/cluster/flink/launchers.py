@@ -1,9 +1,9 @@
 """Who has started a run, and what follows for commands.
 
 A job that ``surecount submit`` has not prepared records its own run (:mod:`surecount.operate.lifecycle.admission`). Its
-launcher is ``flink run``, or whatever runs its ``main()`` on a JobManager, such as Flink's Kubernetes operator. Such an
-application has a cluster of its own, which takes no other job. So the jobs of one run ledger may be on several
-clusters.
+launcher is ``flink run``, or whatever runs its ``main()`` on a JobManager, such as Flink's Kubernetes operator. A
+session job is run through the REST API of a session cluster. An application has a cluster of its own, which takes no
+other job. So the jobs of one run ledger may be on several clusters.
 """
 
 from __future__ import annotations
@@ -16,9 +16,11 @@ from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders, uid_prefix_of
 from surecount.errors import SurecountError
 
-APPLICATION, FLINK_RUN = "application", "flink run"
+APPLICATION, FLINK_RUN, SESSION_JOB = "application", "flink run", "session job"
 LAUNCHER = "launcher"
-"""The key in a run's ``versions`` for one of those two. A run that a command has started has none."""
+"""The key in a run's ``versions`` for one of those three. A run that a command has started has none."""
+CLUSTER = "cluster"
+"""The key in a run's ``versions`` for the URL of its cluster's REST API, without a login. Absent if it is unknown."""
 
 IN_DEPLOYMENT = {
     "start": "set spec.job.state to running in the FlinkDeployment",
@@ -44,7 +46,7 @@ def for_application(advice: str) -> str:
 
 
 def launcher_of(run: Run) -> str | None:
-    """:data:`APPLICATION` or :data:`FLINK_RUN`. None if a command has started the run."""
+    """:data:`APPLICATION`, :data:`FLINK_RUN` or :data:`SESSION_JOB`. None if a command has started the run."""
     return run.versions.get(LAUNCHER)
 
 

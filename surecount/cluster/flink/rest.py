@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
 from dataclasses import dataclass
@@ -35,6 +35,11 @@ RUNNING_STATES = (
     *("INITIALIZING", "CREATED", "RUNNING", "FAILING", "RESTARTING", "CANCELLING", "RECONCILING"),
     "SUSPENDED",
 )
+_OLDER_KEYS = {
+    "execution.checkpointing.dir": ("state.checkpoints.dir", "state.backend.fs.checkpointdir"),
+    "execution.checkpointing.savepoint-dir": ("state.savepoints.dir", "savepoints.state.backend.fs.dir"),
+}
+"""Flink takes the first of these keys that is set, if the present one is not."""
 
 
 class NotThereError(SurecountError):
@@ -121,6 +126,16 @@ def innermost(trace: str) -> str:
         if exception is not None:
             return exception.strip()
     return cause[0].strip() if cause else ""
+
+
+def with_present_keys(settings: Mapping[str, str]) -> dict[str, str]:
+    """Flink's settings, with its two folders under their present keys, even if they are set by older ones."""
+    present = dict(settings)
+    for key, older_keys in _OLDER_KEYS.items():
+        for older in older_keys:
+            if older in settings:
+                present.setdefault(key, settings[older])
+    return present
 
 
 class Flink:
@@ -257,8 +272,8 @@ class Flink:
         return str(self.get(f"/jobs/{job_id}")["state"])
 
     def settings(self) -> dict[str, str]:
-        """The JobManager's configuration."""
-        return {row["key"]: row["value"] for row in self._get_lasting("/jobmanager/config")}
+        """The JobManager's configuration, as :func:`with_present_keys` returns it."""
+        return with_present_keys({row["key"]: row["value"] for row in self._get_lasting("/jobmanager/config")})
 
     def free_slots(self) -> int:
         """Number of free slots on all TaskManagers."""

@@ -113,6 +113,11 @@ def is_denial(error: str) -> bool:
     return any(code in error for code in ("ACCESS_DENIED", "INVALID_ACCESS_KEY_ID", "SIGNATURE_DOES_NOT_MATCH"))
 
 
+def lacks_bucket(error: str) -> bool:
+    """Whether Arrow's message for an error says that the bucket does not exist."""
+    return re.search(r"NO_SUCH_BUCKET|Bucket '.*' not found", error) is not None
+
+
 def hint_for(error: str) -> str:
     """How to fix an error, by Arrow's message for it."""
     if is_denial(error):
@@ -121,7 +126,7 @@ def hint_for(error: str) -> str:
             "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, their rights to list, read, write and delete, and the "
             "name of the bucket"
         )
-    elif re.search(r"NO_SUCH_BUCKET|Bucket '.*' not found", error):
+    elif lacks_bucket(error):
         fix = "correct the name of the bucket, or create it"
     else:
         fix = "check that the store is up, and that AWS_ENDPOINT_URL and AWS_REGION name it"

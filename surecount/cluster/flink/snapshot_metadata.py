@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any
 from surecount._util.private_parts import java_class, java_member
 from surecount.cluster.flink import s3
 from surecount.cluster.flink.gateway import start_jvm
+from surecount.cluster.flink.outages import OutageError
 
 if TYPE_CHECKING:
     from surecount.cluster.flink.storage import Folder
@@ -61,7 +62,7 @@ def main() -> None:
 
 
 def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
-    """The fields of a :class:`.Snapshot` that are stored in its files; or path and error."""
+    """The fields of a :class:`.Snapshot` that are stored in its files; or path, and error or outage."""
     try:
         is_s3 = s3.is_s3(path)
         metadata, at_ms = _download(jvm, path) if is_s3 else _load(jvm, path)
@@ -83,6 +84,8 @@ def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
             "offsets": sorted(split for operator in operators for split in _splits(jvm, operator, content)),
             "committables": sorted(found for operator in operators for found in _committables(jvm, operator, content)),
         }
+    except OutageError as error:
+        return {"path": path, "outage": [error.message, error.hint]}
     except Exception as error:  # noqa: BLE001  # Java may throw anything; the caller reports it
         cause = getattr(error, "java_exception", error)
         return {"path": path, "error": str(cause).splitlines()[0]}

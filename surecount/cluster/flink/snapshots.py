@@ -18,6 +18,7 @@ from typing import Any
 
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink import s3
+from surecount.cluster.flink.outages import OutageError, repeatable
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Run, begun
 from surecount.cluster.flink.storage import Folder, uri_of
@@ -202,7 +203,7 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
         for _ in range(_MAX_LISTINGS):
             paths = find_paths()
             new = {path: uid_prefix_of(run) for path, run in paths.items() if path not in known and path not in missing}
-            snapshots, gone = _parsed(paths, ask(new), known.values())
+            snapshots, gone = _parsed(paths, _answers(ask, new), known.values())
             known |= {snapshot.path: snapshot for snapshot in snapshots}
             if not gone:
                 return sorted((known[path] for path in paths if path in known), key=lambda s: (s.run.number, s.id))
@@ -213,6 +214,16 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
         "machine",
         exit_code=1,
     )
+
+
+@repeatable
+def _answers(ask: _Ask, paths: dict[str, str]) -> list[dict[str, Any]]:
+    """Ask the reader's process. Raises its OutageError here."""
+    answers = ask(paths)
+    for content in answers:
+        if "outage" in content:
+            raise OutageError(*content["outage"])
+    return answers
 
 
 def _parsed(

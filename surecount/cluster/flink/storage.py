@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -14,9 +15,12 @@ from uuid import uuid4
 from pyarrow import ArrowException, fs
 
 from surecount.cluster.flink import agreement, s3
+from surecount.cluster.flink.outages import OutageError, repeatable
 from surecount.errors import DeniedError, SurecountError
 
 _DENIED = ("ACCESS_DENIED", "PERMISSION_DENIED")
+_LASTING = (errno.ENOENT, errno.ENOTDIR, errno.EISDIR, errno.EEXIST, errno.EROFS, errno.ENAMETOOLONG)
+"""Errors of a file system that tell of a wrong path, and not of an outage."""
 # S3 renames an object by copying it, and copies at most 5 GB at once.
 _MAX_RENAMED_BYTES = 5_000_000_000
 # The SDK's defaults are 1 s and 3 s, which a busy store exceeds. It tries each request three times.
@@ -73,11 +77,13 @@ class Folder:
         """Whether the file ``name`` exists."""
         return name in self.files()
 
+    @repeatable
     def read(self, name: str) -> bytes:
         """The content of the file ``name``."""
         with self._reached() as (system, path), system.open_input_stream(f"{path}/{name}") as stream:
             return bytes(stream.read())
 
+    @repeatable
     def read_part(self, name: str, start: int, size: int) -> bytes:
         """``size`` bytes of the file ``name``, from the position ``start``."""
         with self._reached() as (system, path), system.open_input_file(f"{path}/{name}") as file:
@@ -89,11 +95,13 @@ class Folder:
         with self._reached() as (system, path), system.open_input_file(f"{path}/{name}") as file:
             yield file
 
+    @repeatable
     def delete(self, name: str) -> None:
         """Delete the file ``name``, unless somebody else has."""
         with self._reached() as (system, path), suppress(FileNotFoundError):
             system.delete_file(f"{path}/{name}")
 
+    @repeatable
     def modified_ms(self, name: str) -> int:
         """When the file ``name`` was written, in ms since 1970."""
         with self._reached() as (system, path):
@@ -102,6 +110,7 @@ class Folder:
             raise self._unreachable(FileNotFoundError(f"{name} is missing"))
         return int(entry.mtime_ns) // 1_000_000
 
+    @repeatable
     def write(self, name: str, content: bytes) -> None:
         """Write a file atomically, replacing an existing one. On a local file system it is also synced to disk."""
         self._put(name, content, only_new=False)
@@ -114,15 +123,25 @@ class Folder:
         content (:mod:`surecount.cluster.flink.agreement`), and only those with that content get True. On other object
         stores, the file is looked for before and read again after writing, so two processes may both get True.
         """
-        return self._put(name, content, only_new=True)
+        attempts = 0
+
+        @repeatable
+        def attempt() -> bool:
+            nonlocal attempts
+            attempts += 1
+            if self._put(name, content, only_new=True):
+                return True
+            # The request that has failed may have created the file.
+            return attempts > 1 and self.read(name) == content
+
+        return attempt()
 
     def prove_writable(self) -> None:
         """Write, list, read and remove a hidden file. Raises SurecountError if one of these fails."""
         name = _draft_name("probe")
         self.write(name, name.encode())
         is_there = any(entry.base_name == name for entry in self._entries()) and self.read(name) == name.encode()
-        with self._reached() as (system, path):
-            system.delete_file(f"{path}/{name}")
+        self.delete(name)
         if not is_there:
             raise SurecountError(
                 f"{self.uri} does not show a file that was just written",
@@ -187,6 +206,10 @@ class Folder:
                 target.delete_file(draft)
             raise self._unreachable(error) from error
 
+    def all_files(self) -> list[str]:
+        """The names of all files, without their folders, subfolders included."""
+        return [entry.base_name for entry in self._entries(recursive=True) if entry.type == fs.FileType.File]
+
     def size(self) -> int:
         """Total size of all files in bytes, subfolders included."""
         return sum(entry.size or 0 for entry in self._entries(recursive=True))
@@ -204,6 +227,7 @@ class Folder:
                     system.delete_file(entry.path)
             system.delete_dir(path)
 
+    @repeatable
     def _entries(self, *, recursive: bool = False) -> list[Any]:
         with self._reached() as (system, path):
             return list(system.get_file_info(fs.FileSelector(path, allow_not_found=True, recursive=recursive)))
@@ -236,10 +260,22 @@ class Folder:
         # Arrow passes on the refusal of an object store as text.
         why = s3.redacted(str(error), os.environ)
         is_denied = isinstance(error, PermissionError) or s3.is_denial(why) or any(code in why for code in _DENIED)
-        return (DeniedError if is_denied else SurecountError)(
+        kind: type[SurecountError] = SurecountError
+        if is_denied:
+            kind = DeniedError
+        elif _may_pass(error):
+            kind = OutageError
+        return kind(
             f"{self.uri} cannot be reached from this machine: {why}",
             s3.hint_for(why) if s3.is_s3(self.uri) else "let this user read and write that folder on this machine",
         )
+
+
+def _may_pass(error: Exception) -> bool:
+    """Whether the same request may succeed later. Arrow's own errors tell of a URI that it cannot use."""
+    if not isinstance(error, OSError) or isinstance(error, FileNotFoundError):
+        return False
+    return error.errno not in _LASTING and not s3.lacks_bucket(str(error))
 
 
 @lru_cache(maxsize=8)  # a client keeps its connections, and the credentials of a role

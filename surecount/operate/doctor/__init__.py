@@ -161,9 +161,10 @@ def refuse_to_start(
     jobs: Collection[Job],
     parallelism: int | None,
     accepted: Collection[str] = (),
+    settings: Mapping[str, str] | None = None,
 ) -> list[Row]:
     """Like :func:`check_start`, but raises SurecountError with exit code 1 if a check fails."""
-    rows = check_start(pipeline, flink, environment, jobs, parallelism, accepted)
+    rows = check_start(pipeline, flink, environment, jobs, parallelism, accepted, settings)
     if failed := [row for row in rows if row.state == "fail"]:
         raise SurecountError(
             "\n".join(
@@ -182,10 +183,12 @@ def check_start(
     jobs: Collection[Job],
     parallelism: int | None,
     accepted: Collection[str] = (),
+    settings: Mapping[str, str] | None = None,
 ) -> list[Row]:
     """Run the checks that need neither a running job nor a JVM. Returns the rows that are not ok.
 
-    ``accepted`` are the codes of refusals to ignore. Raises SurecountError if Kafka cannot list a pattern's topics.
+    ``accepted`` are the codes of refusals to ignore. ``settings`` are Flink's for a job that no command submits. Raises
+    SurecountError if Kafka cannot list a pattern's topics.
     """
     pipeline = resolved(pipeline)
     clusters = {
@@ -197,7 +200,7 @@ def check_start(
         now_ms=clock.now_ms(),
         kafka=clusters.pop(None),
         remote={name: found for name, found in clusters.items() if name is not None},
-        settings=ask_flink.settings(flink, environment),
+        settings=settings or ask_flink.settings(flink, environment),
         slots=ask_flink.slots(flink, jobs, {} if isinstance(runs, Unknown) else runs, parallelism),
         runs=runs,
         versions=ask_flink.versions(flink, environment),

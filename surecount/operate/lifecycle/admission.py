@@ -7,6 +7,7 @@ no commands. It reads a :class:`Request` as JSON, and writes an :class:`Answer` 
 from __future__ import annotations
 
 import json
+import os
 import re
 import sys
 from collections.abc import Mapping, Sequence
@@ -16,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 from surecount._util.waiting import wait_until
-from surecount.cluster.flink import launch
+from surecount.cluster.flink import launch, outages, rest_tls
 from surecount.cluster.flink.code import check_decode, copy_users_files
 from surecount.cluster.flink.job_jars import JobJars
-from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, LAUNCHER, is_application
-from surecount.cluster.flink.rest import Flink, FlinkJob
+from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, FLINK_RUN, LAUNCHER, SESSION_JOB, is_application
+from surecount.cluster.flink.rest import Flink, FlinkJob, with_present_keys
 from surecount.cluster.flink.run_ledger import LEDGER, Ledger, Run, TakenError
 from surecount.cluster.flink.snapshots import (
     CHECKPOINT_DIR,
@@ -42,19 +43,22 @@ from surecount.engine.state.placement import EVEN, HASHED
 from surecount.errors import DeniedError, SurecountError
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.operate.doctor import check_start
+from surecount.operate.doctor import check_start, refuse_to_start
 from surecount.operate.lifecycle import launcher_rules, submit
 from surecount.operate.lifecycle.control import check_pipeline, note_of, refuse_lost_input
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE, Acceptance
 from surecount.operate.lifecycle.life import OnNote
 from surecount.operate.lifecycle.namesakes import refuse_namesakes
+from surecount.operate.lifecycle.predecessor import refuse_beside_predecessor
 from surecount.operate.lifecycle.restore import LATEST, find, newest_snapshot
 from surecount.operate.lifecycle.restore_rules import statement
 
 ANSWER = "answer.json"
 
-_KAFKA_S = 900.0
-"""How long an application waits for Kafka: about as long as Flink restarts a job. Nothing repeats a failed main()."""
+_OUTAGE_S = 900.0
+"""How long a start waits for the storage, and an application for Kafka. Nothing repeats a failed main()."""
+_EXACT = {"execution.checkpointing.mode": "EXACTLY_ONCE"}
+"""jobs/own_start.py sets this."""
 _RETAINED = {"execution.checkpointing.externalized-checkpoint-retention": "RETAIN_ON_CANCELLATION"}
 """By default, Flink removes the checkpoints of a job that ends. The next run needs the newest."""
 _SAME_START = ("job_id", "snapshot", "config_hash", "code_hash", "parallelism", "bounded", "accepted")
@@ -65,11 +69,14 @@ class Request:
     """A start as the job's ``main()`` sees it.
 
     - ``job``: its short name. ``accept``: the values of its ``--accept``.
-    - ``settings``: Flink's. ``snapshot``: the savepoint path in them, if any.
+    - ``settings``: Flink's, with the target ``embedded`` on a JobManager.
+    - ``snapshot``: the savepoint path in them, if any.
     - ``folder``: an empty one, for the files that the job is built with.
     - ``search_path``: more folders with modules of the user.
     - ``uid_prefix``: in a user's own job, what the uids of surecount's operators begin with.
     - ``python_path``: the entries of PYTHONPATH, to which Flink has added those of ``-pyfs``.
+    - ``cluster``: the URL of the session cluster that Flink's client has found for its target.
+    - ``is_session_job``: whether a session cluster runs ``main()`` for a request to its REST API.
     """
 
     file: str
@@ -84,10 +91,19 @@ class Request:
     search_path: Sequence[str] = ()
     uid_prefix: str = ""
     python_path: Sequence[str] = ()
+    cluster: str | None = None
+    is_session_job: bool = False
 
     @property
     def launcher(self) -> str:
+        if self.is_session_job:
+            return SESSION_JOB
         return APPLICATION if is_application(self.settings) else FLINK_RUN
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the job is to run on a mini-cluster in this JVM."""
+        return self.settings.get("execution.target") == "local"
 
     @property
     def job_id(self) -> str | None:
@@ -97,7 +113,14 @@ class Request:
     @property
     def marks(self) -> dict[str, str]:
         """What the ``versions`` of its run say about who has started it."""
-        return {LAUNCHER: self.launcher} | ({UID_PREFIX: self.uid_prefix} if self.uid_prefix else {})
+        # Commands cannot see a mini-cluster, and must not submit its run. In that, it is like an application.
+        marks = {LAUNCHER: APPLICATION if self.is_local else self.launcher}
+        if self.uid_prefix:
+            marks[UID_PREFIX] = self.uid_prefix
+        url = self.cluster or _url_of(self.settings, _service_of(self.settings))
+        if url and not self.is_local:
+            marks[CLUSTER] = url
+        return marks
 
 
 @dataclass(frozen=True)
@@ -115,11 +138,11 @@ class Answer:
 
 
 class OwnCluster(Flink):
-    """The cluster of an application, as its ``main()`` knows it without a login: it has these settings, and no job."""
+    """The cluster in the JVM of a ``main()``, which knows it without a login: it has these settings, and no job."""
 
     def __init__(self, settings: Mapping[str, str]) -> None:
         super().__init__("this JobManager")
-        self._settings = dict(settings)
+        self._settings = with_present_keys(settings)
 
     def settings(self) -> dict[str, str]:
         return self._settings
@@ -131,16 +154,12 @@ class OwnCluster(Flink):
         raise SurecountError(f"a job cannot ask its own JobManager for {path}")
 
 
-class _NoLedgerError(SurecountError):
-    """The job cannot keep a run ledger here. It ran without one in 0.4.0, and still does."""
-
-
 def admit(request: Request, flink: Flink, environment: Mapping[str, str], on_note: OnNote) -> Answer:
     """Check a start, and record its run. ``environment`` is that of Flink's command line."""
     admission = None
     try:
         admission = _Admission(request, flink, environment, on_note)
-        with kept_reader(environment):
+        with kept_reader(environment), outages.waited_for(_OUTAGE_S, on_note):
             return admission.answer()
     except SurecountError as error:
         if admission is None:
@@ -151,6 +170,7 @@ def admit(request: Request, flink: Flink, environment: Mapping[str, str], on_not
 class _Admission:
     def __init__(self, request: Request, flink: Flink, environment: Mapping[str, str], on_note: OnNote) -> None:
         self._request, self._flink, self._environment, self._on_note = request, flink, environment, on_note
+        self._settings = with_present_keys(request.settings)
         self._file = Path(request.file)
         self._pipeline = config.load(self._file)
         self._job = self._pipeline.job(request.job)
@@ -159,59 +179,89 @@ class _Admission:
     def answer(self) -> Answer:
         if self._request.launcher == APPLICATION:
             _await_kafka(self._pipeline)
-        self._note_failed_checks()
-        try:
-            return self._with_ledger(self._folders())
-        except _NoLedgerError as error:
-            self._on_note(
-                f"{self._job.name} keeps no run ledger, so its snapshot is not checked, and no period can be proven: "
-                f"{error}"
-            )
-        if self._request.snapshot is None:
-            self._ensure_outputs()
-            launcher_rules.check_from_nothing(
-                self._job.name, submit.written_outputs(self._pipeline, self._job), None, self.accepting.codes
-            )
-        return Answer()
+        return self._with_ledger(self._folders())
+
+    def _check_first_run(self) -> None:
+        """Refuse what ``surecount submit`` refuses, and create the output topics."""
+        from surecount.operate.lifecycle import rejected  # it loads the decoder, which only a first run needs
+
+        pipeline, accepted = self._pipeline, self.accepting.codes
+        rows = refuse_to_start(
+            pipeline, self._flink, self._environment, [self._job], self._request.parallelism, accepted,
+            self._settings_in_effect(),
+        )  # fmt: skip
+        for row in rows:
+            if row.state == "warn":  # an application cannot make the checks that ask its JobManager
+                self._on_note(note_of(row))
+        topics.ensure_outputs(pipeline)
+        if warning := rejected.warning_of_topics(pipeline, self._file, accepted):
+            self._on_note(warning)
 
     def _note_failed_checks(self) -> None:
-        """Log the doctor's checks that would stop ``surecount submit``.
+        """Log what would refuse a first run, and create missing output topics.
 
-        They keep no job down, since it ran despite them in 0.4.0. If one of these hazards costs records, the audit
-        finds that, or the evidence has a doubt.
+        A job that has run before stays up: nobody may be there to fix a refusal at night. If one of these hazards costs
+        records, the audit finds that, or the evidence has a doubt.
         """
         try:
-            rows = check_start(self._pipeline, self._flink, self._environment, [self._job], self._request.parallelism)
+            rows = check_start(
+                self._pipeline, self._flink, self._environment, [self._job], self._request.parallelism,
+                self.accepting.codes, self._settings_in_effect(),
+            )  # fmt: skip
         except SurecountError as error:
             self._on_note(f"warning: the doctor's checks did not run: {error}")
-            return
+            rows = []
         for row in rows:
             if row.state == "fail":
                 self._on_note(f"warning: {note_of(row)}")
+        try:
+            topics.ensure_outputs(self._pipeline)
+        except SurecountError as error:
+            self._on_note(str(error))
+
+    def _settings_in_effect(self) -> dict[str, str]:
+        """Flink's settings for this job. Unlike one of ``submit``, it does not bring those of flink-conf/."""
+        return self._flink.settings() | self._settings | _EXACT | _RETAINED
 
     def _folders(self) -> Folders:
-        """The cluster's folders, if this process can write the ledger and read the snapshot. Raises _NoLedgerError."""
-        given = self._request.snapshot
+        """The cluster's folders. Raises SurecountError unless this process can write the ledger."""
         try:
-            folders = Folders.of(self._flink)
-            own_folder = self._request.settings.get(CHECKPOINT_DIR)
-            if own_folder and uri_of(own_folder) != uri_of(self._flink.settings()[CHECKPOINT_DIR]):
-                raise SurecountError(f"its {CHECKPOINT_DIR} is not the cluster's, where commands look for checkpoints")
-            local = folders.savepoints.uri.removeprefix("file://")
-            if self._request.launcher == FLINK_RUN and local.startswith("/") and not Path(local).is_dir():
-                raise SurecountError(f"this machine does not have the cluster's folder {local}")
-            if given not in (None, LAST_STATE) and not is_complete(Folder(_snapshot_uri(given, folders))):
-                raise SurecountError(f"this machine finds no snapshot at {given}")
-            folders.savepoints.folder(LEDGER).folder(self._job.name).prove_writable()
+            return self._proven_folders()
         except SurecountError as error:
-            raise _NoLedgerError(error.message, error.hint) from error
+            raise error.saying(f"{self._job.name} cannot keep its run ledger: {error.message}") from error
+
+    def _proven_folders(self) -> Folders:
+        try:
+            of_cluster = self._flink.settings()
+        except SurecountError as error:
+            raise SurecountError(
+                error.message,
+                f"let this machine reach Flink's REST API; for TLS, name PEM files in {rest_tls.CA}, {rest_tls.CERT} "
+                f"and {rest_tls.KEY}; behind a proxy's login, use `surecount submit`",
+            ) from error
+        folders = Folders.of(self._flink)
+        own_folder = self._settings.get(CHECKPOINT_DIR)
+        if own_folder and uri_of(own_folder) != uri_of(of_cluster[CHECKPOINT_DIR]):
+            raise SurecountError(
+                f"its {CHECKPOINT_DIR} is not the cluster's, where commands look for checkpoints",
+                f"remove that setting from the job, or set it to {of_cluster[CHECKPOINT_DIR]}",
+            )
+        local = folders.savepoints.uri.removeprefix("file://")
+        is_client = self._request.launcher == FLINK_RUN and not self._request.is_local
+        if is_client and local.startswith("/") and not Path(local).is_dir():
+            raise SurecountError(
+                f"this machine does not have the cluster's folder {local}",
+                "mount it at the same path, or start the job on a machine that has it; on a new cluster, create it",
+            )
+        folders.savepoints.folder(LEDGER).folder(self._job.name).prove_writable()
         return folders
 
     def _with_ledger(self, folders: Folders) -> Answer:
         request, pipeline, job = self._request, self._pipeline, self._job
         ledger = Ledger(folders.savepoints, job.name)
         runs = ledger.runs()
-        self.accepting = launcher_rules.acceptance(request.accept, self._before_this_start(folders, runs))
+        earlier = self._before_this_start(folders, runs)
+        self.accepting = launcher_rules.acceptance(request.accept, earlier)
         start = submit.Start(pipeline, job, request.parallelism, request.bounded, None, self.accepting.codes, None)
 
         # 1. Apply the start policy.
@@ -220,11 +270,15 @@ class _Admission:
         check_decode(self._file, pipeline)
         check_pipeline(pipeline, self._on_note)
         submit.check_never_inline(pipeline, job, folders)
-        self._ensure_outputs()
+        refuse_beside_predecessor(job.name, folders.begun(earlier), self._flink, folders, self._environment)
+        wanted = self._wanted(folders, runs)
+        if wanted is None and not folders.begun(runs):
+            self._check_first_run()
+        else:
+            self._note_failed_checks()
 
         with submit.shipped_code(pipeline, self._file, None) as code:
             # 2. Find the snapshot that Flink is going to restore, and ask the restore rules.
-            wanted = self._wanted(folders, runs)
             known = [*runs]
             if wanted not in (None, LATEST) and made_by(wanted, runs) is None:
                 known.append(self._unrecorded_run(start, wanted, folders, ledger, runs, code))
@@ -265,13 +319,6 @@ class _Admission:
             runs = runs[:-1]
         return runs
 
-    def _ensure_outputs(self) -> None:
-        """Create missing output topics. Their settings keep no job down: somebody else may have made them."""
-        try:
-            topics.ensure_outputs(self._pipeline)
-        except SurecountError as error:
-            self._on_note(str(error))
-
     def _wanted(self, folders: Folders, runs: Sequence[Run]) -> str | None:
         given, job_id = self._request.snapshot, self._request.job_id
         if given not in (None, LAST_STATE):
@@ -281,7 +328,12 @@ class _Admission:
             given, job_id, folders.begun(runs), checkpoint.uri if checkpoint else None
         )
         if wanted == LAST_STATE:
-            raise _NoLedgerError(f"{folders.checkpoints.uri} has no checkpoint of job {job_id}")
+            raise _no_last_state(folders, job_id)
+        if wanted is not None and wanted != LATEST and not is_complete(Folder(wanted)):
+            raise SurecountError(
+                f"this machine finds no snapshot at {wanted}",
+                "correct the path, or let this machine read it; `surecount snapshots PIPELINE` lists all snapshots",
+            )
         return wanted
 
     def _origin(self, wanted: str | None, folders: Folders, runs: Sequence[Run]) -> Snapshot | None:
@@ -293,7 +345,7 @@ class _Admission:
             self.accepting.codes, bounded=request.bounded, like_failover=True,
         )  # fmt: skip
         if origin is None and request.snapshot == LAST_STATE:
-            raise _NoLedgerError(f"{folders.checkpoints.uri} has no checkpoint of job {request.job_id}")
+            raise _no_last_state(folders, request.job_id)
         if origin is not None:
             launcher_rules.check_uids(origin, request.uid_prefix)
         return origin
@@ -368,6 +420,14 @@ def _snapshot_uri(path: str | None, folders: Folders) -> str:
     return folders.uri_of(path.removesuffix("/_metadata"))
 
 
+def _no_last_state(folders: Folders, job_id: str | None) -> SurecountError:
+    return SurecountError(
+        f"the job is to continue from its last checkpoint, but {folders.checkpoints.uri} has none of job {job_id}",
+        f"set {CHECKPOINT_DIR} to the folder that has them, or choose one of `surecount snapshots PIPELINE` with "
+        "--from; if the job never had a snapshot, start it without state",
+    )
+
+
 def _inherited(folders: Folders, run: Run, earlier: Sequence[Run]) -> tuple[str, ...]:
     """The names of the snapshots that look like those of a new run, because an earlier one had its job id."""
     # The name of a savepoint has only the first digits of the id.
@@ -398,27 +458,50 @@ def _await_kafka(pipeline: Pipeline) -> None:
             return False
         return True
 
-    wait_until(answers, _KAFKA_S, "Kafka and the source topics", 2.0, seen=lambda: problems[0])
+    wait_until(answers, _OUTAGE_S, "Kafka and the source topics", 2.0, seen=lambda: problems[0])
 
 
-def cluster_of(settings: Mapping[str, str]) -> Flink:
-    """The cluster to which a ``main()`` with these Flink settings submits its job."""
-    if is_application(settings):
-        return OwnCluster(settings)
+def cluster_of(request: Request) -> Flink:
+    """The cluster to which a ``main()`` submits its job."""
+    url = request.cluster or _url_of(request.settings)
+    if request.launcher == APPLICATION or request.is_local or url is None:
+        return OwnCluster(request.settings)
+    flink = Flink(url)
+    if request.is_session_job:
+        try:
+            flink.settings()
+        except SurecountError:  # it may need a certificate; this JVM has its settings
+            return OwnCluster(request.settings)
+    return flink
+
+
+def _url_of(settings: Mapping[str, str], host: str | None = None) -> str | None:
+    """The URL of the REST API of a JobManager with these settings, by default at its own address, if it has one."""
     has_tls = settings.get("security.ssl.rest.enabled", settings.get("security.ssl.enabled", "")).lower() == "true"
-    host = settings.get("rest.address") or settings.get("jobmanager.rpc.address", "localhost")
+    host = host or settings.get("rest.address") or settings.get("jobmanager.rpc.address")
+    if host is None:
+        return None
     host = f"[{host}]" if ":" in host else host
-    return Flink(f"{'https' if has_tls else 'http'}://{host}:{settings.get('rest.port', '8081')}")
+    port = settings.get("rest.bind-port", "")
+    if not port.isdigit():  # it may be a range
+        port = settings.get("rest.port", "8081")
+    return f"{'https' if has_tls else 'http'}://{host}:{port}"
+
+
+def _service_of(settings: Mapping[str, str]) -> str | None:
+    """In a pod, the name of the service before its cluster's REST API. It outlives the address of a JobManager."""
+    if "KUBERNETES_SERVICE_HOST" not in os.environ or "kubernetes.cluster-id" not in settings:
+        return None
+    return f"{settings['kubernetes.cluster-id']}-rest.{settings.get('kubernetes.namespace', 'default')}"
 
 
 def main() -> None:
     """Answer the request on standard input."""
     request = Request(**json.load(sys.stdin))
     sys.path += request.search_path
-    flink = cluster_of(request.settings)
     # Its JVMs only read snapshots and ask Kafka, so they need no keys for Flink's REST API.
     environment = environment_for(OwnCluster(request.settings))
-    answer = admit(request, flink, environment, lambda note: print(note, flush=True))
+    answer = admit(request, cluster_of(request), environment, lambda note: print(note, flush=True))
     (Path(request.folder) / ANSWER).write_text(json.dumps(asdict(answer)), encoding="utf-8")
 
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from surecount.cluster.flink.accepted import check_accepted
-from surecount.cluster.flink.launchers import APPLICATION, launcher_of
+from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot, uid_prefix_of
 from surecount.errors import SurecountError
@@ -114,12 +114,16 @@ def in_words_of(launcher: str, error: SurecountError, accepting: Acceptance) -> 
         return f"{match[0]}@{accepting.number}" if match[1] in accepting.spent else match[0]
 
     text = re.sub(r"(?:→ or|or start with) --accept (\w+)", option, str(error))
-    if launcher != APPLICATION:
+    if launcher == FLINK_RUN:
         text = text.replace("with --from", "with --fromSavepoint")
         return f"{text}\n  → `flink run` takes --fromSavepoint before -py, and --accept as the last argument"
     text = text.replace("with --from", f"as {_SNAPSHOT_FIELD}").replace("set --parallelism", "set spec.job.parallelism")
+    if launcher == APPLICATION:
+        resource, otherwise = "FlinkDeployment", "with --fromSavepoint as the first option"
+    else:
+        resource, otherwise = "FlinkSessionJob", "as the request's savepointPath"
     return (
-        f"{text}\n  → in the FlinkDeployment, name the snapshot in {_SNAPSHOT_FIELD}, and change "
+        f"{text}\n  → in the {resource}, name the snapshot in {_SNAPSHOT_FIELD}, and change "
         "spec.job.savepointRedeployNonce; --accept goes into spec.job.args\n"
-        "  → without Kubernetes, name the snapshot with --fromSavepoint as the first option, and pass --accept last"
+        f"  → without Kubernetes, name the snapshot {otherwise}, and pass --accept last"
     )

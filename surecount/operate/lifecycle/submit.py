@@ -16,7 +16,7 @@ from surecount.cluster.flink.client import versions
 from surecount.cluster.flink.code import can_place_evenly, check_decode, hash_of_code, package_for, unzip_code, zip_code
 from surecount.cluster.flink.job_jars import JobJars
 from surecount.cluster.flink.launch import RefusedError, WaitingClient, build_ahead, launch
-from surecount.cluster.flink.launchers import APPLICATION, launcher_of
+from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, launcher_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
 from surecount.cluster.flink.run_ledger import Ledger, Run, TakenError, begun, config_of, hash_of, newest, now_ms
 from surecount.cluster.flink.snapshots import Folders, Snapshot, lineage
@@ -108,6 +108,7 @@ def submit(
         settings = job_settings.to_add(flink.settings(), environment)
         run = unsubmitted or next_run(start, origin, folders, ledger, runs, shipped, jars)
         if unsubmitted is None:
+            run = replace(run, versions=run.versions | {CLUSTER: flink.url})
             record(run, ledger, runs, shipped, jars, lambda: on_step(Step.RECORDING.of(job.name)))
         if run.recovery_number:
             commit_offsets(start.job, origin)

@@ -11,6 +11,7 @@ from typing import Any
 from surecount._util.code_digests import Code
 from surecount.cluster.flink import placement_rules, zone_rules
 from surecount.cluster.flink.job_jars import SHIPPED, hashes
+from surecount.cluster.flink.launchers import CLUSTER
 from surecount.cluster.flink.run_ledger import Run, config_of, hash_of
 from surecount.engine.windowing.aggregate_changes import added_measures
 from surecount.history.evidence.rules import WINDOW, Rules
@@ -234,7 +235,7 @@ def _text(value: Any) -> str:
 def _code(run: Run, code_hash: str, versions: Mapping[str, str]) -> Iterator[str]:
     if run.code_hash != code_hash:
         yield f"code: {run.code_hash} → {code_hash}"
-    for name in sorted({*run.versions, *versions} - {"jars", SHIPPED}):
+    for name in sorted({*run.versions, *versions} - {"jars", SHIPPED, CLUSTER}):
         if run.versions.get(name) != versions.get(name):
             yield f"{name}: {_text(run.versions.get(name))} → {_text(versions.get(name))}"
     before, after = (set(found.get("jars", "").split()) for found in (run.versions, versions))
