@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 from hypothesis import given
@@ -156,6 +157,93 @@ def test_removing_a_removed_folder_is_no_error(disk: Disk) -> None:
     folder.remove()
     folder.remove()
     assert disk.folders.savepoints.folders() == []
+
+
+def state_file(folder: Folder) -> str:
+    """Write a file of state, and return its path."""
+    name = str(uuid4())
+    folder.write(name, b"state")
+    return f"{folder.uri}/{name}"
+
+
+def refer(snapshot: Folder, *paths: str) -> None:
+    snapshot.write("_metadata", b"\x00\x7f".join(path.encode() for path in paths))
+
+
+def test_a_claimed_checkpoint_stays_until_no_checkpoint_names_its_files(disk: Disk) -> None:
+    first = disk.folders.checkpoints.folder(disk.run().job_id)
+    shared = state_file(first.folder("shared"))
+    disk.checkpoint(1)
+    disk.run()
+    older = disk.checkpoint(2)
+    refer(older, shared)
+    disk.checkpoint(3)
+    assert disk.removed() == []  # Flink retains the older one, too
+    older.remove()
+    assert disk.removed() == [first]
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_a_claimed_native_savepoint_stays_while_a_checkpoint_names_its_files(disk: Disk, is_complete: bool) -> None:
+    disk.run()
+    unused, claimed = disk.savepoint("0"), disk.savepoint("1")
+    refer(unused, state_file(unused))
+    name = state_file(claimed).rpartition("/")[2]
+    disk.run()
+    refer(disk.checkpoint(3), name)
+    if not is_complete:
+        claimed.delete("_metadata")
+        del disk.snapshots[1]
+    assert disk.removed() == [unused]
+
+
+def test_a_folder_that_stays_keeps_those_that_its_own_checkpoints_need(disk: Disk) -> None:
+    needed: list[str] = []
+    for number in range(1, 5):
+        folder = disk.folders.checkpoints.folder(disk.run().job_id)
+        refer(disk.checkpoint(number), *needed)
+        needed = [state_file(folder.folder("shared"))]
+    assert disk.removed() == []
+
+
+def test_files_stay_for_a_job_that_is_not_in_the_ledger(disk: Disk) -> None:
+    disk.run()
+    claimed = disk.savepoint("0")
+    disk.savepoint("1")
+    refer(disk.folders.checkpoints.folder("f" * 32).folder("chk-9"), state_file(claimed))
+    assert disk.removed() == []
+
+
+def test_a_running_job_keeps_its_origin_until_its_first_checkpoint(disk: Disk) -> None:
+    disk.run()
+    origin = disk.savepoint()
+    alive = (disk.run().job_id,)
+    disk.savepoint()
+    assert disk.removed(alive=alive) == []
+    disk.checkpoint(2)
+    assert origin in disk.removed(alive=alive)
+
+
+@pytest.mark.parametrize("requests_before", range(1, 25))
+def test_files_stay_if_the_job_replaces_its_checkpoint_meanwhile(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch, requests_before: int
+) -> None:
+    disk.run()
+    shared = state_file(disk.savepoint())
+    job = disk.folders.checkpoints.folder(disk.run().job_id)
+    first = disk.checkpoint(2)
+    refer(first, shared)
+    system, requests = Folder._system, []
+
+    def checkpoint_meanwhile(folder: Folder) -> object:
+        requests.append(folder)
+        if len(requests) == requests_before:
+            refer(job.folder("chk-3"), shared)
+            first.remove()
+        return system(folder)
+
+    monkeypatch.setattr(Folder, "_system", checkpoint_meanwhile)
+    assert disk.removed() == []
 
 
 @given(st.lists(st.sampled_from(["run", "savepoint", "checkpoint"]), max_size=12), st.integers(1, 4))
