@@ -150,6 +150,18 @@ def test_runs_that_share_a_job_id_keep_their_own_snapshots_and_rules(run, launch
     assert proven_count(run) == 8
 
 
+def test_prune_keeps_the_origin_of_a_job_on_another_cluster_until_its_first_checkpoint(run, launcher):
+    origin = launcher.suspend()
+    edit(run, '"10 s"', '"5 min"')
+    launcher.deploy(origin)
+    run.flink.savepoint(launcher.job_id, 60, stop=False)
+    launcher.hide()
+    shutil.rmtree(run.stack.checkpoints_dir / launcher.job_id)  # as before its first one
+    assert origin not in run.command("snapshots prune", "--keep", 1)
+    send(run, 1)
+    assert origin in run.command("snapshots prune", "--keep", 1)
+
+
 def test_a_jobmanager_that_dies_before_it_submits_adds_no_run(run, launcher, monkeypatch):
     savepoint = launcher.suspend()
     with monkeypatch.context() as patch:
@@ -219,12 +231,16 @@ def test_a_failed_check_keeps_no_later_run_down(run, launcher):
     assert any(note.startswith("warning: raw_topics: shop.in has cleanup.policy=compact") for note in launcher.notes)
 
 
-def test_a_first_run_is_checked_with_its_own_settings(run):
-    launcher = Launcher(run)
-    launcher.own_settings["restart-strategy.type"] = "none"
-    assert "restart_strategy: restart-strategy.type is none" in refusal(launcher)
-    launcher.own_settings = {"execution.checkpointing.mode": "AT_LEAST_ONCE"}  # the job overrides it
-    launcher.deploy()
+def test_a_first_run_is_refused_only_for_settings_that_it_would_have(run):
+    hazards = {"restart-strategy.type": "none", "execution.checkpointing.mode": "AT_LEAST_ONCE"}
+    own_job = Launcher(run, uid_prefix="shop.")
+    own_job.own_settings = hazards
+    said = refusal(own_job)
+    assert "restart-strategy.type is none" in said
+    assert "AT_LEAST_ONCE" not in said
+    application = Launcher(run)
+    application.own_settings = hazards
+    application.deploy()
 
 
 def test_a_first_run_that_would_count_in_1970_is_refused(run):
@@ -290,6 +306,21 @@ def test_a_start_waits_for_a_storage_that_fails_each_request_once(run, launcher,
     assert [one.snapshot for one in runs(run)] == [None, savepoint]
     assert end_day(run) == 5
     assert proven_count(run) == 5
+
+
+def test_a_start_waits_for_a_storage_that_fails_the_reader_of_snapshots(run, launcher, monkeypatch):
+    savepoint, describe = launcher.suspend(), run.cluster._store.describe
+    outages = [[{"path": savepoint, "outage": ["the store throttles", ""]}]] * 3
+    monkeypatch.setattr(run.cluster._store, "describe", lambda paths: outages.pop() if outages else describe(paths))
+    launcher.deploy(savepoint)
+    assert launcher.notes.count("waiting for the storage: the store throttles") == 3
+
+
+def test_a_start_does_not_wait_for_a_folder_that_cannot_exist(run):
+    launcher = Launcher(run)
+    launcher.settings[SAVEPOINT_DIR] = f"file://{run.file}/savepoints"
+    assert "cannot keep its run ledger" in refusal(launcher)
+    assert launcher.notes == []
 
 
 def test_a_start_is_refused_if_the_storage_stays_down(run, launcher, monkeypatch):

@@ -275,6 +275,8 @@ def _may_pass(error: Exception) -> bool:
     """Whether the same request may succeed later. Arrow's own errors tell of a URI that it cannot use."""
     if not isinstance(error, OSError) or isinstance(error, FileNotFoundError):
         return False
+    if "Unable to load lib" in str(error):  # this machine has no client for HDFS
+        return False
     return error.errno not in _LASTING and not s3.lacks_bucket(str(error))
 
 

@@ -38,6 +38,7 @@ from surecount.cluster.flink.snapshots import (
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
+from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
 from surecount.engine.state.placement import EVEN, HASHED
 from surecount.errors import DeniedError, SurecountError
@@ -221,7 +222,10 @@ class _Admission:
 
     def _settings_in_effect(self) -> dict[str, str]:
         """Flink's settings for this job. Unlike one of ``submit``, it does not bring those of flink-conf/."""
-        return self._flink.settings() | self._settings | _EXACT | _RETAINED
+        settings = self._flink.settings() | self._settings | _EXACT | _RETAINED
+        if not self._request.uid_prefix:  # only a user's own job takes the restart strategy that it finds
+            settings.pop(RESTART, None)
+        return settings
 
     def _folders(self) -> Folders:
         """The cluster's folders. Raises SurecountError unless this process can write the ledger."""

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from surecount.cluster.flink.run_ledger import Run
-from surecount.cluster.flink.snapshots import Folders, Snapshot, latest
+from surecount.cluster.flink.rest import FlinkJob
+from surecount.cluster.flink.run_ledger import Ledger, Run
+from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, Folders, Snapshot, latest
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.life import Listed
-from surecount.operate.lifecycle.prune import Removable, removable
+from surecount.operate.lifecycle.prune import Removable, find, removable
 from tests.support.runs import PIPELINE
 
 
@@ -222,6 +224,20 @@ def test_a_running_job_keeps_its_origin_until_its_first_checkpoint(disk: Disk) -
     assert disk.removed(alive=alive) == []
     disk.checkpoint(2)
     assert origin in disk.removed(alive=alive)
+
+
+def test_a_snapshot_stays_that_a_job_without_a_ledger_has_just_restored(disk: Disk) -> None:
+    disk.run()
+    unused, restored, _ = disk.savepoint("0"), disk.savepoint("1"), disk.savepoint("2")
+    job, folders = PIPELINE.aggregate_job, disk.folders
+    life, flink = Mock(), Mock()
+    life.snapshots.return_value = Listed(job, disk.runs, disk.snapshots, disk.snapshots[-1])
+    life.ledger.return_value = Ledger(folders.savepoints, job.name)
+    flink.settings.return_value = {SAVEPOINT_DIR: folders.savepoints.uri, CHECKPOINT_DIR: folders.checkpoints.uri}
+    flink.jobs.return_value = [FlinkJob("f" * 32, "another", "RUNNING", 0)]
+    as_flink_writes_it = restored.uri.replace("file://", "file:")
+    flink.checkpoints.return_value = {"latest": {"completed": None, "restored": {"external_path": as_flink_writes_it}}}
+    assert [old.folder for old in find(life, flink, job, 1)] == [unused]
 
 
 @pytest.mark.parametrize("requests_before", range(1, 25))
