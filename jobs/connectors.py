@@ -24,7 +24,7 @@ from surecount.engine.fields import record_batches, tokens
 from surecount.jobs import schedule
 from surecount.jobs.sinks import producer_properties as producer_properties  # a released name
 from surecount.jobs.sinks import sink as sink  # a released name
-from surecount.jobs.uids import with_recovery_number
+from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.retired import retired
 from surecount.udfs.decode import Decode
@@ -131,6 +131,7 @@ def consumer_properties(pipeline: Pipeline, job: Job, arguments: Namespace) -> d
         "group.id": job.group_id,
         "isolation.level": "read_committed",
         **FETCHES,
+        **start_properties(arguments),
         **{f"surecount.topic.id.{topic}": topic_id for topic, topic_id in arguments.topic_ids.items()},
     }
     if not arguments.bounded:

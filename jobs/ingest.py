@@ -24,7 +24,7 @@ from surecount.jobs.connectors import decode_batches, read_batches, split_blocks
 from surecount.jobs.connectors import event_times as event_times  # a released name
 from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
-from surecount.jobs.submission import Bundle, known_void_ids, run
+from surecount.jobs.submission import Bundle, job_rules, known_void_ids, run
 from surecount.model.config import Pipeline
 from surecount.udfs.bucket_state import SETTINGS
 from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed
@@ -69,6 +69,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
         list_duplicates=topics.duplicates is not None,
         remember_ms=pipeline.source.remember,
     ).knowing(known_void_ids(arguments), pipeline.state.buckets)
+    deduplicate.checking(job_rules(pipeline, job, arguments))
     accepted = [decoded.accepted, replayed.accepted]
     admitted = Shuffle.of(pipeline).process(accepted, deduplicate, ADMITTED, "deduplicate", {})
     clean = split_blocks(admitted, java.Copies(), "copies")

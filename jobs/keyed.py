@@ -53,16 +53,20 @@ class Shuffle:
         settings: Mapping[str, str],
         *,
         of_ids: bool = False,
+        closing: str | None = None,
     ) -> DataStream:
         """Call a function for the gathered pieces of each bucket. ``inputs`` have rows of a bucket and a piece.
 
-        ``settings`` are Flink settings of the function's operator. ``PieceGatherer.java`` explains ``of_ids``.
+        ``settings`` are Flink settings of the function's operator. ``PieceGatherer.java`` explains ``of_ids``, and
+        ``closing``, which the windows step has.
         """
         jvm = get_gateway().jvm
         key_type = Types.ROW([Types.INT()]).get_java_type_info()
         pieces = inputs[0].union(*inputs[1:]) if len(inputs) > 1 else inputs[0]
         placed = jvm.surecount.Placement([*self.keys], self.is_even)
         gatherer = jvm.surecount.PieceGatherer(placed, self.gather_ms).closingAt(self.closing_ms)
+        if closing is not None:
+            gatherer = gatherer.ofWindows(closing)
 
         # 1. Shuffle. PyFlink's key_by would add a Python operator, and send all data to Python and back.
         shuffled = jvm.surecount.Shuffles.by(java_of(pieces), placed, key_type)

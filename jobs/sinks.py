@@ -11,7 +11,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount.cluster.kafka.security import for_java
 from surecount.engine.decoding.sizes import room, room_of_results
-from surecount.jobs.uids import with_recovery_number
+from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import LARGEST_RECORD, Job, Pipeline
 
 
@@ -20,7 +20,14 @@ def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid
     prefix = job.transactional_id_prefix(kind)
     # Windows may have keys from before sink.max_record was lowered. Write their results whole, if the topic takes them.
     limit = _allowed(topic) if kind in _SINKS_OF_RESULTS else largest_record(pipeline, topic) or LARGEST_RECORD
-    properties = producer_properties(pipeline, limit)
+    properties = producer_properties(pipeline, limit) | start_properties(arguments) | {"surecount.group": job.group_id}
+    # Takeover.java refuses a sink without state whose topic has records, unless these are expected.
+    if arguments.recovery_number or kind in _OPTIONAL_SINKS:
+        properties["surecount.continues"] = "true"
+    if kind == "corrections":
+        properties["surecount.shared"] = "true"
+    if kind == "running":
+        properties["surecount.rewrites"] = "true"
     if kind == "dropped":
         properties["surecount.partition"] = "0"  # readers search the list by its order
     if stated := os.environ.get("SURECOUNT_TRANSACTIONS"):  # see Settlement.java
@@ -46,25 +53,11 @@ def _limits() -> dict[str, int]:
     return limits
 
 
-def max_uncommitted_ms(pipeline: Pipeline) -> int | None:
-    """For a pipeline whose decoding may wait, return how old a transaction may be at a checkpoint (Uncommitted.java).
-
-    This limit replaces Flink's limit of failed checkpoints. None if decoding never waits, or if the timeouts leave so
-    little time that a slow checkpoint would reach the limit.
-    """
-    may_wait, checkpoint = pipeline.spec().may_wait, pipeline.checkpoint
-    limit_ms: int = pipeline.sink.transaction_timeout - checkpoint.timeout
-    return limit_ms if may_wait and limit_ms >= checkpoint.timeout + 2 * checkpoint.interval else None
-
-
 def producer_properties(pipeline: Pipeline, limit: int = LARGEST_RECORD) -> dict[str, str]:
     """Return the properties of a producer whose topic takes batches of up to ``limit`` bytes."""
-    oldest_ms = max_uncommitted_ms(pipeline)
-    guard = {} if oldest_ms is None else {"surecount.max.uncommitted.ms": str(oldest_ms)}
     return {
         **_QUICK_START,
         **for_java(pipeline.kafka),
-        **guard,
         "transaction.timeout.ms": str(pipeline.sink.transaction_timeout),
         # The producer refuses records that are larger than either.
         "max.request.size": str(limit),
@@ -81,5 +74,8 @@ _GUARANTEE = "EXACTLY_ONCE"
 
 _QUICK_START = {"retry.backoff.ms": "20", "enable.metrics.push": "false", "metric.reporters": ""}
 """A task starts the producers of its sinks one after the other. Flink has their metrics without JMX or telemetry."""
+
+_OPTIONAL_SINKS = ("running", "duplicate")
+"""An upgrade may remove these, and a later one add them again."""
 
 _SINKS_OF_RESULTS = ("results", "corrections", "running")

@@ -17,12 +17,12 @@ from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of
+from surecount.engine.state.stored_rules import JobRules
 from surecount.errors import SurecountError
 from surecount.jobs import own_start
-from surecount.jobs.sinks import max_uncommitted_ms
-from surecount.model.config import JobKind, Pipeline, load, parse
+from surecount.model.config import Job, JobKind, Pipeline, load, parse
 from surecount.model.config.kept_rules import following
-from surecount.udfs.decode import UNCOMMITTED
+from surecount.model.config.rules_of_state import rules_of
 from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
 from surecount.udfs.worker import MEMORY
 
@@ -97,6 +97,11 @@ def pipeline_to_run(arguments: argparse.Namespace) -> Pipeline:
         return pipeline
     state = pipeline.state.model_copy(update={"placement": arguments.placement})
     return pipeline.model_copy(update={"state": state})
+
+
+def job_rules(pipeline: Pipeline, job: Job, arguments: argparse.Namespace) -> JobRules:
+    """Return the rules that a job checks its snapshot against."""
+    return JobRules(rules_of(pipeline, job), [rules_of(earlier, job) for earlier in arguments.earlier])
 
 
 def known_void_ids(arguments: argparse.Namespace) -> list[list[str]]:
@@ -189,7 +194,7 @@ UNALIGNED = "execution.checkpointing.unaligned.enabled"
 """Such a checkpoint could come between the pieces of a batch, which inline deduplication holds outside of state."""
 
 _PATIENT = {"execution.checkpointing.tolerable-failed-checkpoints": str((1 << 31) - 1)}
-"""Checkpoints expire while decoding waits. The sinks restart the job if that endangers a transaction."""
+"""Checkpoints expire while decoding waits."""
 
 _ENDLESS_RESTARTS = {
     "restart-strategy.type": "exponential-delay",
@@ -213,7 +218,7 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
             "pipeline.global-job-parameters": ",".join(f"{name}:{value}" for name, value in _parameters(pipeline)),
             "python.execution-mode": "process",
             **_ENDLESS_RESTARTS,
-            **({} if max_uncommitted_ms(pipeline) is None else _PATIENT),
+            **(_PATIENT if pipeline.spec().may_wait else {}),
             **({UNALIGNED: "false"} if pipeline.is_inline else {}),
             **settings,
         }
@@ -223,8 +228,6 @@ def configuration(pipeline: Pipeline, settings: Mapping[str, str]) -> Configurat
 def _parameters(pipeline: Pipeline) -> Iterator[tuple[str, str]]:
     """Return the job parameters, which Python workers read."""
     yield SWITCH, str(pipeline.performance.replace_internals).lower()
-    if (oldest_ms := max_uncommitted_ms(pipeline)) is not None:
-        yield UNCOMMITTED, str(oldest_ms)
     if pipeline.performance.worker_memory is not None:
         yield MEMORY, str(pipeline.performance.worker_memory)
 
@@ -287,6 +290,8 @@ def parse_arguments(words: Sequence[str], description: str | None = None) -> arg
     parser.add_argument("--pathway", help="copy the topics of this pathway (relay only)")
     # No flag: a job without a run ledger takes state.placement from the file.
     parser.set_defaults(placement=os.environ.get("SURECOUNT_PLACEMENT"))
+    # Of the codes of --accept, those that count for this start. The job's own checks follow them.
+    parser.set_defaults(accepted=json.loads(os.environ.get("SURECOUNT_ACCEPTED", "[]")))
     void_ids = os.environ.get("SURECOUNT_VOID_IDS")
     parser.set_defaults(void_ids=json.loads(Path(void_ids).read_bytes()) if void_ids else [])
     return parser.parse_args(words)

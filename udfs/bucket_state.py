@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from pyflink.common import Types
+from collections.abc import Iterator
+from typing import Self
+
+from pyflink.common import Row, Types
 from pyflink.datastream import KeyedProcessFunction, RuntimeContext
 from pyflink.datastream.state import MapStateDescriptor, ValueStateDescriptor
 
 from surecount.engine.state.store import RecentSegments
+from surecount.engine.state.stored_rules import JobRules, MisfitError
+from surecount.model import state_rules
+from surecount.model.state_rules import StateRules
 from surecount.udfs.pyflink_patches import prepare_worker
-from surecount.udfs.rows import BYTES
+from surecount.udfs.rows import BYTES, REFUSAL
 from surecount.udfs.worker import freeze_loaded_objects, limit_memory, register_versions
 
 SETTINGS = {"python.map-state.read-cache-size": "1"}
@@ -17,6 +23,8 @@ SETTINGS = {"python.map-state.read-cache-size": "1"}
 _RECENT_BYTES = 48 << 20
 _UNSENT_BYTES = 1 << 20
 """Segments go to the JVM at once when one element has written so much."""
+_RULES = "rules"
+"""The name of the segment with a bucket's rules."""
 
 
 class BucketState(KeyedProcessFunction):
@@ -25,7 +33,38 @@ class BucketState(KeyedProcessFunction):
     A function that calls :meth:`enter` for each element and timer also gets a cache of the segments written last.
     """
 
+    _rules: JobRules | None = None
+    is_refused = False
+    """Whether the state does not fit the rules. The job is ending, and the function must not touch its state."""
+
+    def checking(self, rules: JobRules) -> Self:
+        """Let :meth:`check_rules` compare these rules with the snapshot's."""
+        self._rules = rules
+        return self
+
+    def check_rules(self, bucket: int) -> Iterator[Row]:
+        """At a bucket's first visit after a start, store the job's rules, or return the row that ends the job."""
+        if self._rules is None or self.is_refused or bucket in self._checked_buckets:
+            return
+        found = self._segments.get(_RULES)
+        stored = None if found is None else bytes(found)
+        try:
+            lineage = self._rules.continued(stored)
+        except MisfitError as error:
+            self.is_refused = True
+            yield Row(REFUSAL, str(error).encode())
+            return
+        if (encoded := state_rules.encode(lineage)) != stored:
+            self._segments.put(_RULES, encoded)
+        if not self._checked_buckets and not self._rules.knows(lineage):
+            self.follow_stored(lineage)
+        self._checked_buckets.add(bucket)
+
+    def follow_stored(self, lineage: list[StateRules]) -> None:
+        """Take the changes of the rules from the snapshot, since no ledger has told them. It precedes all work."""
+
     def open(self, context: RuntimeContext) -> None:
+        self._checked_buckets: set[int] = set()
         prepare_worker(context)
         register_versions(context.get_metrics_group())
         # The name in existing savepoints.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator
 from typing import Any
 from uuid import uuid4
@@ -11,7 +10,6 @@ import pyarrow as pa
 from pyflink.common import Row
 from pyflink.datastream import ProcessFunction, RuntimeContext
 
-from surecount._util import clock
 from surecount.engine.batchwise import batchwise as batchwise  # users' modules import it from here
 from surecount.engine.decoding import event_times, flows, rejected
 from surecount.engine.decoding.arrivals import REPLAY, Arrived, ReadTopics, arrive, arrive_again, read_topics
@@ -28,9 +26,6 @@ from surecount.udfs.metrics import Flows
 from surecount.udfs.pyflink_patches import prepare_worker
 from surecount.udfs.rows import END, REJECTS
 from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
-
-UNCOMMITTED = "surecount.max-uncommitted-ms"
-"""The job parameter with the age at which a transaction restarts the job, if there is one."""
 
 
 class Decode(ProcessFunction):
@@ -62,8 +57,6 @@ class Decode(ProcessFunction):
         prepare_worker(context)
         self._flows = Flows(context.get_metrics_group())
         self._decoder = BatchDecoder(self._spec, self._read_topics(), self._add_origins, self._to_pieces, self._times)
-        self._uncommitted_s = int(context.get_job_parameter(UNCOMMITTED, "0")) / 1000
-        self._rejected_at = -math.inf
         self._note = None
         if self._note_name is not None:
             self._note = note_file(self._note_name, context.get_index_of_this_subtask(), context.get_attempt_number())
@@ -77,7 +70,7 @@ class Decode(ProcessFunction):
 
     def _process(self, batch: Batch) -> Iterator[Row]:
         numbered = self._with_found_topics(batch) if batch.found else batch
-        decoded = patiently(lambda: self._decoder.decode(numbered), self._note, limit_s=self._wait_limit_s())
+        decoded = patiently(lambda: self._decoder.decode(numbered), self._note)
         self._flows.count(flows.RECORDS, decoded.records)
         for reason, number in decoded.reasons.items():
             self._flows.count(flows.REJECTED + reason, number)
@@ -87,7 +80,6 @@ class Decode(ProcessFunction):
         for bucket, piece in self._completed(decoded.pieces, numbered).items():
             yield Row(bucket, piece)
         if decoded.rejected:
-            self._rejected_at = clock.monotonic()
             with LIMIT.lifted():  # a reject may be as large as a record that did not fit, and has to be written
                 yield Row(REJECTS, rejected.block(decoded.rejected, self._job, self.header_names))
         yield Row(END, decoded.times.encode(batch))
@@ -96,14 +88,6 @@ class Decode(ProcessFunction):
         """Return all that the buckets get for a batch."""
         untouched, self._untouched_buckets = self._untouched_buckets, range(0)
         return dict.fromkeys(untouched, b"") | pieces
-
-    def _wait_limit_s(self) -> float:
-        """Return how long decoding may wait.
-
-        The sink of rejects runs in the thread that waits, so it cannot commit, even if its checkpoint is complete.
-        """
-        may_have_uncommitted = clock.monotonic() - self._rejected_at < self._uncommitted_s
-        return self._uncommitted_s / 2 if may_have_uncommitted else math.inf
 
     def _with_found_topics(self, batch: Batch) -> Batch:
         """Number the topics that a pattern has found like listed ones, until the next such batch."""
@@ -127,7 +111,6 @@ class Decode(ProcessFunction):
 class DecodeAndCombine(Decode):
     """Combines the accepted records of a batch into partials, by bucket of the key."""
 
-    touches_all_buckets = True
     applies_where = True
 
     def open(self, context: RuntimeContext) -> None:

@@ -91,7 +91,8 @@ class Deduplicate(IdState):
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
         bucket, watermark = context.get_current_key(), context.timer_service().current_watermark()
-        if not self._takes_markers(bucket, piece := bytes(value), watermark):
+        yield from self.check_rules(bucket)
+        if not self.is_refused and not self._takes_markers(bucket, piece := bytes(value), watermark):
             log = self._log(bucket)
             for arrived in Records.joined(Records.decode(piece)):
                 yield from self._admit(log, arrived, watermark)

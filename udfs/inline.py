@@ -69,7 +69,6 @@ class DeduplicateAndCombine(IdState):
         self._pathways = defaultdict(lambda: MAIN_PATHWAY, self._pathways)
         self._combine = combine.Combiner(self._spec)
         self._outcomes = Outcomes()
-        self._untouched = {*range(self._spec.buckets)}
 
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
@@ -88,9 +87,6 @@ class DeduplicateAndCombine(IdState):
             return
         if self._takes_markers(bucket, pieces, watermark):
             return
-        if bucket in self._untouched:
-            self._untouched.remove(bucket)
-            yield Row(bucket, b"")  # the windows set their timers again
         filled = []
         for frame in id_pieces.frames(pieces):
             if len(frame.rows):

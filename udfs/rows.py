@@ -14,6 +14,9 @@ DECODED = Types.ROW([Types.INT(), BYTES])
 REJECTS, END = -1, -2
 """REJECTS: a block of rejected records. END: the end of a batch, with its event times."""
 
+REFUSAL = -4
+"""From any function with state, in place of its number: the bytes say why the job ends (``WatchingProcess.java``)."""
+
 MORE = 0
 """The timestamp of an element from ``PieceGatherer.java`` that is not the last of its flush."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -15,6 +16,7 @@ from surecount.engine.windowing.aggregate_changes import NO_CHANGES, AggregateCh
 from surecount.engine.windowing.bucket_windows import BucketWindows, Step
 from surecount.engine.windowing.running_totals import Pace, RunningTotals
 from surecount.model.spec import Spec
+from surecount.model.state_rules import StateRules
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
 from surecount.udfs.rows import CORRECTION, LIMIT, RESULT, RUNNING
@@ -28,6 +30,10 @@ _LAST_WATERMARK = (1 << 63) - 1
 _NEWEST_BYTES = 8
 """The size of an element that has only an event time. Partials are larger."""
 
+SIGNAL = struct.Struct("<qq")
+RESTORED, ENDED = -1, -2
+"""An element from ``ClosedWindows.java`` has one of these kinds, and a time."""
+
 CLOSING_BYTES = 48 << 20
 """One watermark should close no more rows than these, in all buckets together: about a million."""
 
@@ -40,8 +46,8 @@ class Windows(BucketState):
     long, the function tells the source how far the next watermark may go.
 
     A checkpoint may lack the timer, because PyFlink registers those of the last bundle only after the checkpoint. So
-    the first element of each bucket after a start sets it again. :class:`udfs.decode.DecodeAndCombine` sends every
-    bucket such an element. If no more records arrive, a timer at the end of the input closes the windows.
+    the first element of each bucket after a start sets it again. That is a signal with the watermark of the snapshot.
+    If no more records arrive, a timer at the end of the input closes the windows.
 
     If an aggregate or a measure is new, each subtask of the source first sends every bucket the newest event time of
     its snapshot. These elements precede the first checkpoint. Those after a later restart are ignored.
@@ -66,8 +72,8 @@ class Windows(BucketState):
 
     def open(self, context: RuntimeContext) -> None:
         super().open(context)
-        self._windows = BucketWindows(self._spec, self, self._changes)
-        self._running, self._pace = RunningTotals(self._spec, self._intervals, self._windows), Pace()
+        self._begin(self._changes)
+        self._pace = Pace()
         self._running_timers: dict[int, int] = {}
         self._starting_buckets: set[int] = set()
         self._timers: dict[int, int] = {}
@@ -79,12 +85,28 @@ class Windows(BucketState):
         self._waiting = flows.Waiting(self._patience_ms)
         register_waiting(context.get_metrics_group(), self._waiting)
 
+    def _begin(self, changes: AggregateChanges) -> None:
+        self._windows = BucketWindows(self._spec, self, changes)
+        self._running = RunningTotals(self._spec, self._intervals, self._windows)
+
+    def follow_stored(self, lineage: list[StateRules]) -> None:
+        self._begin(AggregateChanges.of_stored(lineage))
+
     @names_limit
     def process_element(self, value: bytes, context: Any) -> Iterator[Row]:
+        yield from self.check_rules(context.get_current_key())
+        if self.is_refused:
+            return
         bucket, watermark = self._visit(context), context.timer_service().current_watermark()
+        if len(value) == SIGNAL.size:
+            kind, time_ms = SIGNAL.unpack(value)
+            if kind == ENDED:
+                self._windows.close_early(time_ms)  # the last watermark follows, and closes them in steps
+                return
+            self._windows.keep_closed(time_ms)
         if len(value) == _NEWEST_BYTES and bucket in self._starting_buckets:
             self._windows.start(int.from_bytes(value, "little", signed=True))
-        has_partials = len(value) > _NEWEST_BYTES
+        has_partials = len(value) > SIGNAL.size
         partials = bytes(value) if has_partials else b""
         step = self._windows.append(partials, watermark)
         self._running.note(bucket, partials)
@@ -100,6 +122,9 @@ class Windows(BucketState):
 
     @names_limit
     def on_timer(self, timestamp: int, _context: Any) -> Iterator[Row]:
+        yield from self.check_rules(_context.get_current_key())
+        if self.is_refused:
+            return
         if _context.time_domain() == TimeDomain.PROCESSING_TIME:
             yield from self._write_running(timestamp, _context)
             return

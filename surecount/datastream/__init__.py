@@ -30,6 +30,7 @@ from surecount.errors import SurecountError
 from surecount.jobs.connectors import read_batches, split_blocks
 from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
+from surecount.jobs.submission import job_rules
 from surecount.model import config
 from surecount.model.spec import SourceTopic
 from surecount.udfs import bucket_state
@@ -185,16 +186,13 @@ def aggregate(
     rows = part.chained(batches, bundled(batches, decode, DECODED, bundle["decode"].settings), "decode")
 
     # Watermarks begin here, where event times are known.
-    marks = watermarks_of(part)
-    # A window that began before the newest event time of the savepoint is marked as partial. And each bucket needs an
-    # element after a start, to write its running totals again.
-    if changes.need_newest or settings.has_running:
-        marks = marks.tellingNewestTo(spec.buckets)
+    # If an aggregate is new, a window that began before the newest event time of the savepoint is marked as partial.
+    marks = watermarks_of(part).tellingNewestTo(spec.buckets)
     closing = part.uid("closing")
     if isinstance(records, Records):
         router = java.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
     else:
-        router = java.StreamDecoded(None if stream_watermarks else marks, closing)
+        router = java.StreamDecoded(None if stream_watermarks else marks, closing, spec.buckets)
     if settings.is_inline:
         router = router.sendingIds(inline.pieces(settings))
     routed = java_of(rows).transform("watermarks", DECODED.get_java_type_info(), router)
@@ -211,8 +209,9 @@ def aggregate(
     # arrive later become corrections.
     running = {one.name: one.running for one in settings.aggregate if one.running}
     windows = Windows(spec, settings.watermark_patience, changes, running)
+    windows.checking(job_rules(settings, job, part.arguments))
     of_windows = {**bundle["windows"].settings, **bucket_state.SETTINGS}
-    merged = Shuffle.of(settings).process([accepted], windows, MERGED, part.uid("windows"), of_windows)
+    merged = Shuffle.of(settings).process([accepted], windows, MERGED, part.uid("windows"), of_windows, closing=closing)
 
     # Tell the watermarks how far they may jump, so that checkpoints complete while many windows close.
     reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))

@@ -32,7 +32,7 @@ def admit(j_environment: Any, file: Path, uid_prefix: str, *, bounded: bool) -> 
             f"the job keeps the run ledger of {settings.get_string(_KEPT_FOR, '')} already, and can keep only one",
             "run each pipeline with ledger=True in a job of its own",
         )
-    words = ["--pipeline", str(file), *(f"--accept={code}" for code in _accepted())]
+    words = ["--pipeline", str(file), *(f"--accept={code}" for code in accepted())]
     if bounded:
         words.append("--bounded")
     with own_start.prepared("aggregate", parse_arguments(words), j_environment, uid_prefix) as start:
@@ -45,7 +45,7 @@ def admit(j_environment: Any, file: Path, uid_prefix: str, *, bounded: bool) -> 
     return pipeline, arguments
 
 
-def _accepted() -> list[str]:
+def accepted() -> list[str]:
     """The values of ``--accept`` among the arguments of the user's program."""
     parser = ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument("--accept", action="append", default=[])

@@ -57,7 +57,9 @@ class Part:
             )
         from surecount.datastream import hosting, own_ledger
 
-        arguments = Namespace(bounded=bounded, recovery_number=0, moved=[], topic_ids={}, earlier=[])
+        arguments = Namespace(
+            bounded=bounded, recovery_number=0, moved=[], topic_ids={}, earlier=[], accepted=own_ledger.accepted()
+        )
         part = cls(j_environment, loaded, f"{uid or loaded.name}.", arguments, is_submitted=False)
         part.check_unused("decode")
         hosting.check_settings(j_environment)

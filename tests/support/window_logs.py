@@ -18,7 +18,7 @@ from surecount.engine.windowing.aggregate_changes import AggregateChanges
 from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.engine.windowing.window_pages import WindowFormat
 from surecount.engine.windowing.window_state import NO_WATERMARK
-from surecount.model.spec import Spec
+from surecount.model.spec import MAX_EVENT_TIME_MS, Spec
 
 
 def shrink_pages(monkeypatch, full=1500):
@@ -61,7 +61,7 @@ class WindowsOperator:
         self.stores: Sequence[Any] = stores or [MemoryStore() for _ in range(spec.buckets)]
         self.texts: list[str] = []
         self.keys: list[str] = []
-        self.newest_ms = NO_WATERMARK
+        self.newest_ms = self.watermark = self._restored = NO_WATERMARK
         self._runs = [spec]
         self.restart()
 
@@ -75,8 +75,8 @@ class WindowsOperator:
         return [name for store in self.stores for name in store]
 
     def restart(self) -> None:
-        """Keep the state, and lose the watermark and all timers."""
-        self.watermark = NO_WATERMARK
+        """Keep the state, and lose all timers. The watermark starts again, and the buckets are told the last one."""
+        self._restored, self.watermark = max(self._restored, self.watermark), NO_WATERMARK
         self._open(AggregateChanges.between(self._runs[:-1], self._runs[-1]))
 
     def upgrade(self, spec: Spec) -> None:
@@ -108,6 +108,8 @@ class WindowsOperator:
         self._timers = {}
         for bucket, windows in enumerate(self._buckets):
             windows.migrate()
+            if self._restored <= MAX_EVENT_TIME_MS:
+                windows.keep_closed(self._restored)
             if not windows.has_started():
                 windows.start(self.newest_ms)
             self._take(bucket, windows.append(b"", self.watermark))

@@ -68,7 +68,7 @@ class WaitingClient:
     def can_submit(self, run: Run) -> bool:
         """Whether it still waits, and has built the job that ``run`` describes."""
         built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "recovery_number", "topic_ids")
-        variables = ("limits", "zones", "placement")
+        variables = ("limits", "zones", "placement", "accepted")
         is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, *variables))
         return is_same and run.snapshot is not None and self.process.poll() is None
 
@@ -237,6 +237,7 @@ def variables_of(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, st
         "SURECOUNT_PLACEMENT": run.placement,
         "SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids),
         "SURECOUNT_EARLIER": str(file),
+        "SURECOUNT_ACCEPTED": json.dumps(run.accepted),
         "SURECOUNT_LIMITS": json.dumps(run.limits),
     }
 

@@ -80,6 +80,7 @@ def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
             "drained": savepoint and properties.getCheckpointType().shouldDrain(),
             "is_final": savepoint and properties.getCheckpointType().isSynchronous(),
             "is_even": any(_EVEN_MARK in _state_names(operator) for operator in operators),
+            "has_watermark": any(_keeps_watermark(operator) for operator in operators),
             "max_parallelism": max((o.getMaxParallelism() for o in operators if _is_keyed(o)), default=0),
             "offsets": sorted(split for operator in operators for split in _splits(jvm, operator, content)),
             "committables": sorted(found for operator in operators for found in _committables(jvm, operator, content)),
@@ -148,6 +149,11 @@ def _folder(uri: str) -> Folder:
 
 def _is_keyed(operator: Any) -> bool:
     return any(not state.getManagedKeyedState().isEmpty() for state in operator.getStates().toArray())
+
+
+def _keeps_watermark(operator: Any) -> bool:
+    """Whether it has the state of ``ClosedWindows.java``."""
+    return operator.getOperatorUid().orElse("").endswith("windows_gather") and "newest" in _state_names(operator)
 
 
 def _state_names(operator: Any) -> list[str]:

@@ -18,7 +18,7 @@ from surecount.model.config import Kafka
 ENDED = ("Empty", "CompleteCommit", "CompleteAbort")
 """States in which a transactional id has no open transaction."""
 
-Outcome = Literal["OPEN", "COMMITTED", "ABORTED", "ABORTED_AND_FORGOTTEN", "UNKNOWN"]
+Outcome = Literal["OPEN", "COMMITTED", "ABORTED", "LOST", "UNKNOWN"]
 """What became of a transaction in a snapshot, as in ``Outcome.java``."""
 
 _Committable = tuple[str, int, int]

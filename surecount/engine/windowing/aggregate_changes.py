@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from surecount.model.spec import Aggregate, Measure, Spec
+from surecount.model.state_rules import StateRules
 
 
 @dataclass(frozen=True)
@@ -25,13 +26,8 @@ class AggregateChanges:
     added: tuple[tuple[str, Measure], ...] = ()
     first: tuple[Aggregate, ...] = ()
 
-    @property
-    def need_newest(self) -> bool:
-        """Whether the buckets have to be told the newest event time of the savepoint."""
-        return bool(self.started or self.added)
-
     @classmethod
-    def between(cls, earlier: Sequence[Spec], spec: Spec) -> AggregateChanges:
+    def between(cls, earlier: Sequence[Spec | StateRules], spec: Spec | StateRules) -> AggregateChanges:
         """Compare a job's spec with those of its earlier runs, the oldest first."""
         if not earlier:
             return cls()
@@ -45,6 +41,14 @@ class AggregateChanges:
             tuple((name, new) for name in last if name in now for new in added_measures(last[name], now[name])),
             tuple({aggregate.name: aggregate for run in reversed(earlier) for aggregate in run.aggregates}.values()),
         )
+
+    @classmethod
+    def of_stored(cls, lineage: Sequence[StateRules]) -> AggregateChanges:
+        """Compare the rules that a state has had. The last are the job's. This serves a job without a ledger."""
+        *earlier, now = lineage
+        counted = earlier[-1].counting if earlier else now.counting
+        started = tuple(name for name, digest in now.counting.items() if counted.get(name) != digest)
+        return replace(cls.between(earlier, now), started=started)
 
     def with_other_rules(self, was: Spec, now: Spec) -> AggregateChanges:
         """Add the aggregates whose open windows would have records by both of two specs of the raw topics."""

@@ -24,7 +24,7 @@ from surecount.engine.windowing.set_pages import SetPage
 from surecount.engine.windowing.window_migration import WindowMigration
 from surecount.engine.windowing.window_pages import WindowFormat, WindowPage
 from surecount.engine.windowing.window_state import NO_WATERMARK, FamilyTrees, WindowState
-from surecount.model.spec import MAX_EVENT_TIME_MS, Spec
+from surecount.model.spec import Spec
 
 _STEP_ROWS = 20_000
 """A step of closing ends with the leaf that brings it to so many results."""
@@ -43,8 +43,7 @@ class Step:
     """The outcome of an append, or of a step of closing.
 
     - ``emitted``: results and corrections.
-    - ``timer``: the watermark at which :meth:`BucketWindows.close` has work, or None. It may be due already. That a
-      window ends is work, too, if the bucket has no row in it.
+    - ``timer``: the watermark at which :meth:`BucketWindows.close` has work, or None. It may be due already.
     - ``newest``: the latest start of a window that received records.
     """
 
@@ -63,7 +62,6 @@ class BucketWindows:
         self._measures = {one.name: families.listed_measures(one) for one in (*changes.removed, *spec.aggregates)}
         # Decoded manifests, until they are read again.
         self._written: dict[bytes, WindowState] = {}
-        self._last_ends = range(0)
 
     def migrate(self) -> None:
         """Bring the state of earlier runs up to date. Call it once after each start, before all else."""
@@ -85,6 +83,17 @@ class BucketWindows:
             missed[name] = [self._changes.earlier_runs, max(missed.get(name, _NOT_TOLD)[1], newest_ms)]
         self._write(state)
 
+    def keep_closed(self, watermark: int) -> None:
+        """Note the watermark of a snapshot. The windows that it has passed stay closed, with or without rows here."""
+        state = self._read()
+        state.closed = _closed_through(state, watermark)
+        self._write(state)
+
+    def close_early(self, newest_ms: int) -> None:
+        """Note that the input ends with this event time. Its windows close in all buckets, and stay closed."""
+        if newest_ms >= 0:
+            self.keep_closed(max(window_bounds.end(family.window, newest_ms) for family in self._counting) - 1)
+
     def append(self, data: bytes, watermark: int) -> Step:
         """Add what a :class:`.Combiner` has made. Rows of closed windows are corrections."""
         state, step = self._read(), Step()
@@ -104,12 +113,12 @@ class BucketWindows:
                 _append(trees, [combined])
         for family, pages in small.items():
             _append(state.trees_of(self._counting[family], self._store), pages)
-        return self._finish(state, step, self._note_ends(state, until))
+        return self._finish(state, step)
 
     def close(self, watermark: int) -> Step:
         """Take one step, of bounded size, to close the windows whose last millisecond is ``watermark`` or earlier."""
         state, step, rows = self._read(), Step(), 0
-        for emitted in self._results(state, until := _closed_through(state, watermark)):
+        for emitted in self._results(state, _closed_through(state, watermark)):
             step.emitted.append(emitted)
             if (rows := rows + len(emitted.rows)) >= _STEP_ROWS:
                 return self._finish(state, step)
@@ -117,7 +126,7 @@ class BucketWindows:
             for sets in trees.sets:
                 if self._forget_at(sets.first) <= watermark:
                     state.forgotten = max(state.forgotten, sets.drop(watermark - self._spec.horizon_ms))
-        return self._finish(state, step, self._note_ends(state, until))
+        return self._finish(state, step)
 
     def close_all(self, watermark: int) -> Iterator[Emitted]:
         """Take all steps of :meth:`close`."""
@@ -177,24 +186,8 @@ class BucketWindows:
         self._store.write_manifest(data := state.encode())
         self._written[data] = state
 
-    def _note_ends(self, state: WindowState, until: int) -> int:
-        """Note the last end of a window up to a time, and return the watermark that passes the next one.
-
-        After a restore, a window without rows would else open again, and get a result although its period is closed.
-        The end of the input is not noted: a job may continue after it.
-        """
-        if until > MAX_EVENT_TIME_MS:
-            return NEVER
-        if (time := max(until, 0)) not in self._last_ends:
-            windows = [family.window for family in self._counting]
-            starts = [window_bounds.start(window, time) for window in windows]
-            self._last_ends = range(max(starts), min(window_bounds.end(window, time) for window in windows))
-        if until > 0:
-            state.closed = max(state.closed, self._last_ends.start)
-        return self._last_ends.stop - 1
-
-    def _finish(self, state: WindowState, step: Step, timer: int = NEVER) -> Step:
-        times = [timer]
+    def _finish(self, state: WindowState, step: Step) -> Step:
+        times = [NEVER]
         for trees in self._trees(state):
             times += [trees.rows.first - (trees.rows.size > 0), *(self._forget_at(sets.first) for sets in trees.sets)]
         step.timer = None if min(times) == NEVER else min(times)

@@ -1,6 +1,6 @@
 """The window manifest of one bucket, version 3. It is JSON, and does not grow with windows or keys.
 
-- ``closed``: the latest end of a window that has closed. Flink's watermark starts again after a restore.
+- ``closed``: windows that end by this time are closed, although Flink's watermark starts again after a restore.
 - ``forgotten``: the latest end of a window whose sets of distinct values are gone.
 - ``trees``: ``{signature:[number,root,…]}`` for each family that has rows or values
   (:mod:`surecount.engine.windowing.families`). The first root is that of its rows, whose segments are named

@@ -89,11 +89,11 @@ def find(
     known = AdminAnswer((), {})
     if chosen.committables and chosen.run.stopped_with != chosen.path:
         written = _topics_of(chosen.committables, pipeline, job)
-        known = ask(pipeline.kafka, environment, [job.transactional_id_prefix()], written=written)
+        known = ask(pipeline.kafka, environment, written=written)
     ids = None if chosen.moved else ids_of_topics(job)
     committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
     check_restore(
-        pipeline, job, chosen, newest, available, parallelism, accepted, runs, known.transactions, ids, committed,
+        pipeline, job, chosen, newest, available, parallelism, accepted, runs, ids, committed,
         bounded=bounded, outcomes=known.outcomes, retired=_retired(pipeline, job, chosen, runs),
     )  # fmt: skip
     return chosen
@@ -121,7 +121,7 @@ def _retired(pipeline: Pipeline, job: Job, snapshot: Snapshot, runs: Sequence[Ru
 
 
 def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: Job) -> dict[Committable, str]:
-    """The topic of each transaction, by the kind of sink in its id."""
+    """The topic of each transaction, by the kind of sink in its id. Running totals are written again anyway."""
     by_kind = {
         "results": pipeline.topics.results,
         "corrections": pipeline.topics.corrections,
@@ -129,7 +129,6 @@ def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: J
         "clean": pipeline.topics.clean,
         "duplicate": pipeline.topics.duplicates,
         "dropped": pipeline.dropped_topic,
-        "running": pipeline.running_topic,
         "copy": pipeline.relay_topic(job.pathway) if job.pathway else None,
     }
     return {

@@ -7,37 +7,30 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from types import MappingProxyType
 
 from surecount.cluster.flink import placement_rules
 from surecount.cluster.flink.accepted import ACCEPTABLE, NAMESAKE
 from surecount.cluster.flink.launchers import APPLICATION, IN_DEPLOYMENT, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Committable, Snapshot, lineage
-from surecount.cluster.flink.transactions import Outcome, Transaction
+from surecount.cluster.flink.transactions import Outcome
 from surecount.cluster.kafka.markers import may_be_markers
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
+from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
-from surecount.model.config.describe import field_text
 from surecount.model.config.generations import REBUILD
+from surecount.model.config.rules_of_state import rules_of
 from surecount.model.config.topic_patterns import matches
-from surecount.model.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, MeasureKind
+from surecount.model.misfits import NO_AGGREGATES, Aggregates
 
 EARLIEST = -2
 """The connector's marker for a partition without a record read, if the source began at the earliest offset."""
 
-_Aggregates = Mapping[str, Aggregate]
-_NONE: _Aggregates = MappingProxyType({})
-
 _UPGRADE_MS = 3_600_000
 """A run that has a checkpoint so long after its start, and two intervals more, is no failed upgrade."""
 
-_ABORTED = ("PrepareAbort", "CompleteAbort")
 _TRANSACTIONS_GONE = "transactions_gone"
-
-# The kinds of topics that each job always writes. Relays are not listed.
-_OUTPUTS = {"ingest": ("clean", "rejects"), "aggregate": ("results", "corrections", "rejects")}
 
 
 @dataclass(frozen=True)
@@ -63,7 +56,6 @@ def check_restore(
     parallelism: int,
     accepted: Collection[str] = (),
     runs: Sequence[Run] = (),
-    transactions: Sequence[Transaction] = (),
     ids: Mapping[str, str] | None = None,
     committed: Mapping[TopicPartition, int] | None = None,
     *,
@@ -77,23 +69,22 @@ def check_restore(
     - ``available``: the earliest and the next offset of each partition that the job reads; None if its cluster does not
       answer.
     - ``runs``: all runs of the job.
-    - ``transactions``: the job's transactional ids on the brokers; needed unless the job was stopped with the snapshot.
     - ``ids``: the current ids of the topics that the job reads, if known.
     - ``committed``: the offsets that the job's consumer group has committed.
-    - ``outcomes``: what became of the snapshot's transactions, also by their topics. It goes before ``transactions``.
+    - ``outcomes``: what became of the snapshot's transactions; needed unless the job was stopped with it.
     - ``retired``: the source topics that the job no longer reads, each with its unread records, if it has any.
     """
     refusals = [
         *_order(snapshot, newest),
+        *_drained(snapshot, job),
         *(_unchecked(job) if available is None else _offsets(pipeline, snapshot, available, retired or {})),
         *_unread(retired or {}),
         *_recreated_topics(snapshot, ids or {}),
         *_parallelism(pipeline, snapshot.max_parallelism, parallelism),
         *_bounds(snapshot, bounded=bounded),
-        *_transactions(snapshot, transactions, outcomes or {}),
+        *_transactions(snapshot, outcomes or {}),
         *_namesake(job.name, newest or snapshot, runs, committed or {}),
-        *_changes(snapshot.run.pipeline(), pipeline, job, _before_upgrade(snapshot, runs)),
-        *_names_again(pipeline, job, snapshot.run, runs),
+        *_misfits(pipeline, job, snapshot.run, runs, _before_upgrade(snapshot, runs)),
         *_placement(pipeline, job, snapshot.run),
     ]
     if left := [refusal for refusal in refusals if refusal.code not in accepted]:
@@ -110,10 +101,13 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
             f"it is {_named(snapshot)}, but {_named(newest)} is newer",
             f"start from {newest.path}",
         )
-    if snapshot.drained:
+
+
+def _drained(snapshot: Snapshot, job: Job) -> Iterator[Refusal]:
+    if snapshot.drained and job.kind == "aggregate" and not snapshot.has_watermark:
         yield Refusal(
             "drained",
-            "it was taken with --drain, which closed every window before its end",
+            "a release up to 0.5.0 has taken it with --drain, and has not kept which windows that closed",
             "start from a snapshot that was taken without --drain",
         )
 
@@ -215,33 +209,22 @@ def _recreated_topics(snapshot: Snapshot, ids: Mapping[str, str]) -> Iterator[Re
         )
 
 
-def _transactions(
-    snapshot: Snapshot, transactions: Sequence[Transaction], outcomes: Mapping[Committable, Outcome]
-) -> Iterator[Refusal]:
-    """Check that each transaction which the snapshot has to commit is still open, or was committed already."""
-    if snapshot.run.stopped_with == snapshot.path:
-        return  # a job that stops with a savepoint commits them before it ends
-    by_id = {transaction.id: transaction for transaction in transactions}
-    aborted = []
-    unknown = []
-    for committable in snapshot.committables:
-        name = committable[0]
-        outcome = outcomes.get(committable) or _by_coordinator(committable, by_id.get(name))
-        if outcome in ("ABORTED", "ABORTED_AND_FORGOTTEN"):
-            aborted.append(name)
-        elif outcome == "UNKNOWN" and not _has_committed_all(snapshot.run):
-            unknown.append(name)
-    advice = "In future, start the job within sink.transaction_timeout, or raise it"
-    if aborted:
+def _transactions(snapshot: Snapshot, outcomes: Mapping[Committable, Outcome]) -> Iterator[Refusal]:
+    """Refuse transactions that the job can neither commit nor write again, unless they are known to be committed."""
+    lost = [committable[0] for committable, outcome in outcomes.items() if outcome == "LOST"]
+    unknown = [committable[0] for committable, outcome in outcomes.items() if outcome == "UNKNOWN"]
+    advice = "In future, keep the output topics for longer than any outage"
+    if lost:
         yield Refusal(
             _TRANSACTIONS_GONE,
-            f"it has to commit transactions that exceeded sink.transaction_timeout: {_first(aborted, 'aborted')}",
+            "it has to write aborted transactions again, but Kafka has deleted their records: "
+            + _first(lost, "aborted"),
             f"`surecount audit` names the missing results, and `surecount recount` restores their numbers. {advice}",
         )
-    if unknown:
+    if unknown and not _has_committed_all(snapshot.run):
         yield Refusal(
             _TRANSACTIONS_GONE,
-            "it has to commit transactions that may have exceeded sink.transaction_timeout: "
+            "it has to commit transactions that Kafka may have aborted: "
             + _first(unknown, "no longer known to the brokers, and not found in its topic"),
             f"`surecount recount` of the windows that closed last makes their numbers right in both cases. {advice}",
         )
@@ -250,18 +233,6 @@ def _transactions(
 def _first(transactional_ids: Sequence[str], state: str) -> str:
     first, *others = transactional_ids
     return f"{first}: {state}, and {len(others)} more" if others else f"{first}: {state}"
-
-
-def _by_coordinator(committable: Committable, now: Transaction | None) -> Outcome:
-    """The outcome of a transaction whose topic was not searched."""
-    _, producer_id, epoch = committable
-    if now is None or now.producer_id != producer_id:
-        return "UNKNOWN"
-    # An abort increments the epoch by one. If it is higher, the id was used again, which a job does only after a commit
-    # or a reported loss.
-    if now.state in _ABORTED and now.epoch == epoch + 1:
-        return "ABORTED"
-    return "OPEN" if now.open and now.epoch == epoch else "COMMITTED"
 
 
 def _has_committed_all(run: Run) -> bool:
@@ -275,10 +246,10 @@ def statement(snapshot: Snapshot | None, accepted: Collection[str]) -> dict[str,
     It is empty if there is nothing to tell, so that a value in the user's own environment has no effect.
     """
     stated = ""
-    if snapshot is not None and _has_committed_all(snapshot.run):
-        stated = f"{snapshot.id}:committed"
-    elif snapshot is not None and _TRANSACTIONS_GONE in accepted:
+    if snapshot is not None and _TRANSACTIONS_GONE in accepted:
         stated = f"{snapshot.id}:lost"
+    elif snapshot is not None and _has_committed_all(snapshot.run):
+        stated = f"{snapshot.id}:committed"
     return {"SURECOUNT_TRANSACTIONS": stated}
 
 
@@ -357,13 +328,12 @@ def refused_successor(
 ) -> Iterator[Refusal]:
     """Refuse what will not fit the state of ``run``, as far as that is known before it is stopped."""
     was = run.pipeline()
-    yield from _changes(was, pipeline, job)
-    yield from _names_again(pipeline, job, run, runs)
+    yield from _misfits(pipeline, job, run, runs)
     yield from _placement(pipeline, job, run)
     yield from _parallelism(pipeline, 0 if job.is_relay else was.state.max_parallelism, parallelism)
 
 
-def _before_upgrade(snapshot: Snapshot, runs: Sequence[Run]) -> _Aggregates:
+def _before_upgrade(snapshot: Snapshot, runs: Sequence[Run]) -> Aggregates:
     """The aggregates to which a failed upgrade goes back: those of the run before, if this one has ended early."""
     run = snapshot.run
     early_ms = _UPGRADE_MS + 2 * run.pipeline().checkpoint.interval
@@ -373,119 +343,17 @@ def _before_upgrade(snapshot: Snapshot, runs: Sequence[Run]) -> _Aggregates:
     return earlier[-1].pipeline().spec().by_name if earlier else {}
 
 
-def _changes(was: Pipeline, now: Pipeline, job: Job, before_upgrade: _Aggregates = _NONE) -> Iterator[Refusal]:
-    """Refuse changes of settings that the stored state depends on: buckets, keys, measures, event id and outputs."""
-    if not job.is_relay and was.state.buckets != now.state.buckets:
-        yield Refusal(
-            "buckets",
-            f"its state has {was.state.buckets} buckets, but state.buckets is {now.state.buckets}",
-            f"set state.buckets = {was.state.buckets}; to change it, {REBUILD}",
-        )
-    if job.kind == "aggregate":
-        yield from _aggregates(was, now, before_upgrade)
-    if was.is_inline != now.is_inline:
-        yield changed_mode(was)
-        return
-    if now.deduplicates and job.kind == now.reading_job.kind and was.source.id_fields != now.source.id_fields:
-        yield Refusal(
-            "event_id",
-            f"its event ids come from {was.source.event_id!r}, but source.event_id is {now.source.event_id!r}: "
-            "duplicates of earlier events would not be detected",
-            f"change it back; or {REBUILD}",
-        )
-    for kind in (*_OUTPUTS.get(job.kind, ()), *(["dropped"] if "dropped" in job.sinks else [])):
-        before, after = getattr(was.topics, kind), getattr(now.topics, kind)
-        if before != after:
-            yield Refusal(
-                "outputs",
-                f"its {kind} are in {before}, but topics.{kind} is {after}",
-                f"change it back; or {REBUILD}",
-            )
+def _misfits(
+    pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run], before_upgrade: Aggregates = NO_AGGREGATES
+) -> Iterator[Refusal]:
+    """Refuse what does not fit the state of ``run``. The job would do the same, but only after its start."""
+    was, now = rules_of(run.pipeline(), job), rules_of(pipeline, job)
+    earlier = lineage([other for other in runs if other.number <= run.number]) if job.kind == "aggregate" else []
+    named = [(f"run {other.number}", rules_of(other.pipeline(), job)) for other in earlier]
+    for misfit in (*misfits.of_changes(was, now, before_upgrade), *misfits.of_names(was, now, named)):
+        yield Refusal(misfit.code, misfit.message, f"{misfit.hint}; or {REBUILD}")
 
 
 def _placement(pipeline: Pipeline, job: Job, run: Run) -> Iterator[Refusal]:
     if conflict := placement_rules.conflict(pipeline, job, run):
         yield Refusal("placement", *conflict)
-
-
-def changed_mode(was: Pipeline) -> Refusal:
-    """Refuse to begin or to end inline deduplication."""
-    return Refusal(
-        "deduplicate",
-        f'it has run {"with" if was.is_inline else "without"} deduplicate = "inline", and its state does not fit '
-        "the other mode",
-        f"change it back; or {REBUILD}",
-    )
-
-
-def _names_again(pipeline: Pipeline, job: Job, run: Run, runs: Sequence[Run]) -> Iterator[Refusal]:
-    """Refuse to reuse the name of a removed aggregate, or of a dropped measure for another type.
-
-    The new one would find remaining state of the old one, and readers could not distinguish their results.
-    """
-    if job.kind != "aggregate":
-        return
-    had, present = set(run.pipeline().spec().by_name), _measured(run.pipeline())
-    added = {one: field for one, field in _measured(pipeline).items() if one[0] in had and one not in present}
-    for earlier in lineage([other for other in runs if other.number <= run.number]):
-        again = sorted((set(earlier.pipeline().spec().by_name) - had) & set(pipeline.spec().by_name))
-        for name in again:
-            had.add(name)
-            yield Refusal(
-                "aggregate_again",
-                f"aggregate {name!r} existed in run {earlier.number} and was removed later",
-                f"give the new aggregate another name; or {REBUILD}",
-            )
-        for measure, was in _measured(earlier.pipeline()).items() if added else ():
-            if measure in added and _stored(added.pop(measure)) != _stored(was):
-                name, kind, _ = measure
-                yield Refusal(
-                    TRAITS[kind].refusal,
-                    f"aggregate {name!r} had the {kind} of {field_text(was)} in run {earlier.number}: a measure cannot "
-                    "come back with another type",
-                    f"give its field that type, or another name; or {REBUILD}",
-                )
-
-
-def _measured(pipeline: Pipeline) -> dict[tuple[str, MeasureKind, str], Field]:
-    """The field of each measure, by aggregate, kind and name."""
-    aggregates = pipeline.spec().aggregates
-    return {(one.name, its.kind, its.field.name): its.field for one in aggregates for its in one.measures}
-
-
-def _aggregates(was: Pipeline, now: Pipeline, before_upgrade: _Aggregates = _NONE) -> Iterator[Refusal]:
-    before = was.spec().by_name
-    for aggregate in now.spec().aggregates:
-        if (name := aggregate.name) not in before:
-            continue
-        hint = f"change it back; or rename the aggregate, so that {name!r} ends and a new one begins; or {REBUILD}"
-        if not _key_fits(before[name].key, aggregate.key):
-            keys = f"had key = {_fields(before[name].key)}, but now has {_fields(aggregate.key)}"
-            yield Refusal("aggregate_key", f"aggregate {name!r} {keys}", hint)
-        if name in before_upgrade and before_upgrade[name].measures == aggregate.measures:
-            continue
-        for kind in MEASURE_KINDS:
-            had, has = ([m.field for m in one.measures if m.kind == kind] for one in (before[name], aggregate))
-            if not {*map(_stored, had)} <= {*map(_stored, has)}:
-                yield Refusal(
-                    TRAITS[kind].refusal,
-                    f"aggregate {name!r} had {kind} = {_fields(had)}, but now has {_fields(has)}: a measure can be "
-                    "added, but not removed or given another type",
-                    hint,
-                )
-
-
-def _stored(field: Field) -> tuple[str, str, int]:
-    """What state depends on. It holds names and typed values, not how they were read."""
-    return field.name, field.type, field.scale
-
-
-def _key_fits(had: Sequence[Field], has: Sequence[Field]) -> bool:
-    """Whether state fits a key. A field that was optional must stay so: open windows may have null in it."""
-    return len(had) == len(has) and all(
-        _stored(old) == _stored(new) and (new.optional or not old.optional) for old, new in zip(had, has, strict=True)
-    )
-
-
-def _fields(fields: Sequence[Field]) -> str:
-    return f"[{', '.join(map(field_text, fields))}]"

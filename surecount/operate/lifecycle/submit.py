@@ -27,6 +27,7 @@ from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
 from surecount.engine.state.placement import EVEN, HASHED
 from surecount.errors import SurecountError
+from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.kept_rules import KeptRules, kept
@@ -34,7 +35,6 @@ from surecount.operate.lifecycle.placing import runs_with_buckets
 from surecount.operate.lifecycle.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
 from surecount.operate.lifecycle.restore_rules import (
     EARLIEST,
-    changed_mode,
     refused_beside_application,
     refused_successor,
     statement,
@@ -170,9 +170,9 @@ def check_never_inline(pipeline: Pipeline, job: Job, folders: Folders) -> None:
     if job.kind != "ingest":
         return
     runs = Ledger(folders.savepoints, pipeline.aggregate_job.name).runs()
-    if begun(runs) and (was := runs[-1].pipeline()).is_inline:
-        refusal = changed_mode(was)
-        raise SurecountError(f"{pipeline.name}: {refusal.message}", refusal.hint, exit_code=1)
+    if begun(runs) and runs[-1].pipeline().is_inline:
+        refusal = misfits.of_mode(was_inline=True)
+        raise SurecountError(f"{pipeline.name}: {refusal.message}", f"{refusal.hint}; or {REBUILD}", exit_code=1)
 
 
 def _unsubmitted_run(job: Job, flink: Flink, folders: Folders, runs: Sequence[Run]) -> Run | None:
@@ -348,7 +348,7 @@ def build_successor(
         expected = replace(
             last, job_id=ledger.job_id(last.number + 1), parallelism=parallelism, bounded=False,
             config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped), limits=limits_of(pipeline, job),
-            zones=_zones(pipeline, job, runs),
+            zones=_zones(pipeline, job, runs), accepted=(),
         )  # fmt: skip
         variables = job_jars.choose(flink, environment).environment | known_voids(ledger, shipped.parent)
         with build_ahead(

@@ -98,7 +98,7 @@ class Decoded(Operator):
     def open(self, attempt: Attempt, state: int | None) -> None:
         super().open(attempt, state)
         self._source, self._batcher = self.upstream(Source), self.upstream(Batcher)
-        self._newest_ms = NO_TIME if state is None else state
+        self._newest_ms = self.newest_seen_ms = NO_TIME if state is None else state
         if self._pieces and state is not None:
             self._pieces.forgotten_ms = self.world.now_ms
         self._silent_since_ms = self.world.now_ms
@@ -121,6 +121,7 @@ class Decoded(Operator):
                 self.emit(record, blocks.REJECTS)
         elif self._settings is not None:
             for topic, number, time_ms, newest_ms in struct.iter_unpack("<iiqq", row[1][8:-4]):
+                self.newest_seen_ms = max(self.newest_seen_ms, newest_ms)
                 self._observe((self._topics[topic], number), time_ms, newest_ms)
             self._advance(min(times.watermark for times in self._partitions.values()))
 

@@ -9,6 +9,7 @@ from typing import NamedTuple, Self
 
 from surecount.engine.dedup.id_pieces import WATERMARK
 from surecount.udfs.rows import MORE
+from surecount.udfs.windows import ENDED, RESTORED, SIGNAL
 from tests.simulation.flink.operators import END_OF_TIME, NO_TIME, Attempt, JobFailureError, Operator
 
 SENDER = struct.Struct("<iiq")
@@ -18,6 +19,11 @@ _LAST = 1
 class Placement(NamedTuple):
     keys: Sequence[int]
     is_even: bool
+
+
+class GathererState(NamedTuple):
+    placement: Placement
+    watermark: int
 
 
 class IdSenders:
@@ -39,6 +45,7 @@ class PieceGatherer(Operator):
     def __init__(self, placement: Placement, _most_ms: int) -> None:
         super().__init__()
         self._placement, self._is_of_ids = placement, False
+        self._is_of_windows, self._finite_watermark = False, NO_TIME
         self._held: dict[int, list[bytes]] = {}
         self._senders, self._touched = IdSenders(), set()
         self._watermark = self._sent_watermark = self._id_watermark = NO_TIME
@@ -50,19 +57,30 @@ class PieceGatherer(Operator):
     def closingAt(self, _closing_ms: int) -> Self:
         return self
 
-    def open(self, attempt: Attempt, state: bool | None) -> None:
+    def ofWindows(self, _closing: str) -> Self:
+        self._is_of_windows = True
+        return self
+
+    def open(self, attempt: Attempt, state: GathererState | None) -> None:
         super().open(attempt, state)
-        if state not in (None, self._placement.is_even):
+        if state is not None and state.placement.is_even != self._placement.is_even:
             raise JobFailureError("SuppressRestartsException: the snapshot has another placement")
         self._of_inputs = dict.fromkeys(self.inputs, NO_TIME)
         """The watermark of each input that is not idle."""
+        self._finite_watermark = NO_TIME if state is None else state.watermark
+        self._signal_all(RESTORED, self._finite_watermark)
+
+    def _signal_all(self, kind: int, ms: int) -> None:
+        for bucket, key in enumerate(self._placement.keys if self._is_of_windows else ()):
+            if self.attempt.subtask_of(key) == self.attempt.subtask:
+                self._held.setdefault(bucket, []).append(SIGNAL.pack(kind, ms))
 
     def subtask_for(self, row: tuple[int, bytes]) -> int:
         return self.attempt.subtask_of(self._placement.keys[row[0]])
 
-    def snapshot(self) -> bool:
+    def snapshot(self) -> GathererState:
         self.tick()
-        return self._placement.is_even
+        return GathererState(self._placement, self._finite_watermark)
 
     def on_element(self, row: tuple[int, bytes]) -> None:
         bucket, piece = row[0], bytes(row[1])
@@ -95,7 +113,12 @@ class PieceGatherer(Operator):
             self._combine_watermarks()
 
     def _combine_watermarks(self) -> None:
-        self._watermark = max(self._watermark, min(self._of_inputs.values(), default=NO_TIME))
+        watermark = max(self._watermark, min(self._of_inputs.values(), default=NO_TIME))
+        if watermark < END_OF_TIME:
+            self._finite_watermark = max(self._finite_watermark, watermark)
+        elif self._watermark < END_OF_TIME:
+            self._signal_all(ENDED, _newest_seen_ms(self))
+        self._watermark = watermark
         if self._watermark == END_OF_TIME or not self._held:
             self.tick()
 
@@ -103,6 +126,11 @@ class PieceGatherer(Operator):
         if self._watermark > self._sent_watermark:
             self._sent_watermark = self._watermark
             self.emit_watermark(self._watermark)
+
+
+def _newest_seen_ms(operator: Operator) -> int:
+    """``NewestTime.java``: the newest event time that any operator up to this one has seen."""
+    return max([getattr(operator, "newest_seen_ms", NO_TIME), *map(_newest_seen_ms, operator.inputs)])
 
 
 def _runs(pieces: Sequence[bytes]) -> list[bytes]:

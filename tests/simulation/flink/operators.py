@@ -8,7 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from surecount.engine.state import placement
-from surecount.udfs.rows import LIMIT
+from surecount.udfs.rows import LIMIT, REFUSAL
 from tests.simulation.flink.metrics import MetricGroup
 
 if TYPE_CHECKING:
@@ -130,5 +130,7 @@ class SplitBlocks(Operator):
         self._split = split
 
     def on_element(self, row: Any) -> None:
+        if row[0] == REFUSAL:
+            raise JobFailureError(f"SuppressRestartsException: {bytes(row[1]).decode()}")
         for output, record in self._split(row[0], bytes(row[1])):
             self.emit(record, output)

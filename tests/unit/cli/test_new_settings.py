@@ -8,9 +8,10 @@ from typer.testing import CliRunner
 
 from surecount.cli import main, plan, status, test
 from surecount.cli.console import SafeConsole
-from surecount.model import config
+from surecount.model import config, misfits
+from surecount.model.config.rules_of_state import rules_of
 from surecount.operate.doctor.health import JobHealth
-from surecount.operate.lifecycle import restore_rules, upgrade_plan
+from surecount.operate.lifecycle import upgrade_plan
 
 USAGE = config.load(Path("examples/usage.toml"))
 
@@ -32,8 +33,9 @@ def test_an_upgrade_names_and_allows_a_filter_and_an_optional_key():
     where, key = upgrade_plan._aggregates(was, now)
     assert 'where not set → [{ field = "t", equals = "x" }];' in where
     assert "customer (string) → customer (string, optional)" in key
-    assert not [*restore_rules._aggregates(was, now)]
-    assert [refusal.code for refusal in restore_rules._aggregates(now, was)] == ["aggregate_key"]
+    required, optional = (rules_of(pipeline, pipeline.aggregate_job) for pipeline in (was, now))
+    assert not [*misfits.of_changes(required, optional)]
+    assert [misfit.code for misfit in misfits.of_changes(optional, required)] == ["aggregate_key"]
 
 
 def test_cases_may_have_a_byte_order_mark_and_blank_lines(tmp_path):

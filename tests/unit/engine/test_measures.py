@@ -255,7 +255,7 @@ def test_an_open_window_after_the_clock_is_marked_too() -> None:
 def test_only_new_measures_and_aggregates_need_the_newest_event_time() -> None:
     before, after = one("max", INT), spec(aggregate([Measure("min", INT), Measure("max", INT)], key=()))
     assert AggregateChanges.between([before], after).added == (("a", Measure("min", INT)),)
-    assert not AggregateChanges.between([before, after], after).need_newest
+    assert not AggregateChanges.between([before, after], after).added
 
 
 def test_an_unknown_kind_raises() -> None:

@@ -41,14 +41,6 @@ def of_values(*values: bytes | None, **more: Any) -> bytes:
     return batch([sent[at : at + 3] for at in range(0, len(sent), 3)], partition=0)
 
 
-@pytest.mark.parametrize("value", [b'{"k":1,"ts":1}', b"broken"])
-def test_only_the_first_batch_after_a_start_touches_all_buckets(value: bytes) -> None:
-    # A snapshot may lack timers. A bucket sets them again when it gets its first piece.
-    function = combining()
-    assert sorted(process(function, of_values(value)).pieces) == list(range(SPEC.buckets))
-    assert len(process(function, of_values(value)).pieces) == (value != b"broken")
-
-
 def test_every_record_of_a_batch_is_in_a_piece_or_rejected() -> None:
     values = [json.dumps({"k": k, "ts": k}).encode() if k % 7 else b"broken" for k in range(50)]
     processed = process(combining(), of_values(*values))

@@ -86,7 +86,7 @@ def test_other_corrections_cost_no_proof(tmp_path: Path) -> None:
 
 def test_the_other_windows_of_a_recount_stay_watched_once_a_copy_is_taken_out(tmp_path: Path, monkeypatch) -> None:
     # As in the state of 0.4.0, a window without rows opens again at a restore.
-    monkeypatch.setattr("surecount.engine.windowing.bucket_windows.BucketWindows._note_ends", lambda *_: 1 << 63)
+    monkeypatch.setattr("surecount.engine.windowing.bucket_windows.BucketWindows.keep_closed", lambda *_: None)
     job = JournaledJob(ingest=True, measures={"sum": ["n"]}, least=5)
     job.send(use("a", 0, 1), use("b", 1, 1), use("large", 0, 9))
     job.advance(2)

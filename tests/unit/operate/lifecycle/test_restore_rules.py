@@ -15,7 +15,6 @@ from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.run_ledger import Run, config_of
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.flink.storage import Folder
-from surecount.cluster.flink.transactions import Transaction
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
@@ -56,6 +55,7 @@ def codes(
 
 def test_the_newest_snapshot_is_accepted() -> None:
     assert codes() == set()
+    assert codes(replace(NEWEST, drained=True, has_watermark=True)) == set()
 
 
 @pytest.mark.parametrize(
@@ -79,54 +79,23 @@ COMMITTABLE = ("p.results-0-1", 40, 5)
 PENDING = replace(NEWEST, committables=(COMMITTABLE,))
 
 
-def listed(state: str, epoch: int, producer_id: int = 40, name: str = COMMITTABLE[0]) -> list[Transaction]:
-    return [Transaction(name, state, producer_id, epoch, None, 900_000, ())]
-
-
-@pytest.mark.parametrize(
-    ("transactions", "gone"),
-    [
-        (listed("Ongoing", 5), False),  # to be committed
-        (listed("CompleteCommit", 6), False),
-        (listed("CompleteCommit", 5), False),  # by a client that does not raise the epoch
-        (listed("Ongoing", 6), False),  # committed, and used again
-        (listed("CompleteAbort", 7), False),  # committed, used again, and then aborted
-        (listed("CompleteAbort", 6), True),
-        (listed("PrepareAbort", 6), True),
-        (listed("Ongoing", 0, producer_id=41), True),
-        (listed("Ongoing", 5, name="p.results-0-2"), True),
-        ([], True),
-    ],
-)
-def test_a_snapshot_is_refused_if_its_transactions_are_gone(transactions: list[Transaction], gone: bool) -> None:
-    def check(snapshot: Snapshot, accepted: tuple[str, ...] = ()) -> None:
-        check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, accepted, [RUN], transactions)
-
-    if gone:
-        with pytest.raises(SurecountError, match=r"exceeded sink\.transaction_timeout: p\.results-0-1"):
-            check(PENDING)
-    else:
-        check(PENDING)
-    check(PENDING, ("transactions_gone",))
-    check(replace(PENDING, run=replace(RUN, stopped_with=PENDING.path)))
-
-
 @pytest.mark.parametrize(
     ("outcome", "stopped_with", "refused"),
     [
         ("OPEN", None, None),
         ("COMMITTED", None, None),
-        ("ABORTED", None, "results-0-1: aborted"),
-        ("ABORTED_AND_FORGOTTEN", None, "results-0-1: aborted"),
-        ("ABORTED_AND_FORGOTTEN", "a later savepoint", "results-0-1: aborted"),
+        ("ABORTED", None, None),
+        ("LOST", None, "results-0-1: aborted"),
+        ("LOST", "a later savepoint", "results-0-1: aborted"),
         ("UNKNOWN", None, "not found in its topic"),
         ("UNKNOWN", "a later savepoint", None),
     ],
 )
-def test_the_topic_settles_a_forgotten_transaction(outcome, stopped_with, refused) -> None:
+def test_a_transaction_is_refused_if_it_can_be_neither_committed_nor_copied(outcome, stopped_with, refused) -> None:
     snapshot = replace(PENDING, run=replace(RUN, stopped_with=stopped_with))
     with pytest.raises(SurecountError, match=refused) if refused else nullcontext():
         check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, outcomes={COMMITTABLE: outcome})
+    check_restore(pipeline(), JOB, snapshot, snapshot, HELD, 1, ["transactions_gone"], outcomes={COMMITTABLE: outcome})
 
 
 def test_the_sinks_are_told_what_the_ledger_knows_or_the_user_accepts() -> None:
@@ -134,8 +103,8 @@ def test_the_sinks_are_told_what_the_ledger_knows_or_the_user_accepts() -> None:
         return statement(snapshot, accepted)["SURECOUNT_TRANSACTIONS"]
 
     stopped = replace(PENDING, run=replace(RUN, stopped_with=PENDING.path))
-    assert stated(stopped) == stated(stopped, "transactions_gone") == f"{PENDING.id}:committed"
-    assert stated(PENDING, "transactions_gone") == f"{PENDING.id}:lost"
+    assert stated(stopped) == f"{PENDING.id}:committed"
+    assert stated(PENDING, "transactions_gone") == stated(stopped, "transactions_gone") == f"{PENDING.id}:lost"
     assert stated(PENDING, "not_newest") == stated(None, "transactions_gone") == ""
 
 

@@ -12,6 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.api.connector.source.ReaderOutput;
+import org.apache.flink.api.connector.source.RichSourceReaderContext;
 import org.apache.flink.api.connector.source.Source;
 import org.apache.flink.api.connector.source.SourceEvent;
 import org.apache.flink.api.connector.source.SourceReader;
@@ -88,15 +89,20 @@ public final class AnnouncingSource<T>
         String clientId = properties.get("client.id.prefix") + "-" + context.getIndexOfSubtask();
         TopicIds topicIds = new TopicIds(properties);
         Progress progress = announcer == null ? null : Progress.begin(asked -> Progress.ask(topicIds.admin(), asked));
+        LastRecords lastRecords = new LastRecords(new Start(properties));
+        String group = properties.get("group.id");
+        var jobManager = Commits.jobManagerOf(((RichSourceReaderContext) context).getRuntimeContext());
         return new Reader<>(
-                KafkaReaders.create(source, context, progress),
+                KafkaReaders.create(source, context, progress, lastRecords, topicIds::admin),
                 announcer,
                 moved,
                 ReadAhead.begin(clientId),
                 topicIds,
                 progress,
-                properties.get("group.id"),
-                new RetiredSplits(properties.get("surecount.retired")));
+                group,
+                new RetiredSplits(properties.get("surecount.retired")),
+                lastRecords,
+                checkpoint -> Commits.await(jobManager, group, checkpoint));
     }
 
     @Override
@@ -113,7 +119,7 @@ public final class AnnouncingSource<T>
 
     @Override
     public SimpleVersionedSerializer<KafkaPartitionSplit> getSplitSerializer() {
-        return source.getSplitSerializer();
+        return new CheckedSplit.Serializer(source.getSplitSerializer());
     }
 
     @Override
@@ -131,6 +137,12 @@ public final class AnnouncingSource<T>
         return source.getLineageVertex();
     }
 
+    /** The sinks of a source's job. */
+    interface Sinks {
+        /** Waits until they have committed the transactions of a checkpoint. Returns false if they do not. */
+        boolean haveCommitted(long checkpoint) throws InterruptedException;
+    }
+
     /** Announces partitions, and checks topic ids. The reader of Kafka's source does everything else. */
     @SuppressWarnings("try") // Its close() throws what that reader's throws.
     static final class Reader<T> implements SourceReader<T, KafkaPartitionSplit> {
@@ -143,6 +155,8 @@ public final class AnnouncingSource<T>
         private final Progress progress;
         private final String group;
         private final RetiredSplits retired;
+        private final LastRecords lastRecords;
+        private final Sinks sinks;
         private final Queue<T> announcements = new ArrayDeque<>();
 
         /** Flink waits for this future if there are neither records nor announcements. */
@@ -159,7 +173,11 @@ public final class AnnouncingSource<T>
                 TopicIds topicIds,
                 Progress progress,
                 String group,
-                RetiredSplits retired) {
+                RetiredSplits retired,
+                LastRecords lastRecords,
+                Sinks sinks) {
+            this.lastRecords = lastRecords;
+            this.sinks = sinks;
             this.group = group;
             this.retired = retired;
             this.progress = progress;
@@ -205,7 +223,7 @@ public final class AnnouncingSource<T>
                 split.getStoppingOffset()
                         .filter(offset -> offset >= 0 && offset != MOVED)
                         .ifPresent(offset -> readAhead.stopAt(split.getTopicPartition(), offset));
-                all.add(moved(split));
+                all.add(lastRecords.restore(moved(split)));
             }
             reader.addSplits(all);
             available.complete(null);
@@ -249,11 +267,14 @@ public final class AnnouncingSource<T>
         public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
             List<KafkaPartitionSplit> splits = reader.snapshotState(checkpoint);
             topicIds.check(splits);
-            return retired.addedTo(splits);
+            return retired.addedTo(lastRecords.addedTo(splits));
         }
 
         @Override
         public void notifyCheckpointComplete(long checkpoint) throws Exception {
+            if (!sinks.haveCommitted(checkpoint)) {
+                return;
+            }
             reader.notifyCheckpointComplete(checkpoint);
             // The answer does not matter: the topic may be deleted, and the next checkpoint tries again.
             retired.commit(offsets -> topicIds.admin().alterConsumerGroupOffsets(group, offsets));

@@ -28,7 +28,6 @@ final class BatchFetcher implements AutoCloseable {
 
     private static final String NAME = "surecount-markers";
     private static final int TIMEOUT_MS = 30_000;
-    private static final int FETCH_BYTES = 1 << 20;
 
     /** The last version of the request that takes the names of topics. */
     private static final short VERSION = 12;
@@ -51,19 +50,23 @@ final class BatchFetcher implements AutoCloseable {
                 new DefaultHostResolver());
     }
 
-    /** Returns some batches from the one with this offset on, also aborted ones. Their records stay compressed. */
-    Iterable<? extends RecordBatch> fetch(Node leader, TopicPartition partition, long offset) throws IOException {
+    /**
+     * Returns the batch with this offset and those that follow within {@code bytes}, also aborted ones. Their records
+     * stay compressed.
+     */
+    Iterable<? extends RecordBatch> fetch(Node leader, TopicPartition partition, long offset, int bytes)
+            throws IOException {
         if (leader == null || !NetworkClientUtils.awaitReady(client, leader, Time.SYSTEM, TIMEOUT_MS)) {
             throw new IOException("the leader of " + partition + " does not answer");
         }
-        var wanted = new FetchRequest.PartitionData(Uuid.ZERO_UUID, offset, -1, FETCH_BYTES, Optional.empty());
+        var wanted = new FetchRequest.PartitionData(Uuid.ZERO_UUID, offset, -1, bytes, Optional.empty());
         var builder = FetchRequest.Builder.forConsumer(VERSION, 0, 0, Map.of(partition, wanted));
         ClientRequest request = client.newClientRequest(leader.idString(), builder, System.currentTimeMillis(), true);
         var response = (FetchResponse) NetworkClientUtils.sendAndReceive(client, request, Time.SYSTEM).responseBody();
         var answer = response.responseData(Map.of(), VERSION).get(partition);
         // A broker answers a client that is over its quota without partitions. The next request waits.
         if (answer == null && response.throttleTimeMs() > 0) {
-            return fetch(leader, partition, offset);
+            return fetch(leader, partition, offset, bytes);
         }
         Errors error = answer == null ? response.error() : Errors.forCode(answer.errorCode());
         if (answer == null || error != Errors.NONE) {

@@ -93,7 +93,8 @@ public final class Connectors {
                 .setTransactionalIdPrefix(transactionalIdPrefix)
                 .setRecordSerializer(new Written(topic, maxBytes).toPartition(properties.get("surecount.partition")))
                 .build();
-        return new RecoveringSink(sink, of(properties));
+        boolean hasTransactions = DeliveryGuarantee.valueOf(guarantee) == DeliveryGuarantee.EXACTLY_ONCE;
+        return hasTransactions ? new RecoveringSink(sink, of(properties)) : sink;
     }
 
     private static Properties of(Map<String, String> properties) {

@@ -1,5 +1,6 @@
 package surecount;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -66,6 +67,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     private transient Map<TopicPartition, Split> splits;
     private transient int batch;
     private transient long sent;
+    private transient long newestSeenMs;
     private transient boolean isOutputIdle;
     private transient boolean isEnded;
     private transient boolean hasToldNewest;
@@ -150,6 +152,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         }
         splits = new HashMap<>();
         sent = PartitionWatermarks.NONE;
+        newestSeenMs = watermarks == null ? PartitionWatermarks.NONE : partitionWatermarks.newest();
         if (watermarks != null) {
             clientId = watermarks.clientId(getRuntimeContext().getTaskInfo().getIndexOfThisSubtask());
             peers = watermarks.peers(getContainingTask().getEnvironment());
@@ -289,6 +292,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
             TopicPartition partition = new TopicPartition(topic, from.getInt());
             long timeMs = from.getLong();
             long newestMs = from.getLong();
+            newestSeenMs = Math.max(newestSeenMs, newestMs);
             long waitedMs = progress.sinceArrivalMs(partition);
             partitionWatermarks.observe(partition, timeMs, newestMs, nowMs, waitedMs);
             if (ofIds != null) {
@@ -355,10 +359,13 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
     }
 
     @Override
-    public void processWatermark(Watermark watermark) {
+    public void processWatermark(Watermark watermark) throws IOException {
         if (watermark.getTimestamp() == Long.MAX_VALUE) {
             tellNewest();
             isEnded = true;
+            if (limitName != null) {
+                NewestTime.exchange(getContainingTask().getEnvironment(), limitName, newestSeenMs);
+            }
             if (ofIds != null) {
                 pieces.end();
             }

@@ -2,154 +2,135 @@ package surecount;
 
 import java.io.IOException;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Properties;
 import java.util.SortedMap;
 import java.util.TreeMap;
-import java.util.concurrent.ExecutionException;
-import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
-import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.OffsetSpec;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.Node;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartitionInfo;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.ControlRecordType;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 
 /**
- * Searches a topic for the marker that ended a transaction. One partition with it is enough.
+ * Searches a topic for a transaction whose {@link Extent} is not known: for the marker that ended it, and its records.
  *
  * <p>The transactions of a job's last snapshot are near the end of its topics. So all partitions are read from their
- * ends backwards, in ranges that double. A partition is left at an earlier epoch of the producer, or at its beginning.
+ * ends backwards, in ranges that double. A partition is left at the transaction's first record, at an earlier epoch of
+ * the producer, or at its beginning.
  */
-final class MarkerSearch implements AutoCloseable {
+final class MarkerSearch {
 
     private static final long FIRST_RANGE = 256;
 
     /** An old snapshot must not make a task read a large topic for hours. */
     private static final long MAX_BYTES = 1L << 30;
 
-    private final Admin admin;
-    private final BatchFetcher fetcher;
+    private final StoredTopic topic;
     private final long producerId;
     private final int epoch;
+    private final List<Partition> partitions = new ArrayList<>();
+    private final Extent found = new Extent();
+    private long range = FIRST_RANGE;
     private long bytes;
 
-    MarkerSearch(Admin admin, Properties properties, long producerId, int epoch) {
-        this.admin = admin;
-        this.fetcher = new BatchFetcher(properties);
+    MarkerSearch(StoredTopic topic, long producerId, int epoch) throws IOException {
+        this.topic = topic;
         this.producerId = producerId;
         this.epoch = epoch;
+        Map<Integer, Long> firsts = topic.firsts();
+        topic.ends().forEach((number, end) -> partitions.add(new Partition(number, firsts.getOrDefault(number, 0L), end)));
     }
 
-    /** Returns COMMITTED, ABORTED or UNKNOWN. */
-    Outcome in(String topic) throws IOException, InterruptedException, ExecutionException {
-        List<Partition> left = partitions(topic);
-        for (long range = FIRST_RANGE; !left.isEmpty() && bytes < MAX_BYTES; range *= 2) {
-            for (Partition partition : left) {
-                partition.readEarlier(range);
-                Outcome found = Outcome.byPartition(partition.ofProducer.values(), epoch);
-                if (found != Outcome.UNKNOWN) {
-                    return found;
+    /** Returns COMMITTED, ABORTED or UNKNOWN. One partition with the marker is enough. */
+    Outcome outcome() throws IOException {
+        do {
+            for (Partition partition : partitions) {
+                Outcome outcome = Outcome.byPartition(partition.ofProducer.values(), epoch);
+                if (outcome != Outcome.UNKNOWN) {
+                    return outcome;
                 }
             }
-            left.removeIf(Partition::isSearched);
-        }
+        } while (readEarlier());
         return Outcome.UNKNOWN;
     }
 
-    private List<Partition> partitions(String topic) throws InterruptedException, ExecutionException {
-        Map<TopicPartition, Node> leaders = new HashMap<>();
-        try {
-            var described = admin.describeTopics(List.of(topic)).allTopicNames().get();
-            for (TopicPartitionInfo info : described.get(topic).partitions()) {
-                leaders.put(new TopicPartition(topic, info.partition()), info.leader());
-            }
-        } catch (ExecutionException e) {
-            if (!(e.getCause() instanceof UnknownTopicOrPartitionException)) {
-                throw e;
-            }
+    /** Returns the records of the transaction that the topic still has. */
+    Extent extent() throws IOException {
+        boolean hasRead = true;
+        while (hasRead) {
+            hasRead = readEarlier();
         }
-        Map<TopicPartition, Long> firsts = offsets(leaders.keySet(), OffsetSpec.earliest());
-        Map<TopicPartition, Long> ends = offsets(leaders.keySet(), OffsetSpec.latest());
-        List<Partition> found = new ArrayList<>();
-        leaders.forEach((name, leader) -> found.add(new Partition(name, leader, firsts.get(name), ends.get(name))));
         return found;
     }
 
-    private Map<TopicPartition, Long> offsets(Iterable<TopicPartition> partitions, OffsetSpec which)
-            throws InterruptedException, ExecutionException {
-        Map<TopicPartition, OffsetSpec> asked = new HashMap<>();
-        partitions.forEach(partition -> asked.put(partition, which));
-        Map<TopicPartition, Long> found = new HashMap<>();
-        admin.listOffsets(asked).all().get().forEach((partition, info) -> found.put(partition, info.offset()));
-        return found;
+    /** Returns whether the topic has all records of the transaction, as far as that shows. */
+    boolean isWhole() throws IOException {
+        return extent().records() > 0 && partitions.stream().allMatch(Partition::isWhole);
     }
 
-    @Override
-    public void close() {
-        fetcher.close();
+    /** Reads one more range of each partition. Returns false if the search has ended. */
+    private boolean readEarlier() throws IOException {
+        List<Partition> left = partitions.stream().filter(partition -> !partition.isSearched()).toList();
+        if (left.isEmpty() || bytes >= MAX_BYTES) {
+            return false;
+        }
+        for (Partition partition : left) {
+            partition.readEarlier();
+        }
+        range *= 2;
+        return true;
     }
 
     private final class Partition {
-        private final TopicPartition name;
-        private final Node leader;
+        private final int number;
         private final long first;
         private final SortedMap<Long, Outcome.Batch> ofProducer = new TreeMap<>();
         private long readFrom;
+        private boolean hasFirstRecord;
 
-        Partition(TopicPartition name, Node leader, long first, long end) {
-            this.name = name;
-            this.leader = leader;
+        Partition(int number, long first, long end) {
+            this.number = number;
             this.first = first;
             this.readFrom = end;
         }
 
         boolean isSearched() {
-            return readFrom <= first || ofProducer.values().stream().anyMatch(batch -> batch.epoch() < epoch);
+            return readFrom <= first || hasFirstRecord || hasEarlierEpoch();
         }
 
-        /** Reads up to {@code range} offsets before those that it has read. */
-        void readEarlier(long range) throws IOException {
+        private boolean hasEarlierEpoch() {
+            return ofProducer.values().stream().anyMatch(batch -> batch.epoch() < epoch);
+        }
+
+        /**
+         * Retention deletes from the front. So nothing is missing after the first record or an earlier epoch. Without
+         * either, the partition's oldest batch must not be the rest of the transaction: its records, or their marker.
+         */
+        boolean isWhole() {
+            if (hasFirstRecord || hasEarlierEpoch() || ofProducer.isEmpty()) {
+                return true;
+            }
+            Outcome.Batch oldest = ofProducer.get(ofProducer.firstKey());
+            int lastEpoch = oldest.content() == Outcome.Content.RECORDS ? epoch : epoch + 1;
+            return oldest.epoch() > lastEpoch || oldest.content() == Outcome.Content.COMMIT;
+        }
+
+        void readEarlier() throws IOException {
             long until = readFrom;
             readFrom = Math.max(first, until - range);
-            long next = readFrom;
-            while (next < until && bytes < MAX_BYTES) {
-                long asked = next;
-                for (RecordBatch batch : fetcher.fetch(leader, name, asked)) {
-                    note(batch);
-                    next = batch.nextOffset();
-                }
-                if (next <= asked) {
-                    return; // compaction has removed the rest
-                }
-            }
+            topic.read(number, readFrom, until, this::note);
         }
 
-        private void note(RecordBatch batch) {
+        private boolean note(RecordBatch batch) {
             bytes += batch.sizeInBytes();
-            if (batch.producerId() != producerId) {
-                return;
-            }
-            if (!batch.isControlBatch()) {
-                add(batch, Outcome.Content.RECORDS);
-                return;
-            }
-            for (Record marker : batch) { // compaction may have left the batch empty
-                ControlRecordType type = ControlRecordType.parse(marker.key());
-                if (type == ControlRecordType.COMMIT) {
-                    add(batch, Outcome.Content.COMMIT);
-                } else if (type == ControlRecordType.ABORT) {
-                    add(batch, Outcome.Content.ABORT);
+            Outcome.Content content = batch.producerId() == producerId ? StoredTopic.contentOf(batch) : null;
+            // A batch at the edge of a range is read twice.
+            if (content != null && !ofProducer.containsKey(batch.baseOffset())) {
+                ofProducer.put(batch.baseOffset(), new Outcome.Batch(batch.producerEpoch(), content));
+                if (content == Outcome.Content.RECORDS && batch.producerEpoch() == epoch) {
+                    found.add(number, batch.baseOffset(), batch.lastOffset(), batch.nextOffset() - batch.baseOffset());
+                    // Each epoch numbers its records from 0, in each partition.
+                    hasFirstRecord |= batch.baseSequence() == 0 && batch.baseOffset() >= first;
                 }
             }
-        }
-
-        private void add(RecordBatch batch, Outcome.Content content) {
-            ofProducer.put(batch.baseOffset(), new Outcome.Batch(batch.producerEpoch(), content));
+            return bytes < MAX_BYTES;
         }
     }
 }

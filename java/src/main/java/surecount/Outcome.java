@@ -16,9 +16,10 @@ public enum Outcome {
     /** It waits for its commit. */
     OPEN,
     COMMITTED,
+    /** Its records can be copied from the topic. */
     ABORTED,
-    /** The topic shows its abort, and the coordinator no longer knows its producer. */
-    ABORTED_AND_FORGOTTEN,
+    /** It is aborted, and Kafka has deleted some of its records. */
+    LOST,
     /** Neither the coordinator nor the topic has a trace of its end. */
     UNKNOWN;
 
@@ -74,9 +75,6 @@ public enum Outcome {
 
     /** Joins both judgements. The topic goes first: the coordinator may speak of the next transaction's abort. */
     static Outcome ofEnded(TransactionDescription producer, int epoch, Outcome byTopic) {
-        if (byTopic == ABORTED && producer == null) {
-            return ABORTED_AND_FORGOTTEN;
-        }
         if (byTopic == UNKNOWN && byCoordinator(producer, epoch) == ABORTED) {
             return ABORTED;
         }

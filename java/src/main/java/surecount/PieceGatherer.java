@@ -1,5 +1,6 @@
 package surecount;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.BitSet;
@@ -7,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import org.apache.flink.runtime.state.StateInitializationContext;
+import org.apache.flink.runtime.state.StateSnapshotContext;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
 import org.apache.flink.streaming.api.operators.BoundedOneInput;
@@ -59,7 +61,9 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     private final long maxMs;
     private boolean isOfIds;
     private long closingMs;
+    private String closingName;
 
+    private transient ClosedWindows closed;
     private transient Map<Integer, List<byte[]>> held;
     private transient long bytes;
     private transient long sentBytes;
@@ -97,6 +101,12 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         return this;
     }
 
+    /** Precedes the windows step, and keeps its {@link ClosedWindows}. The name is {@link Decoded#limitedBy}'s. Returns this. */
+    public PieceGatherer ofWindows(String closingName) {
+        this.closingName = closingName;
+        return this;
+    }
+
     @Override
     public void setup(StreamTask<?, ?> task, StreamConfig config, Output<StreamRecord<Row>> output) {
         JobClassLoader.releaseAtEnd(task.getEnvironment().getUserCodeClassLoader());
@@ -107,6 +117,17 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
     public void initializeState(StateInitializationContext context) throws Exception {
         super.initializeState(context);
         placement.keep(context);
+        if (closingName != null) {
+            closed = new ClosedWindows(context.getOperatorStateStore());
+        }
+    }
+
+    @Override
+    public void snapshotState(StateSnapshotContext context) throws Exception {
+        super.snapshotState(context);
+        if (closed != null) {
+            closed.snapshot();
+        }
     }
 
     @Override
@@ -119,6 +140,15 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         backlogMs = Math.min(SENDER_MS * (senders - 1), BACKLOG_MS);
         idSenders = new IdSenders();
         touched = new BitSet();
+        if (closed != null) {
+            signalAll(closed.atStart());
+        }
+    }
+
+    private void signalAll(byte[] signal) {
+        for (int bucket : placement.bucketsOf(getRuntimeContext().getTaskInfo())) {
+            hold(bucket, signal);
+        }
     }
 
     @Override
@@ -218,13 +248,20 @@ public final class PieceGatherer extends AbstractStreamOperator<Row>
         if (heldWatermark != null && held.isEmpty()) {
             Watermark watermark = heldWatermark;
             heldWatermark = null;
+            if (closed != null) {
+                closed.passed(watermark.getTimestamp());
+            }
             output.emitWatermark(watermark);
         }
     }
 
     @Override
-    public void processWatermark(Watermark watermark) {
+    public void processWatermark(Watermark watermark) throws IOException {
         if (watermark.getTimestamp() == Long.MAX_VALUE) {
+            if (closed != null) {
+                closed.passed(lastWatermarkMs);
+                signalAll(closed.atEnd(getContainingTask().getEnvironment(), closingName));
+            }
             heldWatermark = null;
             flush(false);
         }

@@ -1,11 +1,13 @@
 package surecount;
 
 import java.util.List;
+import java.util.stream.IntStream;
+import org.apache.flink.api.common.TaskInfo;
 import org.apache.flink.api.common.state.MapStateDescriptor;
 import org.apache.flink.api.common.state.OperatorStateStore;
 import org.apache.flink.api.common.typeutils.base.LongSerializer;
 import org.apache.flink.api.java.functions.KeySelector;
-import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.apache.flink.runtime.state.KeyGroupRangeAssignment;
 import org.apache.flink.runtime.state.StateInitializationContext;
 import org.apache.flink.types.Row;
 
@@ -14,7 +16,8 @@ import org.apache.flink.types.Row;
  * keys.
  *
  * <p>State is stored by key. Under another placement, a job would find none, and count from nothing. So snapshots of the
- * even placement have a mark: an empty broadcast state, which each subtask gets at any parallelism.
+ * even placement have a mark: a broadcast state, which each subtask gets at any parallelism. It has the number of buckets,
+ * since these keys change with it. Up to 0.5.0, it is empty.
  */
 public final class Placement implements KeySelector<Row, Row> {
 
@@ -22,6 +25,8 @@ public final class Placement implements KeySelector<Row, Row> {
 
     /** The name in existing snapshots. */
     private static final String MARK = "even placement";
+
+    private static final long BUCKETS = 0;
 
     private final int[] keys;
     private final boolean isEven;
@@ -36,6 +41,16 @@ public final class Placement implements KeySelector<Row, Row> {
         return keys[bucket];
     }
 
+    /** Returns the buckets of a subtask. */
+    int[] bucketsOf(TaskInfo task) {
+        int keyGroups = task.getMaxNumberOfParallelSubtasks();
+        int subtasks = task.getNumberOfParallelSubtasks();
+        return IntStream.range(0, keys.length)
+                .filter(bucket -> task.getIndexOfThisSubtask()
+                        == KeyGroupRangeAssignment.assignKeyToParallelOperator(Row.of(keys[bucket]), keyGroups, subtasks))
+                .toArray();
+    }
+
     /** Returns the key of a row that begins with its bucket, in the form that PyFlink's keys have. */
     @Override
     public Row getKey(Row piece) {
@@ -47,13 +62,21 @@ public final class Placement implements KeySelector<Row, Row> {
         OperatorStateStore store = context.getOperatorStateStore();
         boolean wasEven = store.getRegisteredBroadcastStateNames().contains(MARK);
         if (context.isRestored() && wasEven != isEven) {
-            throw new SuppressRestartsException(new IllegalStateException(String.format(
+            throw Start.refusal(String.format(
                     "the snapshot has the placement \"%1$s\" and the job \"%2$s\", so the job would not find its state:"
                             + " set state.placement = \"%1$s\" in the pipeline, and start it from the same snapshot",
-                    name(wasEven), name(isEven))));
+                    name(wasEven), name(isEven)));
         }
         if (isEven) {
-            store.getBroadcastState(new MapStateDescriptor<>(MARK, LongSerializer.INSTANCE, LongSerializer.INSTANCE));
+            var mark = store.getBroadcastState(
+                    new MapStateDescriptor<>(MARK, LongSerializer.INSTANCE, LongSerializer.INSTANCE));
+            if (mark.contains(BUCKETS) && mark.get(BUCKETS) != keys.length) {
+                throw Start.refusal(String.format(
+                        "the snapshot has %1$d buckets and the job %2$d, so the job would not find its state: set"
+                                + " state.buckets = %1$d in the pipeline, and start it from the same snapshot",
+                        mark.get(BUCKETS), keys.length));
+            }
+            mark.put(BUCKETS, (long) keys.length);
         }
     }
 

@@ -45,35 +45,44 @@ final class RecordBatchEncoder {
      * ReservedHeaders} renames their headers.
      */
     ConsumerRecord<byte[], byte[]> encode(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
-        return encode(records, renamesHeaders, null);
+        return encode(records, renamesHeaders, null, records.get(records.size() - 1));
     }
 
     /** Returns a record batch of one record, whose key and headers Python does not get. */
     ConsumerRecord<byte[], byte[]> encode(Withheld withheld) {
-        return encode(List.of(withheld.remainder()), false, withheld);
+        return encode(List.of(withheld.remainder()), false, withheld, withheld.whole());
     }
 
     private ConsumerRecord<byte[], byte[]> encode(
-            List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders, Withheld withheld) {
-        ConsumerRecord<byte[], byte[]> last = records.get(records.size() - 1);
+            List<ConsumerRecord<byte[], byte[]>> records,
+            boolean renamesHeaders,
+            Withheld withheld,
+            ConsumerRecord<byte[], byte[]> last) {
+        LastRecord digested = LastRecord.of(last);
         TopicPartition partition = new TopicPartition(last.topic(), last.partition());
-        return record(partition, last.offset(), bytes(records, renamesHeaders, withheld));
+        return new Encoded(partition, last.offset(), bytes(records, renamesHeaders, withheld), digested);
     }
 
-    /** Returns a record batch as a Kafka record with this offset. */
-    static ConsumerRecord<byte[], byte[]> record(TopicPartition partition, long offset, byte[] recordBatch) {
-        return new ConsumerRecord<>(
-                partition.topic(),
-                partition.partition(),
-                offset,
-                ConsumerRecord.NO_TIMESTAMP,
-                TimestampType.NO_TIMESTAMP_TYPE,
-                -1,
-                recordBatch.length,
-                null,
-                recordBatch,
-                new RecordHeaders(),
-                Optional.empty());
+    /** A record batch as a Kafka record. {@code last} is null if it has no records. */
+    static final class Encoded extends ConsumerRecord<byte[], byte[]> {
+
+        final LastRecord last;
+
+        Encoded(TopicPartition partition, long offset, byte[] recordBatch, LastRecord last) {
+            super(
+                    partition.topic(),
+                    partition.partition(),
+                    offset,
+                    ConsumerRecord.NO_TIMESTAMP,
+                    TimestampType.NO_TIMESTAMP_TYPE,
+                    -1,
+                    recordBatch.length,
+                    null,
+                    recordBatch,
+                    new RecordHeaders(),
+                    Optional.empty());
+            this.last = last;
+        }
     }
 
     private byte[] bytes(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders, Withheld withheld) {

@@ -151,10 +151,10 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
                 : recordBatches(records, end, foreign.contains("*") || foreign.contains(partition.topic()));
         // A bounded source compares record offsets with its stopping offset, so they must stay.
         if (end == ReadAhead.NO_STOP && (records.isEmpty() || records.get(records.size() - 1).offset() < next - 1)) {
-            byte[] content = records.isEmpty()
-                    ? RecordBatchLayout.announcement(0, partition.partition())
-                    : recordBatches.remove(recordBatches.size() - 1).value();
-            recordBatches.add(RecordBatchEncoder.record(partition, next - 1, content));
+            var replaced = records.isEmpty() ? null : recordBatches.remove(recordBatches.size() - 1);
+            byte[] content = replaced == null ? RecordBatchLayout.announcement(0, partition.partition()) : replaced.value();
+            LastRecord last = replaced == null ? null : LastRecord.of(replaced);
+            recordBatches.add(new RecordBatchEncoder.Encoded(partition, next - 1, content, last));
         }
         return recordBatches;
     }

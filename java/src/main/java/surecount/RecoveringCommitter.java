@@ -9,16 +9,15 @@ import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.connector.kafka.sink.KafkaCommittable;
 import org.apache.flink.connector.kafka.sink.internal.KafkaCommitter;
 import org.apache.flink.connector.kafka.sink.internal.TransactionFinished;
-import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Kafka's committer, which commits a restored transaction only if that is still open.
+ * Kafka's committer, which loses no transaction.
  *
- * <p>Flink repeats all commits of a restored snapshot. Kafka refuses that for a transaction that it has committed with
- * transaction version 2, or whose id it has forgotten, just as for an aborted one. So this committer asks for the {@link
- * Outcome} first, and follows its {@link Settlement}.
+ * <p>A commit that Kafka refuses fails the task. Flink then restores the checkpoint that lists the transaction, so all
+ * aborts take one path. At a restore, the committer asks for the {@link Outcome} of each transaction, and follows its
+ * {@link Settlement}. It hands aborted ones to the writer, which copies their records.
  */
 final class RecoveringCommitter implements Committer<KafkaCommittable> {
 
@@ -28,28 +27,43 @@ final class RecoveringCommitter implements Committer<KafkaCommittable> {
     private final Properties properties;
     private final String topic;
     private final SharedAdmin admin;
+    private final SinkSubtask subtask;
     private final long checkpoint;
 
-    RecoveringCommitter(KafkaCommitter committer, Properties properties, String topic, CommitterInitContext context) {
+    RecoveringCommitter(
+            KafkaCommitter committer, Properties properties, String topic, String prefix, CommitterInitContext context) {
         this.committer = committer;
         this.properties = properties;
         this.topic = topic;
         this.admin = new SharedAdmin(context.getJobInfo().getJobId(), properties);
         this.checkpoint = context.getRestoredCheckpointId().orElse(0);
         admin.get(); // a writer starts after its committer, and takes the same client
+        this.subtask = SinkSubtask.begin(context, prefix, properties.getProperty(Commits.GROUP_CONFIG));
     }
 
     @Override
     public void commit(Collection<CommitRequest<KafkaCommittable>> requests) throws IOException, InterruptedException {
         for (CommitRequest<KafkaCommittable> request : requests) {
-            KafkaCommittable transaction = request.getCommittable();
-            Uncommitted.committed(transaction.getTransactionalId());
             // A transaction without a producer was read from bytes, as from a snapshot.
-            if (transaction.getProducer().isPresent()) {
-                committer.commit(List.of(request));
+            if (request.getCommittable().getProducer().isPresent()) {
+                commitOrFail(request);
             } else {
                 settle(request);
             }
+        }
+    }
+
+    private void commitOrFail(CommitRequest<KafkaCommittable> request) throws IOException, InterruptedException {
+        String id = request.getCommittable().getTransactionalId();
+        Attempt attempt = new Attempt(request);
+        committer.commit(List.of(attempt));
+        if (attempt.failure != null) {
+            subtask.commits.failed();
+            throw new IOException("Kafka has not committed the transaction " + id + ", as after sink.transaction_timeout;"
+                    + " the job restarts, and writes its records to " + topic + " again", attempt.failure);
+        }
+        if (!attempt.isPostponed) {
+            subtask.commits.committed(id);
         }
     }
 
@@ -57,42 +71,48 @@ final class RecoveringCommitter implements Committer<KafkaCommittable> {
         KafkaCommittable transaction = request.getCommittable();
         String id = transaction.getTransactionalId();
         Outcomes outcomes = new Outcomes(admin.get(), properties, topic);
-        Outcome outcome = outcomes.of(id, transaction.getProducerId(), transaction.getEpoch());
-        Settlement settlement = Settlement.of(outcome, checkpoint, properties.getProperty(Settlement.CONFIG));
-        LOG.info("The transaction {} of checkpoint {} is {}: {}", id, checkpoint, outcome, settlement);
-        switch (settlement) {
-            case COMMIT -> committer.commit(List.of(new Open(request)));
-            case SKIP -> {
-                // The writer keeps the id until it is told of its end.
-                committer.getBackchannel().send(TransactionFinished.successful(id));
-                request.signalAlreadyCommitted();
-            }
-            case COUNT_AS_LOST -> {
-                IOException loss = new IOException("the records of the transaction " + id + " are missing in " + topic);
-                LOG.error("A commit of checkpoint {} has failed.", checkpoint, loss);
-                committer.getBackchannel().send(TransactionFinished.erroneously(id));
-                request.signalFailedWithKnownReason(loss);
-            }
-            case REFUSE -> throw new SuppressRestartsException(
-                    new IllegalStateException(Settlement.refusal(outcome, checkpoint, id, topic)));
+        Outcomes.Finding finding = outcomes.find(transaction);
+        // Some topics are read by their order, so a later transaction must not be committed before the copy.
+        if (finding.outcome() == Outcome.OPEN && !subtask.aborted.isEmpty()) {
+            Lease.take(admin.get(), id);
+            finding = outcomes.find(transaction);
         }
+        Settlement settlement = Settlement.of(finding.outcome(), checkpoint, properties);
+        LOG.info("The transaction {} of checkpoint {} is {}: {}", id, checkpoint, finding.outcome(), settlement);
+        switch (settlement) {
+            case COMMIT -> commitOrFail(request);
+            case SKIP -> finish(request);
+            case COPY, COPY_REST -> {
+                boolean mustBeWhole = settlement == Settlement.COPY;
+                subtask.aborted.add(new AbortedTransaction(transaction, finding.extent(), checkpoint, mustBeWhole));
+                // The next checkpoint lists the copy in its place. After a failure before that, it is copied again.
+                finish(request);
+            }
+            case REFUSE -> throw Start.refusal(Settlement.refusal(finding.outcome(), checkpoint, id, topic));
+        }
+    }
+
+    private void finish(CommitRequest<KafkaCommittable> request) {
+        // The writer keeps the id until it is told of its end.
+        committer.getBackchannel().send(TransactionFinished.successful(request.getCommittable().getTransactionalId()));
+        request.signalAlreadyCommitted();
     }
 
     @Override
     public void close() throws IOException {
+        subtask.close();
         try (admin) {
             committer.close();
         }
     }
 
-    /**
-     * The request for a transaction that was open a moment ago. If Kafka refuses the commit, Flink repeats the request,
-     * and the outcome is asked again: the last commit of the failed task may have arrived in between.
-     */
-    private static final class Open implements CommitRequest<KafkaCommittable> {
+    /** A request that keeps Kafka's refusal. Flink's own would only count it, and continue. */
+    private static final class Attempt implements CommitRequest<KafkaCommittable> {
         private final CommitRequest<KafkaCommittable> request;
+        private Throwable failure;
+        private boolean isPostponed;
 
-        Open(CommitRequest<KafkaCommittable> request) {
+        Attempt(CommitRequest<KafkaCommittable> request) {
             this.request = request;
         }
 
@@ -108,21 +128,23 @@ final class RecoveringCommitter implements Committer<KafkaCommittable> {
 
         @Override
         public void signalFailedWithKnownReason(Throwable reason) {
-            request.retryLater();
+            failure = reason;
         }
 
         @Override
         public void signalFailedWithUnknownReason(Throwable reason) {
-            request.signalFailedWithUnknownReason(reason);
+            failure = reason;
         }
 
         @Override
         public void retryLater() {
+            isPostponed = true;
             request.retryLater();
         }
 
         @Override
         public void updateAndRetryLater(KafkaCommittable committable) {
+            isPostponed = true;
             request.updateAndRetryLater(committable);
         }
 

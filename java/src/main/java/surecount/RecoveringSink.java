@@ -14,8 +14,6 @@ import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.connector.kafka.sink.KafkaCommittable;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
-import org.apache.flink.connector.kafka.sink.KafkaWriterState;
-import org.apache.flink.connector.kafka.sink.KafkaWriters;
 import org.apache.flink.connector.kafka.sink.internal.KafkaCommitter;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 import org.apache.flink.streaming.api.connector.sink2.CommittableMessage;
@@ -27,7 +25,7 @@ import org.apache.flink.streaming.api.lineage.LineageVertexProvider;
 /** An exactly-once Kafka sink with a {@link GuardedWriter} and a {@link RecoveringCommitter}. */
 final class RecoveringSink
         implements Sink<byte[][]>,
-                SupportsWriterState<byte[][], KafkaWriterState>,
+                SupportsWriterState<byte[][], WriterState>,
                 SupportsCommitter<KafkaCommittable>,
                 SupportsPostCommitTopology<KafkaCommittable>,
                 LineageVertexProvider {
@@ -49,29 +47,27 @@ final class RecoveringSink
     }
 
     @Override
-    public StatefulSinkWriter<byte[][], KafkaWriterState> restoreWriter(
-            WriterInitContext context, Collection<KafkaWriterState> state) throws IOException {
+    public StatefulSinkWriter<byte[][], WriterState> restoreWriter(
+            WriterInitContext context, Collection<WriterState> state) throws IOException {
         Internals.requireForKafka("sink", properties);
         JobClassLoader.releaseAtEnd(context.getUserCodeClassLoader()); // a user's job may have no other part of ours
-        try (SharedAdmin admin = new SharedAdmin(context.getJobInfo().getJobId(), properties)) {
-            var writer = KafkaWriters.restore(sink, context, state, admin.get());
-            return new GuardedWriter(writer, Uncommitted.of(properties));
-        }
+        return GuardedWriter.restore(sink, properties, topic(), prefix(), context, state);
     }
 
     @Override
-    public SimpleVersionedSerializer<KafkaWriterState> getWriterStateSerializer() {
-        return sink.getWriterStateSerializer();
+    public SimpleVersionedSerializer<WriterState> getWriterStateSerializer() {
+        return new WriterState.Serializer(sink.getWriterStateSerializer());
     }
 
     @Override
     public Committer<KafkaCommittable> createCommitter(CommitterInitContext context) {
         Internals.requireForKafka("sink", properties); // it may repeat commits before the writer starts
-        Committer<KafkaCommittable> committer = sink.createCommitter(context);
-        if (committer instanceof KafkaCommitter ofTransactions) {
-            return new RecoveringCommitter(ofTransactions, properties, topic(), context);
-        }
-        return committer;
+        KafkaCommitter committer = (KafkaCommitter) sink.createCommitter(context);
+        return new RecoveringCommitter(committer, properties, topic(), prefix(), context);
+    }
+
+    private String prefix() {
+        return Internals.get(sink, "transactionalIdPrefix");
     }
 
     private String topic() {
@@ -80,7 +76,7 @@ final class RecoveringSink
 
     @Override
     public SimpleVersionedSerializer<KafkaCommittable> getCommittableSerializer() {
-        return sink.getCommittableSerializer();
+        return new Transaction.Serializer(sink.getCommittableSerializer());
     }
 
     @Override

@@ -11,7 +11,14 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient;
 final class SharedAdmin implements AutoCloseable {
 
     /** The properties in which the sinks of a pipeline differ. An admin client reads none of them. */
-    private static final List<String> OF_ONE_SINK = List.of("max.request.size", "batch.size", "surecount.partition");
+    private static final List<String> OF_ONE_SINK = List.of(
+            "max.request.size",
+            "batch.size",
+            "surecount.partition",
+            Start.ID_CONFIG,
+            Settlement.REWRITES_CONFIG,
+            Takeover.CONTINUES_CONFIG,
+            Takeover.SHARED_CONFIG);
 
     private static final Map<Object, Client> CLIENTS = new HashMap<>();
 

@@ -3,6 +3,7 @@ package surecount;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -28,15 +29,19 @@ final class ShortPolls {
 
     private final Map<TopicPartition, Long> uncommitted = new HashMap<>();
 
-    /** Shortens the polls of a consumer that has not polled yet. */
-    void install(KafkaConsumer<?, ?> consumer) {
+    /** Shortens the polls of a consumer that has not polled yet. {@code shown} gets the records of each. */
+    @SuppressWarnings("unchecked")
+    void install(KafkaConsumer<?, ?> consumer, Consumer<ConsumerRecords<byte[], byte[]>> shown) {
         ConsumerDelegate<?, ?> delegate = Internals.get(consumer, "delegate");
         SilentFetches fetches = SilentFetches.of(consumer);
         Supplier<Duration> longest = () -> {
             fetches.setSilent(uncommitted.isEmpty());
             return longest();
         };
-        var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", longest, this::polled);
+        var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", longest, records -> {
+            polled(records);
+            shown.accept((ConsumerRecords<byte[], byte[]>) records);
+        });
         Internals.set(consumer, "delegate", timed);
     }
 

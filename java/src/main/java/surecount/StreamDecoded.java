@@ -1,5 +1,6 @@
 package surecount;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 import org.apache.flink.api.common.state.ListState;
@@ -29,6 +30,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     private final Watermarks watermarks;
     private final String limitName;
+    private final int buckets;
     private IdPieces pieces;
 
     private transient ListState<Long> newestState;
@@ -39,10 +41,15 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     private transient WatermarkPace pace;
     private transient long wanted;
     private transient long sent;
+    private transient long newestSeenMs;
     private transient boolean isOutputIdle;
 
-    /** If {@code watermarks} is null, the operator forwards those of the stream. */
-    public StreamDecoded(Watermarks watermarks, String limitName) {
+    /**
+     * If {@code watermarks} is null, the operator forwards those of the stream. It tells all {@code buckets} the newest
+     * event time of its snapshot, as in {@link Watermarks#tellingNewestTo}.
+     */
+    public StreamDecoded(Watermarks watermarks, String limitName, int buckets) {
+        this.buckets = buckets;
         this.limitName = limitName;
         this.watermarks = watermarks;
     }
@@ -61,6 +68,8 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         }
         newestState = context.getOperatorStateStore()
                 .getListState(new ListStateDescriptor<>("newest", LongSerializer.INSTANCE));
+        newestSeenMs = PartitionWatermarks.NONE;
+        newestState.get().forEach(ms -> newestSeenMs = Math.max(newestSeenMs, ms));
         if (watermarks != null) {
             times = watermarks.start();
             newestState.get().forEach(times::restore);
@@ -71,7 +80,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
     @Override
     public void snapshotState(StateSnapshotContext context) throws Exception {
         super.snapshotState(context);
-        newestState.update(times == null ? List.of() : List.of(times.newest()));
+        newestState.update(List.of(times == null ? newestSeenMs : times.newest()));
         pace.snapshot();
     }
 
@@ -86,6 +95,7 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
             // Without a partition, it would be silent sooner than source.idle_after, while a source is still starting.
             times.observe(STREAM, PartitionWatermarks.NONE, PartitionWatermarks.NONE, now());
         }
+        tellNewest();
         tick(0);
     }
 
@@ -102,6 +112,14 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     private long now() {
         return getProcessingTimeService().getCurrentProcessingTime();
+    }
+
+    /** It precedes all records, watermarks and barriers. */
+    private void tellNewest() {
+        byte[] newest = RecordBatchLayout.buffer(Long.BYTES).putLong(newestSeenMs).array();
+        for (int bucket = 0; bucket < buckets; bucket++) {
+            output.collect(new StreamRecord<>(Row.of(bucket, newest), 0));
+        }
     }
 
     private void tick(long scheduledMs) {
@@ -144,11 +162,16 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         }
         wholes.drop(batch++);
         pace.decoded(from.getInt(from.limit() - Integer.BYTES), now());
-        if (times != null) {
-            for (int entries = from.getInt(); entries > 0; entries--) {
-                from.getLong(); // topic and partition
-                times.observe(STREAM, from.getLong(), from.getLong(), now());
+        for (int entries = from.getInt(); entries > 0; entries--) {
+            from.getLong(); // topic and partition
+            long timeMs = from.getLong();
+            long newestMs = from.getLong();
+            newestSeenMs = Math.max(newestSeenMs, newestMs);
+            if (times != null) {
+                times.observe(STREAM, timeMs, newestMs, now());
             }
+        }
+        if (times != null) {
             advance();
         }
     }
@@ -179,9 +202,12 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
 
     /** {@link Batcher} has dropped the watermarks that do not count. */
     @Override
-    public void processWatermark(Watermark watermark) {
-        if (pieces != null && watermark.getTimestamp() == Long.MAX_VALUE) {
-            pieces.end();
+    public void processWatermark(Watermark watermark) throws IOException {
+        if (watermark.getTimestamp() == Long.MAX_VALUE) {
+            NewestTime.exchange(getContainingTask().getEnvironment(), limitName, newestSeenMs);
+            if (pieces != null) {
+                pieces.end();
+            }
         }
         send(watermark.getTimestamp());
     }

@@ -59,7 +59,7 @@ final class TopicIds implements AutoCloseable {
     }
 
     /** Returns the source's admin client, which is created when it is first needed. */
-    Admin admin() {
+    synchronized Admin admin() {
         if (admin == null) {
             admin = Admin.create(properties);
         }
@@ -106,7 +106,7 @@ final class TopicIds implements AutoCloseable {
     }
 
     @Override
-    public void close() {
+    public synchronized void close() {
         if (admin != null) {
             admin.close(Duration.ZERO);
         }

@@ -30,10 +30,12 @@ final class Withheld {
 
     private final List<byte[]> parts = new ArrayList<>();
     private final byte[] receipt;
+    private final ConsumerRecord<byte[], byte[]> whole;
     private final ConsumerRecord<byte[], byte[]> remainder;
 
     /** With {@code renamesHeaders}, all headers are the producer's, and {@link ReservedHeaders} renames them. */
     Withheld(ConsumerRecord<byte[], byte[]> record, boolean renamesHeaders) {
+        whole = record;
         List<Header> own = new ArrayList<>();
         parts.add(record.key());
         for (Header header : record.headers()) {
@@ -67,6 +69,10 @@ final class Withheld {
                 record.value(),
                 headers,
                 record.leaderEpoch());
+    }
+
+    ConsumerRecord<byte[], byte[]> whole() {
+        return whole;
     }
 
     /** Returns the record for Python: without key, and with the receipt and surecount's own headers only. */

@@ -38,7 +38,9 @@ class AnnouncingSourceTest {
                     new TopicIds(Map.of()),
                     progress,
                     "group",
-                    new RetiredSplits(null));
+                    new RetiredSplits(null),
+                    new LastRecords(new Start(Map.of())),
+                    checkpoint -> true);
 
     private static KafkaPartitionSplit split(String topic, int partition) {
         return new KafkaPartitionSplit(new TopicPartition(topic, partition), 0);

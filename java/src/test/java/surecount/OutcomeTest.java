@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Properties;
 import java.util.OptionalLong;
 import java.util.Set;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.TransactionDescription;
@@ -70,7 +71,7 @@ class OutcomeTest {
     @ParameterizedTest
     @CsvSource({
         ",               0, COMMITTED, COMMITTED",
-        ",               0, ABORTED,   ABORTED_AND_FORGOTTEN",
+        ",               0, ABORTED,   ABORTED",
         ",               0, UNKNOWN,   UNKNOWN",
         "COMPLETE_ABORT, 6, COMMITTED, COMMITTED",
         "COMPLETE_ABORT, 6, UNKNOWN,   ABORTED",
@@ -83,30 +84,37 @@ class OutcomeTest {
 
     @ParameterizedTest
     @CsvSource({
-        "OPEN,                  ,            COMMIT",
-        "OPEN,                  7:committed, COMMIT",
-        "COMMITTED,             ,            SKIP",
-        "COMMITTED,             7:lost,      SKIP",
-        "ABORTED,               ,            COUNT_AS_LOST",
-        "ABORTED,               7:committed, COUNT_AS_LOST",
-        "ABORTED_AND_FORGOTTEN, ,            REFUSE",
-        "ABORTED_AND_FORGOTTEN, 7:committed, COUNT_AS_LOST",
-        "ABORTED_AND_FORGOTTEN, 7:lost,      COUNT_AS_LOST",
-        "UNKNOWN,               ,            REFUSE",
-        "UNKNOWN,               7:committed, SKIP",
-        "UNKNOWN,               7:lost,      COUNT_AS_LOST",
-        "UNKNOWN,               6:committed, REFUSE",
-        "UNKNOWN,               6:lost,      REFUSE",
+        "OPEN,      ,            false, COMMIT",
+        "OPEN,      7:committed, false, COMMIT",
+        "COMMITTED, ,            false, SKIP",
+        "COMMITTED, 7:lost,      false, SKIP",
+        "ABORTED,   ,            false, COPY",
+        "ABORTED,   7:committed, false, COPY",
+        "ABORTED,   7:lost,      false, COPY_REST",
+        "LOST,      ,            false, REFUSE",
+        "LOST,      7:committed, false, REFUSE",
+        "LOST,      7:lost,      false, COPY_REST",
+        "LOST,      ,            true,  COPY_REST",
+        "UNKNOWN,   ,            false, REFUSE",
+        "UNKNOWN,   ,            true,  SKIP",
+        "UNKNOWN,   7:committed, false, SKIP",
+        "UNKNOWN,   7:lost,      false, SKIP",
+        "UNKNOWN,   6:committed, false, REFUSE",
+        "UNKNOWN,   6:lost,      false, REFUSE",
     })
-    void aStatementDecidesOnlyWhatKafkaHasForgottenOfItsCheckpoint(Outcome outcome, String stated, Settlement expected) {
-        assertEquals(expected, Settlement.of(outcome, 7, stated));
+    void aStatementDecidesOnlyWhatKafkaHasForgottenOfItsCheckpoint(
+            Outcome outcome, String stated, String rewrites, Settlement expected) {
+        Properties properties = new Properties();
+        properties.setProperty(Settlement.CONFIG, stated == null ? "" : stated);
+        properties.setProperty(Settlement.REWRITES_CONFIG, rewrites);
+        assertEquals(expected, Settlement.of(outcome, 7, properties));
     }
 
     @Test
     void aRefusalNamesItsCures() {
         String unknown = Settlement.refusal(Outcome.UNKNOWN, 7, "id", "results");
         assertTrue(unknown.contains("TRANSACTIONS=7:committed if") && unknown.contains("TRANSACTIONS=7:lost"), unknown);
-        String aborted = Settlement.refusal(Outcome.ABORTED_AND_FORGOTTEN, 7, "id", "results");
+        String aborted = Settlement.refusal(Outcome.LOST, 7, "id", "results");
         assertTrue(aborted.contains("TRANSACTIONS=7:lost") && !aborted.contains(":committed"), aborted);
     }
 }

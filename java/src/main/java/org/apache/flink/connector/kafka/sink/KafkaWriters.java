@@ -1,51 +1,89 @@
 package org.apache.flink.connector.kafka.sink;
 
 import java.util.Collection;
+import java.util.function.Consumer;
+import org.apache.flink.api.connector.sink2.CommittingSinkWriter;
 import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.Callback;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.RecordMetadata;
 import surecount.Internals;
 import surecount.ReservedIds;
 
 /**
- * Creates the writer of a Kafka sink with {@link ReservedIds}, and lends it an admin client.
+ * The writer of an exactly-once Kafka sink, with {@link ReservedIds} and a borrowed admin client.
  *
  * <p>The connector's writer lists open transactions at its start, and never closes its own client. Each restart would
  * leave a thread and connections behind, and the thread would keep the job's classes in the TaskManager forever.
  *
- * <p>This class is surecount's. It is in the connector's package, because only there it gets a writer whose start fails.
+ * <p>This class is surecount's. It is in the connector's package, because only there it gets a writer before its start.
  */
-public final class KafkaWriters {
+public final class KafkaWriters<T> {
 
-    private KafkaWriters() {}
+    private final ExactlyOnceKafkaWriter<T> writer;
+    private final String prefix;
 
-    /** Replaces the sink's {@code restoreWriter}. */
-    public static <T> StatefulSinkWriter<T, KafkaWriterState> restore(
-            KafkaSink<T> sink, WriterInitContext context, Collection<KafkaWriterState> state, AdminClient admin) {
-        DeliveryGuarantee guarantee = Internals.get(sink, "deliveryGuarantee");
-        if (guarantee != DeliveryGuarantee.EXACTLY_ONCE) {
-            return sink.restoreWriter(context, state);
-        }
+    /** Creates the writer. It does not reach Kafka before {@link #initialize}. */
+    public KafkaWriters(KafkaSink<T> sink, WriterInitContext context, Collection<KafkaWriterState> state) {
         TransactionNamingStrategy naming = Internals.get(sink, "transactionNamingStrategy");
-        ExactlyOnceKafkaWriter<T> writer = new ExactlyOnceKafkaWriter<T>(
-                guarantee,
+        prefix = Internals.get(sink, "transactionalIdPrefix");
+        writer = new ExactlyOnceKafkaWriter<T>(
+                DeliveryGuarantee.EXACTLY_ONCE,
                 sink.getKafkaProducerConfig(),
-                Internals.get(sink, "transactionalIdPrefix"),
+                prefix,
                 context,
                 Internals.get(sink, "recordSerializer"),
                 context.asSerializationSchemaInitializationContext(),
                 naming.getAbortImpl(),
                 naming.getImpl(),
                 state);
-        ReservedIds ids = new ReservedIds(
-                Internals.get(sink, "transactionalIdPrefix"),
-                Internals.<int[]>get(writer, "ownedSubtaskIds")[0],
-                Internals.<Long>get(writer, "restoredCheckpointId"),
-                Internals.get(writer, "producerPool"));
+    }
+
+    public StatefulSinkWriter<T, KafkaWriterState> stateful() {
+        return writer;
+    }
+
+    public CommittingSinkWriter<T, KafkaCommittable> committing() {
+        return writer;
+    }
+
+    /** Returns the subtask numbers in the transactional ids that the writer owns. It writes with the first. */
+    public int[] ownedSubtasks() {
+        return Internals.get(writer, "ownedSubtaskIds");
+    }
+
+    /** Returns how many such numbers all writers own together. */
+    public int totalSubtasks() {
+        return Internals.get(writer, "totalNumberOfOwnedSubtasks");
+    }
+
+    /** Aborts lingering transactions, and begins one. {@code acknowledged} gets each record that a broker has stored. */
+    public void initialize(AdminClient admin, Consumer<RecordMetadata> acknowledged) {
+        long restoredCheckpoint = Internals.get(writer, "restoredCheckpointId");
+        var ids = new ReservedIds(prefix, ownedSubtasks()[0], restoredCheckpoint, Internals.get(writer, "producerPool"));
+        Callback ofConnector = writer.deliveryCallback;
+        Callback callback = (record, error) -> {
+            if (error == null) {
+                acknowledged.accept(record);
+            }
+            ofConnector.onCompletion(record, error);
+        };
         Internals.set(writer, "namingContext", ids);
         Internals.set(writer, "adminClient", admin);
+        Internals.set(writer, "deliveryCallback", callback);
         writer.initialize();
-        return writer;
+    }
+
+    /** Adds a finished record to the open transaction. An error shows at the next flush. */
+    public void send(ProducerRecord<byte[], byte[]> record) {
+        writer.currentProducer.send(record, writer.deliveryCallback);
+    }
+
+    /** Returns the producer id of the open transaction. */
+    public long producerId() {
+        return writer.currentProducer.getProducerId();
     }
 }

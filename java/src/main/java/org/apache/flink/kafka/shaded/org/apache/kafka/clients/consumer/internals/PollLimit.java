@@ -3,6 +3,8 @@ package org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internal
 import java.util.Optional;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetOutOfRangeException;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.Node;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.errors.SerializationException;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
@@ -31,11 +33,23 @@ public final class PollLimit<K, V> extends FetchCollector<K, V> {
 
     private static final Logger LOG = LoggerFactory.getLogger(PollLimit.class);
 
+    /** Sees each answer to a fetch, after all earlier records of its partition were polled, and before its own. */
+    public interface FetchGuard {
+
+        /** Returns whether the consumer may take the records. Otherwise it fetches them again. */
+        boolean admits(TopicPartition partition, Node leader, long logStart);
+
+        /** The partition does not have the offset. If this returns, the consumer throws. */
+        void outOfRange(TopicPartition partition, long offset);
+    }
+
+    private final FetchGuard guard;
+    private final ConsumerMetadata metadata;
     private final SubscriptionState subscriptions;
     private final BufferSupplier buffers = BufferSupplier.create();
     private long bytes;
 
-    private PollLimit(FetchCollector<K, V> replaced) {
+    private PollLimit(FetchCollector<K, V> replaced, FetchGuard guard) {
         super(
                 new LogContext(),
                 Internals.get(replaced, "metadata"),
@@ -44,14 +58,16 @@ public final class PollLimit<K, V> extends FetchCollector<K, V> {
                 Internals.get(replaced, "deserializers"),
                 Internals.get(replaced, "metricsManager"),
                 Time.SYSTEM);
+        this.guard = guard;
+        metadata = Internals.get(replaced, "metadata");
         subscriptions = Internals.get(replaced, "subscriptions");
     }
 
     /** Limits the polls of a consumer that has not polled yet. */
-    public static void install(KafkaConsumer<?, ?> consumer) {
+    public static void install(KafkaConsumer<?, ?> consumer, FetchGuard guard) {
         Object fetcher = Internals.get(Internals.get(consumer, "delegate"), "fetcher");
         FetchCollector<?, ?> replaced = Internals.get(fetcher, "fetchCollector");
-        Internals.set(fetcher, "fetchCollector", new PollLimit<>(replaced));
+        Internals.set(fetcher, "fetchCollector", new PollLimit<>(replaced, guard));
     }
 
     @Override
@@ -62,7 +78,16 @@ public final class PollLimit<K, V> extends FetchCollector<K, V> {
 
     @Override
     protected CompletedFetch initialize(CompletedFetch fetched) {
-        return super.initialize(fetched) == null ? null : new Counted(fetched);
+        try {
+            if (super.initialize(fetched) == null) {
+                return null;
+            }
+        } catch (OffsetOutOfRangeException e) {
+            guard.outOfRange(fetched.partition, fetched.nextFetchOffset());
+            throw e;
+        }
+        Node leader = metadata.currentLeader(fetched.partition).leader.orElse(null);
+        return guard.admits(fetched.partition, leader, fetched.partitionData.logStartOffset()) ? new Counted(fetched) : null;
     }
 
     /** The fetched records of a partition, whose bytes count towards the poll. */

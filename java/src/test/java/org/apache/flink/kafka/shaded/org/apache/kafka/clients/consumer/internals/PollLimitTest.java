@@ -12,6 +12,7 @@ import java.util.Set;
 import java.util.stream.LongStream;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.CloseOptions;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.Node;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.compress.Compression;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
@@ -43,7 +44,15 @@ class PollLimitTest {
         Map<String, Object> properties = Map.of("bootstrap.servers", "localhost:1");
         var consumer = new KafkaConsumer<>(properties, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         try {
-            PollLimit.install(consumer);
+            PollLimit.install(consumer, new PollLimit.FetchGuard() {
+                @Override
+                public boolean admits(TopicPartition partition, Node leader, long logStart) {
+                    return true;
+                }
+
+                @Override
+                public void outOfRange(TopicPartition partition, long offset) {}
+            });
             Fetcher<byte[], byte[]> fetcher = Internals.get(Internals.get(consumer, "delegate"), "fetcher");
             List<TopicPartition> all = LongStream.range(0, partitions)
                     .mapToObj(number -> new TopicPartition("t", (int) number))
