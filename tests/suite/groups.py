@@ -94,7 +94,7 @@ CORE = (
 ROTATING = (
     _real("rotating/company", 10.5),
     _real("rotating/other_kafka", 5.5),
-    _real("rotating/other_flink", 8),
+    _real("rotating/other_flink", 9),
     _real("rotating/other_servers", 9),
     _real("rotating/s3", 7),
     _real("rotating/install", 7.5),

@@ -413,6 +413,10 @@ class _Admission:
         if run.snapshot:
             # Flink takes this one if it has lost its data of high availability.
             settings["execution.state-recovery.path"] = launch.pointer(run.snapshot)
+        if origin is not None and origin.savepoint:
+            # After it has claimed a native savepoint, Flink writes checkpoints that name its files without their
+            # folder. No later start could restore these.
+            settings["execution.state-recovery.claim-mode"] = "NO_CLAIM"
         if submit.drops_state(start, origin):
             settings["execution.state-recovery.ignore-unclaimed-state"] = "true"
         resets = submit.offset_resets(self._job, run)

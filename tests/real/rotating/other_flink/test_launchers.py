@@ -114,6 +114,7 @@ def stop_with_native_savepoint(flink: Flink, job_id: str) -> str:
 
 def await_checkpoints(flink: Flink, job_id: str, count: int) -> None:
     def completed() -> int:
+        assert flink.failures(job_id, 1) == []
         return int(flink.checkpoints(job_id)["counts"]["completed"])
 
     wait_until(lambda: flink.state(job_id) == "RUNNING", WAIT_S, "the job to run", seen=lambda: flink.cause(job_id))
@@ -121,7 +122,7 @@ def await_checkpoints(flink: Flink, job_id: str, count: int) -> None:
     wait_until(lambda: completed() >= wanted, WAIT_S, "checkpoints", seen=lambda: flink.cause(job_id))
 
 
-def test_each_launcher_keeps_the_ledger_and_prune_keeps_a_claimed_savepoint(broker: Stack, tmp_path: Path) -> None:
+def test_each_launcher_keeps_the_ledger_and_prune_keeps_a_claimed_checkpoint(broker: Stack, tmp_path: Path) -> None:
     file = tmp_path / "launched.toml"
     file.write_text(PIPELINE.replace("BROKER", broker.bootstrap_servers))
     pipeline = config.load(file)
@@ -159,7 +160,7 @@ def test_each_launcher_keeps_the_ledger_and_prune_keeps_a_claimed_savepoint(brok
         wait_until(lambda: counted() == CUSTOMERS, WAIT_S, "the first day", seen=lambda: flink.cause(first))
         savepoint = stop_with_native_savepoint(flink, first)
 
-        # Flink's client finds its cluster through Kubernetes. The job claims the savepoint, and uses its files.
+        # Flink's client finds its cluster through Kubernetes. The job must not claim the savepoint.
         with kubernetes(flink, tmp_path) as kubeconfig:
             target = "--target", "kubernetes-session", "-Dkubernetes.cluster-id=meter"
             said = flink_run(
@@ -168,11 +169,21 @@ def test_each_launcher_keeps_the_ledger_and_prune_keeps_a_claimed_savepoint(brok
             )  # fmt: skip
         assert [launcher_of(run) for run in ledger.runs()] == [SESSION_JOB, FLINK_RUN], said
         second = ledger.runs()[-1].job_id
-        await_checkpoints(flink, second, 4)
+        await_checkpoints(flink, second, 2)
+        flink.cancel(second)
+        wait_until(lambda: flink.state(second) == "CANCELED", WAIT_S, "the job to end")
+
+        # So its checkpoint can be restored. The next job claims that, and continues to use its files.
+        checkpoint = Folders.of(flink).newest_checkpoint(second).uri
+        said = flink_run("-d", "-m", urlsplit(flink.url).netloc, "--fromSavepoint", checkpoint, "--claimMode", "CLAIM")
+        assert ledger.runs()[-1].snapshot == checkpoint, said
+        third = ledger.runs()[-1].job_id
+        await_checkpoints(flink, third, 4)
 
         pruned = run_command(tmp_path, "snapshots", "prune", file.name, "--flink", flink.url, "--keep", "1", "--json")
-        assert [(row["run"], row["what"]) for row in json.loads(pruned)] == [(1, "checkpoints")]
+        removed, _ = json.JSONDecoder().raw_decode(pruned)  # stderr follows the JSON
+        assert [(row["run"], row["what"]) for row in removed] == [(1, "checkpoints"), (1, "savepoint")]
         cluster.kill_taskmanager()
         cluster.start_taskmanager()
         send(4)
-        wait_until(lambda: counted() == 2 * CUSTOMERS, WAIT_S, "the open day", seen=lambda: flink.cause(second))
+        wait_until(lambda: counted() == 2 * CUSTOMERS, WAIT_S, "the open day", seen=lambda: flink.cause(third))
