@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
+from surecount._util.waiting import WaitTimeoutError
 from surecount.audit.attempt import Attempt, Question
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Difference, Kind
@@ -83,7 +84,14 @@ def audit(
     # 3. Count the input, and compare it with the outputs. Two shortcuts save reading: a scope skips the beginning of a
     # topic, and the subtotals of earlier audits stand in for their records.
     attempt = Attempt(question, scope, subtotals)
-    report = attempt.report()
+    try:
+        report = attempt.report()
+    except WaitTimeoutError as error:
+        if not losses:
+            raise
+        # A job ends when it notices a loss, and then has no cut.
+        nothing = Report(pipeline.name, (), (), 0, {}, (f"nothing is counted: {error.message}",), 0.0)
+        return joined([nothing], losses, notes)
 
     # 4. Skipped records are needed if they share an id with the scope, or if a recount has taken out their copies.
     if scope and report.copies:

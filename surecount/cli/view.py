@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
+from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.answers.view.answers import Answers
@@ -25,14 +26,17 @@ from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.operate.lifecycle.clusters import flink_url
 
 _GONE = "records_gone"
 _MOST_CONNECTIONS = 64
 _END_S = 20.0
+_LOOK_AT_JOBS_S = 60.0
 
 
 def view(
@@ -75,8 +79,10 @@ def view(
         err.print(text, soft_wrap=True)
 
     directory = places.find(directory, pipeline)
+    note_losses = partial(_note_losses, directory, flink, cache(tell))
     if once:
         present = followed(loaded, directory, flink)
+        note_losses(present)
         _fill_once(present, members(present, tell))
         return
     with ending_within(_END_S), keeping():
@@ -90,13 +96,28 @@ def view(
                 filling = running.enter_context(Filling(present, stores, tell))
                 for member in stores:
                     out.print(f"filling {member.database}", soft_wrap=True)
-                _wait_for_switch(filling)
+                _wait_for_switch(filling, note_losses)
 
 
-def _wait_for_switch(filling: Filling) -> None:
+def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], object], pipeline: Pipeline) -> None:
+    """Note the records that a failed job has missed in Kafka. If no audit runs, nothing else may learn of them."""
+    with suppress(SurecountError):  # there is no cluster
+        failed_jobs.note(pipeline, Flink(flink_url(directory, flink)), tell)
+
+
+def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) -> None:
     """Return when another generation is the current one. Raises why a database cannot be filled any more."""
+    watch, looked_s = SwitchWatch(filling.pipeline), clock.monotonic()
+
+    def has_switched() -> bool:
+        nonlocal looked_s
+        if clock.monotonic() - looked_s > _LOOK_AT_JOBS_S:
+            note_losses(filling.pipeline)
+            looked_s = clock.monotonic()
+        return watch.has_switched()
+
     try:
-        filling.wait(SwitchWatch(filling.pipeline).has_switched)
+        filling.wait(has_switched)
     except OtherGenerationError:
         if not SwitchWatch(filling.pipeline).has_switched():
             raise

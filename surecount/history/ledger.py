@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 
-from surecount.cluster.flink.rest import Flink
+from surecount.cluster.flink.rest import Failure, Flink
 from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders, lineage
 from surecount.cluster.kafka import consumer_groups
@@ -41,13 +41,21 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
     ledgers = {job: Ledger(folders.savepoints, job.name) for job in pipeline.jobs}
     lineages = {job: whole_lineage(folders.begun(ledger.runs())) for job, ledger in ledgers.items()}
     found = {
-        job.short_name: replace(past(pipeline, job, runs), runs=runs, savepoints=folders.savepoints)
+        job.short_name: replace(
+            past(pipeline, job, runs), runs=runs, savepoints=folders.savepoints, failure=_failure_of(runs[-1], flink)
+        )
         for job, runs in lineages.items()
         if runs
     }
     if "aggregate" in found:
         found["aggregate"] = replace(found["aggregate"], store=store_of(pipeline, folders.savepoints))
     return found
+
+
+def _failure_of(run: Run, flink: Flink) -> Failure | None:
+    if run.stopped_with or flink.remembered(run.job_id) != "FAILED":
+        return None
+    return next(iter(flink.failures(run.job_id, 1)), None)
 
 
 def assumed_history(pipeline: Pipeline) -> History:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from surecount.cluster.flink import run_ledger
+from surecount.cluster.flink.rest import Failure
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
@@ -84,6 +85,7 @@ class Past:
     - ``has_finished``: whether its newest run was bounded, and has come to its end
     - ``store``: where the audit keeps its subtotals, for the aggregate job
     - ``runs``: its lineage, and ``savepoints``: the folder that has the ledger
+    - ``failure``: why its newest run has ended as FAILED, while Flink remembers that
     """
 
     versions: Sequence[ConfigVersion] = ()
@@ -95,6 +97,7 @@ class Past:
     store: Folder | None = field(default=None, compare=False)
     runs: Sequence[run_ledger.Run] = field(default=(), compare=False, repr=False)
     savepoints: Folder | None = field(default=None, compare=False)
+    failure: Failure | None = field(default=None, compare=False)
 
 
 NO_PAST = Past()

@@ -6,16 +6,17 @@ import pytest
 from confluent_kafka import KafkaError
 
 from surecount.history.journal import receipts
+from tests.simulation.flink.sources import Source
 from tests.simulation.histories.rules import DAY, ms_of
 from tests.simulation.kafka.errors import failure
 from tests.simulation.kafka.producer import SimulatedProducer
 from tests.simulation.losses import lose_state, mirror
 from tests.simulation.meter import JANUARY, PIPELINE
-from tests.simulation.owner import FEBRUARY, INLINE, NO_IDS, REBUILD, Owner
+from tests.simulation.owner import FEBRUARY, INLINE, MODES, NO_IDS, REBUILD, Owner
 
 
 def write_again(owner, amounts):
-    """A broker loses as many records as there are amounts. Others get their offsets before the job notices."""
+    """A broker loses as many records as there are amounts. Others get their offsets before the job looks."""
     log = owner.world.kafka.log("shop.in", 0)
     log.truncate(log.end - len(amounts))
     for amount in amounts:
@@ -24,7 +25,8 @@ def write_again(owner, amounts):
 
 
 @pytest.mark.parametrize("ids", [INLINE, NO_IDS], ids=["inline", "no ids"])
-def test_offsets_that_are_written_again_stop_every_proof(simulate, ids):
+def test_offsets_that_are_written_again_stop_every_proof(simulate, monkeypatch, ids):
+    monkeypatch.setattr(Source, "_check_last_record", lambda *_: None)  # like a job of 0.5.0
     owner = Owner(simulate, ids, has_past=False)
     for amount in (1, 2, 4):
         owner.send(amount)
@@ -45,6 +47,30 @@ def test_offsets_that_are_written_again_stop_every_proof(simulate, ids):
     assert owner.close("--accept", "partial")["totals"]["monthly"]["sum"] == {"amount": 3_001}
     owner.rebuild(3, "--accept", "records_gone")
     assert owner.ask("journal")[-1]["lacks_until"] >= ms_of("2025-02-03T12:00:00Z")
+
+
+@pytest.mark.parametrize("is_moved", [False, True], ids=["Kafka stays", "Kafka moves"])
+@MODES
+def test_a_loss_that_only_the_job_has_seen_leaves_the_month_unproven(simulate, ids, is_moved):
+    owner = Owner(simulate, ids, has_past=False)
+    owner.skip_to("2025-02-03")
+    for amount in (1, 2, 4):
+        owner.send(amount, at="2025-02-02")
+    write_again(owner, [2, 4])
+    owner.send(8)
+
+    assert "FAILED" in {job.state for job in owner.cluster.listed.values()}
+    assert "shop.in-0 has lost its end" in owner.refusal("close", *JANUARY, "--name", "jan")
+    if is_moved:
+        assert "shop.in-0 has lost its end" in owner.command("view", "--once")
+        owner.mirror()
+    else:
+        assert owner.ask("audit", expect=1)["differences"][0]["kind"] == "written_again"
+    owner.set_generation(2)
+    assert "shop.in-0 has lost its end" in owner.refusal(*REBUILD)
+    owner.rebuild(2, "--accept", "records_gone")
+    owner.skip_to("2025-03-03")
+    assert "--accept partial" in owner.refusal("close", *FEBRUARY, "--name", "feb")
 
 
 def test_the_continuous_audit_notices_offsets_that_are_written_again(simulate):

@@ -10,11 +10,18 @@ from surecount.cluster.kafka.topics import ids_of
 from surecount.errors import SurecountError
 from surecount.history.evidence.input import landmarks
 from surecount.history.stores import Folder
+from tests.simulation.flink.sources import Source
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import MODES, NO_IDS, Owner
 
 CLOSE = ("close", *JANUARY, "--name", "jan")
 LOST = "shop.in-0 has lost its end"
+
+
+@pytest.fixture(autouse=True)
+def unsuspecting_job(monkeypatch):
+    """The job does not check its last records, like one of 0.5.0. So only the audit can notice a loss."""
+    monkeypatch.setattr(Source, "_check_last_record", lambda *_: None)
 
 
 def restore_disk(owner):

@@ -360,7 +360,8 @@ class Report:
             tables += tables_of([*pathways, *total], _FLOW, console.width)
         more = ["more events"] if any(books.more_events for books in self.books) else []
         accounts = [_BOOKS[0], *more, *_BOOKS[1:]]
-        tables += tables_of([(books.aggregate, books) for books in self.books], accounts, console.width)
+        if self.books:
+            tables += tables_of([(books.aggregate, books) for books in self.books], accounts, console.width)
         for table in tables:
             console.print(table, "", sep="\n")
         if self.basis and self.basis.stored:

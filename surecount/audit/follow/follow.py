@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from surecount._util import clock
 from surecount._util.garbage import give_back_memory
 from surecount._util.waiting import WaitTimeoutError
-from surecount.audit.books.differences import Differences
+from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.count.reading import Stored, read, read_given_up
 from surecount.audit.count.running_count import Findings, RunningCount
@@ -43,6 +43,7 @@ from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.deletions.topic_identity import recreated_or_deleted
+from surecount.history.evidence.input import failed_jobs, noted
 from surecount.history.journal.entries import Close, offsets, positions
 from surecount.history.log import KafkaLog, Reader
 from surecount.history.versions import NO_PAST, ConfigVersion, Past
@@ -132,6 +133,7 @@ class Follower:
         self._log = log or Log(pipeline, timeout_s)
         self._problem, self._is_judged = "", False
         self._notes: list[str] = []
+        self._lost_at: set[str] = set()
         self._saved_at = clock.monotonic()
         self.pause_s = 0.0
         """How long to wait before the next step, so that saving does not take most of the time."""
@@ -163,6 +165,8 @@ class Follower:
         resting = Resting()
         while True:
             on_turn()
+            if self._cut is None or self._problem or self._ingest_problem:
+                self._report_failed_jobs()
             follow()
             if not self._problem:
                 self._take_turn(on_problem)
@@ -182,6 +186,17 @@ class Follower:
             if error.message != self._problem:
                 on_problem(error.message)
             self._problem = error.message
+
+    def _report_failed_jobs(self) -> None:
+        """A job ends when it notices that Kafka has replaced its records. Then no cut comes that would show it."""
+        with suppress(*self._passing):  # the next step tells why
+            losses = failed_jobs.gaps([self._past(), self._ingest_past()], self._pipeline.source.max_ahead)
+            if new := {loss.where: loss for loss in losses if loss.where not in self._lost_at}:
+                self._lost_at.update(new)
+                named = [Difference("written_again", loss.why, where) for where, loss in new.items()]
+                self._count.report_all(Differences.of(named, len(named)))
+                noted.note(self._pipeline, new.values(), self._note)
+                self._save(behind=0)
 
     def _stage(self, pipeline: Pipeline) -> Stage:
         return aggregate_stage(pipeline, has_finished=pipeline.is_inline and self._past().has_finished)

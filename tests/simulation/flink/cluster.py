@@ -147,6 +147,16 @@ class Cluster:
             if job.graph.name.endswith(name) and job.state == "RUNNING":
                 job.fail("org.apache.flink.util.FlinkException: The TaskExecutor was killed.")
 
+    def hold(self, name: str = "") -> None:
+        """Let these jobs do nothing until :meth:`release`. That is a stall, or after :meth:`kill` an outage."""
+        for job in self.running:
+            job.is_held |= job.graph.name.endswith(name)
+
+    def release(self) -> None:
+        """Let all jobs continue."""
+        for job in self.running:
+            job.is_held = False
+
     def restart(self) -> None:
         """Kill Flink and start it again. It forgets its jobs. Their snapshots and open transactions stay."""
         for job in self.running:

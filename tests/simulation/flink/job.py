@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from surecount.cluster.flink.rest import RUNNING_STATES
 from tests.simulation.flink.graph import Graph
-from tests.simulation.flink.operators import END_OF_TIME, Attempt, JobFailureError, Operator
+from tests.simulation.flink.operators import END_OF_TIME, Attempt, FinalFailureError, JobFailureError, Operator
 from tests.simulation.flink.sinks import TransactionalSink
 from tests.simulation.flink.snapshots import PRODUCER_ID, Snapshot, SnapshotStore
 from tests.simulation.flink.sources import Source, Splits, TopicSource
@@ -18,7 +18,7 @@ from tests.simulation.flink.sources import Source, Splits, TopicSource
 if TYPE_CHECKING:
     from tests.simulation.world import World
 
-# Ranges of times, in ms. The last two count from the completion of a checkpoint, and so may end in any order.
+# Ranges of times, in ms. Commits count from the completion of a checkpoint, and the groups' from the last commit.
 _START_MS, _RESTART_MS, _COMPLETION_MS, _COMMIT_MS, _GROUP_MS = (100, 900), (1_000, 5_000), (5, 300), (1, 30), (1, 60)
 _CATCH_UP_MS = 1_000
 """Within so long, a job reads all that there is, and ends a checkpoint."""
@@ -67,6 +67,8 @@ class Job:
         self.attempts: list[Attempt] = []
         """One for each subtask."""
         self.phases: list[Phase] = []
+        self.is_held = False
+        """While it is held, it does nothing, and keeps its state: RUNNING in a stall, or RESTARTING in an outage."""
         self._operators: list[Operator] = []
         self._sources: list[Source] = []
         self._sinks: list[TransactionalSink] = []
@@ -97,6 +99,8 @@ class Job:
 
     def step(self) -> None:
         passed_ms, self._stepped_ms = self._world.now_ms - self._stepped_ms, self._world.now_ms
+        if self.is_held:
+            return
         try:
             if self.state != "RUNNING":
                 if self.has_ended or self._world.now_ms < self._due_ms:
@@ -111,17 +115,17 @@ class Job:
                 if not self.phases:
                     self._checkpoint_if_due()
         except JobFailureError as failure:
-            self.fail(str(failure))
+            self.fail(str(failure), is_final=isinstance(failure, FinalFailureError))
 
     def _has_nothing_to_do(self) -> bool:
         is_early = self._world.now_ms < min(self._next_tick_ms, self.next_event_ms)
         return is_early and not any(map(Source.unread, self._sources))
 
-    def fail(self, cause: str) -> None:
+    def fail(self, cause: str, *, is_final: bool = False) -> None:
         """Lose all since the last complete checkpoint. A recount and a job that stops are not restarted."""
         self.failures.append((self._world.now_ms, cause))
         is_stopping = any(request.stops and request.location for request in self.requests)
-        if is_stopping or self.graph.checkpoint_ms is None:
+        if is_final or is_stopping or self.graph.checkpoint_ms is None:
             self.end("FAILED")
         else:
             self.restarts += 1
@@ -146,7 +150,10 @@ class Job:
         if snapshot:
             self.restored, self._last_id = self.restored + 1, max(self._last_id, snapshot.id)
         parallelism, key_groups = self.graph.parallelism, self.graph.pipeline.state.max_parallelism
-        self.attempts = [Attempt(self._world, subtask, parallelism, key_groups) for subtask in range(parallelism)]
+        restored = {"restored_id": snapshot.id, "is_from_origin": not self.checkpoints} if snapshot else {}
+        self.attempts = [
+            Attempt(self._world, subtask, parallelism, key_groups, **restored) for subtask in range(parallelism)
+        ]
         self._committed = {}
         operators = self.graph.operators()
         for operator, attempt in zip(operators, cycle(self.attempts)):
@@ -223,14 +230,16 @@ class Job:
 
     def _plan_commits(self, snapshot: Snapshot) -> None:
         def plan(within_ms: tuple[int, int], name: str, run: Callable[..., None], *arguments: object) -> None:
-            due_ms = snapshot.completed_ms + self._world.chance.randint(*within_ms)
+            due_ms = since_ms + self._world.chance.randint(*within_ms)
             self.phases.append(Phase(due_ms, name, partial(run, *arguments)))
 
+        since_ms = snapshot.completed_ms
         for sink in self._sinks:
             if committables := snapshot.state[sink.uid][sink.attempt.subtask]:
                 plan(_COMMIT_MS, f"commit of {sink.name}", sink.commit, committables)
             else:
                 sink.commit(())
+        since_ms = max([since_ms, *(phase.due_ms for phase in self.phases)])
         for source in self._sources:
             if not (self._is_ending and self._world.chance.random() < self._lost_last_offsets):
                 splits = snapshot.state[source.uid][source.attempt.subtask]

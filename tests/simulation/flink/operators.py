@@ -24,14 +24,23 @@ class JobFailureError(Exception):
     """Something outside of the job makes it fail. Any other exception is a fault of the product, and ends the test."""
 
 
+class FinalFailureError(JobFailureError):
+    """A failure after which Flink does not restart the job."""
+
+
 @dataclass
 class Attempt:
-    """What the operators of a subtask share from a start of their job until its next failure."""
+    """What the operators of a subtask share from a start of their job until its next failure.
+
+    ``restored_id`` is that of its snapshot. It ``is_from_origin`` if the job was submitted with that snapshot.
+    """
 
     world: World
     subtask: int = 0
     parallelism: int = 1
     key_groups: int = 1
+    restored_id: int | None = None
+    is_from_origin: bool = False
     metrics: dict[str, Callable[[], float]] = field(default_factory=dict)
 
     def subtask_of(self, key: int) -> int:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink import graph
+from tests.simulation.flink.sinks import outcome_of
 from tests.simulation.flink.snapshots import PRODUCER_ID
 from tests.simulation.kafka.transactions import TransactionCoordinator
 
@@ -96,7 +97,9 @@ def _transactions(coordinator: TransactionCoordinator, question: Mapping[str, An
     described = (_described(coordinator, name) for name in sorted(coordinator.epochs))
     prefixes, ended = tuple(question["prefixes"]), question["ended"]
     wanted = [row for row in described if row["state"] not in ended or row["id"].startswith(prefixes)]
-    return {"transactions": wanted, "features": {"transaction.version": 2}, "hidden": []}
+    written = (committable for committable, _ in question["written"])
+    outcomes = [(one, outcome_of(coordinator.by_epoch[one[0], one[2]])) for one in written]
+    return {"transactions": wanted, "features": {"transaction.version": 2}, "hidden": [], "outcomes": outcomes}
 
 
 def _described(coordinator: TransactionCoordinator, name: str) -> dict[str, Any]:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from itertools import count
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink.blocks import Outgoing
-from tests.simulation.flink.operators import Attempt, JobFailureError, Operator
+from tests.simulation.flink.operators import Attempt, FinalFailureError, JobFailureError, Operator
 from tests.simulation.kafka.producer import SimulatedProducer
+from tests.simulation.kafka.transactions import Transaction
 
 _RECORD_BYTES, _HEADER_BYTES = 100, 10  # as in Written.java
 
@@ -46,11 +47,12 @@ class PlainSink(Operator):
     def on_element(self, record: Outgoing) -> None:
         # The producer takes a timestamp of 0 for none.
         timestamp_ms = 0 if record.timestamp_ms is None else max(1, record.timestamp_ms)
+        self._produce(record.value, record.key, headers=record.headers, timestamp=timestamp_ms)
+
+    def _produce(self, value: bytes | None, key: bytes | None, **options: Any) -> None:
         try:
             self._producer = self._producer or self._new_producer()
-            self._producer.produce(
-                self._topic, record.value, record.key, headers=record.headers, timestamp=timestamp_ms, callback=_check
-            )
+            self._producer.produce(self._topic, value, key, callback=_check, **options)
         except KafkaException as error:
             raise JobFailureError(f"KafkaException: {error.args[0].str()}") from error
 
@@ -64,9 +66,21 @@ def _check(error: KafkaError | None, message: Message) -> None:
         raise JobFailureError(f"KafkaException: {message.topic()}: {error.str()}")
 
 
+def outcome_of(transaction: Transaction) -> str:
+    """As ``Outcomes.java`` finds it. The simulated broker forgets no transaction, so none is UNKNOWN."""
+    if transaction.state == "aborted" and len(transaction.kept_records()) < transaction.written.total():
+        return "LOST"
+    return transaction.state.upper()
+
+
+def _writer_of(transactional_id: str) -> int:
+    """The subtask that has written a transaction."""
+    return int(transactional_id.split("-")[-2])
+
+
 def _is_own(transactional_id: str, attempt: Attempt) -> bool:
     """After a rescale, a subtask also ends the transactions of subtasks that are gone."""
-    return int(transactional_id.split("-")[-2]) % attempt.parallelism == attempt.subtask
+    return _writer_of(transactional_id) % attempt.parallelism == attempt.subtask
 
 
 class TransactionalSink(PlainSink):
@@ -79,6 +93,8 @@ class TransactionalSink(PlainSink):
         super().__init__(properties, topic)
         assert guarantee == "EXACTLY_ONCE"
         self._prefix, self._most_bytes = prefix, most_bytes
+        self._stated = properties.get("surecount.transactions")
+        self._rewrites = properties.get("surecount.rewrites") == "true"
         self._prepared: Committables = ()
         self._of_checkpoint: Committables = ()
 
@@ -87,13 +103,44 @@ class TransactionalSink(PlainSink):
 
     def open(self, attempt: Attempt, state: Committables | None) -> None:
         super().open(attempt, state)
-        self._failed_commits = 0
-        attempt.metrics[f"{self.name}__Committer.failedCommittables"] = lambda: self._failed_commits
-        self.commit(state or ())
+        self._of_checkpoint = state or ()
+        aborted = self._settle(self._of_checkpoint)
         transactions = self.world.kafka.transactions
         for lingering in transactions.open(self._prefix):
             if _is_own(lingering.id, attempt):
                 transactions.abort(lingering.id)
+        for transaction in aborted:
+            self._copy(transaction)
+
+    def _settle(self, restored: Committables) -> list[Transaction]:
+        """Commit the restored transactions that are open, and return those whose records have to be copied."""
+        coordinator, aborted = self.world.kafka.transactions, list[Transaction]()
+        for committable in restored:
+            transaction = coordinator.by_epoch[committable]
+            follows_abort = any(_writer_of(earlier.id) == _writer_of(transaction.id) for earlier in aborted)
+            if transaction.state == "open" and follows_abort:  # some topics are read by their order
+                coordinator.abort(transaction.id)
+            if transaction.state == "open":
+                coordinator.commit(*committable)
+            elif transaction.state == "aborted":
+                self._check_whole(transaction)
+                aborted.append(transaction)
+        return aborted
+
+    def _check_whole(self, transaction: Transaction) -> None:
+        checkpoint = self.attempt.restored_id
+        if outcome_of(transaction) == "LOST" and not self._rewrites and self._stated != f"{checkpoint}:lost":
+            raise FinalFailureError(
+                f"the transaction {transaction.id} of checkpoint {checkpoint} was aborted, and Kafka has deleted some "
+                f"of its records in {self._topic}; cure: `surecount start`"
+            )
+
+    def _copy(self, transaction: Transaction) -> None:
+        """Write the records of an aborted transaction again. Running totals are replaced by the job itself."""
+        for record in transaction.kept_records():
+            if record.value() is None or not self._rewrites:
+                place = {"partition": record.partition(), "timestamp": record.timestamp()[1]}
+                self._produce(record.value(), record.key(), headers=record.headers(), **place)
 
     @property
     def has_uncommitted(self) -> bool:
@@ -122,11 +169,11 @@ class TransactionalSink(PlainSink):
         return self._prepared
 
     def commit(self, committables: Committables) -> None:
-        """Commit the transactions of a complete checkpoint. Like Flink, only count those that Kafka has aborted."""
+        """Commit the transactions of a complete checkpoint. One that Kafka has aborted fails the task."""
         for committable in committables:
             try:
                 self.world.kafka.transactions.commit(*committable)
-            except KafkaException:
-                self._failed_commits += 1
+            except KafkaException as error:
+                raise JobFailureError(f"the commit of {committable.id} has failed: {error.args[0].str()}") from error
         self._prepared = tuple(other for other in self._prepared if other not in committables)
         self._of_checkpoint = committables

@@ -5,16 +5,32 @@ from __future__ import annotations
 import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from confluent_kafka import Message
 
 from surecount.errors import SurecountError
 from tests.simulation.errors import Unsupported
-from tests.simulation.flink.operators import END_OF_TIME, Attempt, JobFailureError, Operator
+from tests.simulation.flink.operators import END_OF_TIME, Attempt, FinalFailureError, JobFailureError, Operator
 from tests.simulation.flink.record_batches import Encoder, RecordBatch
 from tests.simulation.kafka.groups import Committed
 from tests.simulation.kafka.log import PartitionLog
 
 Partition = tuple[str, int]
 _ALL = 1 << 31
+_REPLACED = {"records_replaced", "topic_made_anew"}
+"""The codes of ``--accept`` with which a start forgets the last records of its snapshot."""
+
+
+class LastRecord(NamedTuple):
+    """The last record that a split has read."""
+
+    offset: int
+    digest: int
+
+
+def _digest_of(record: Message) -> int:
+    return zlib.crc32(repr((record.timestamp()[1], record.key(), record.value(), record.headers())).encode())
 
 
 @dataclass
@@ -24,6 +40,7 @@ class Split:
     offset: int
     stop: int | None = None
     is_finished: bool = False
+    last: LastRecord | None = None
 
 
 Splits = dict[Partition, Split]
@@ -41,6 +58,7 @@ class Source(Operator):
         self.retired: Splits = {}
         self.has_ended = False
         self._logs: dict[Partition, PartitionLog] = {}
+        self._disconnections: dict[Partition, int] = {}
         self._announcements: list[RecordBatch] = []
 
     def share_of(self, states: Sequence[Splits], _attempt: Attempt) -> Splits:
@@ -72,11 +90,24 @@ class Source(Operator):
         if (log := self.world.kafka.log(*partition)) is None:
             raise JobFailureError(f"UnknownTopicOrPartitionException: {partition[0]}-{partition[1]}")
         self.splits[partition], self._logs[partition] = split, log
+        self._disconnections[partition] = log.disconnections
+        self._check_last_record(partition)
         if not split.is_finished:
             self._announcements += self._encoder.encode(*partition, [])
             split.is_finished = split.stop is not None and split.offset >= split.stop
         group = self.metrics.add_group("KafkaSourceReader", "topic", log.topic, "partition", str(log.number))
         group.gauge("currentOffset", lambda: split.offset - 1)
+
+    def _check_last_record(self, partition: Partition) -> None:
+        """End the job if Kafka no longer has the last record that a split has read, unless retention has deleted it."""
+        log, last = self._logs[partition], self.splits[partition].last
+        if last is None or ((entry := log.entry_at(last.offset)) is None and last.offset < log.end):
+            return
+        if entry is None or entry.message is None or _digest_of(entry.message) != last.digest:
+            raise FinalFailureError(
+                f"{log.topic} partition {log.number} has another record at offset {last.offset} than the job has read, "
+                "or none; cure: `surecount rebuild`, or --accept records_replaced"
+            )
 
     def _pending(self) -> int:
         return sum(self._logs[partition].stable - split.offset for partition, split in self.splits.items())
@@ -94,7 +125,11 @@ class Source(Operator):
         """Emit one batch, if there is anything: all that there is, or some records of some partitions."""
         record_batches, self._announcements, chance = self._announcements, [], self.world.chance
         for partition, split in self.splits.items():
-            if split.offset > (log := self._logs[partition]).end:
+            log = self._logs[partition]
+            if log.disconnections != self._disconnections[partition]:
+                self._disconnections[partition] = log.disconnections
+                self._check_last_record(partition)
+            if split.offset > log.end:
                 raise JobFailureError(
                     f"OffsetOutOfRangeException: offset {split.offset} is beyond the end of {log.topic}-{log.number}"
                 )
@@ -123,6 +158,8 @@ class Source(Operator):
             messages = [message for message in messages if message.offset() < split.stop]
             split.is_finished, position = True, messages[-1].offset() + 1 if messages else split.offset
         split.offset = position
+        if messages:
+            split.last = LastRecord(messages[-1].offset(), _digest_of(messages[-1]))
         self._consumed.inc(len(messages))
         self._rate.mark_event(len(messages))
         return self._encoder.encode(*partition, messages)
@@ -135,7 +172,7 @@ class Source(Operator):
             if self._properties.get(f"surecount.topic.id.{topic}", present) != present:
                 raise JobFailureError(f"IllegalStateException: {topic} was deleted and recreated")
         splits = self.splits | self.retired
-        return {partition: Split(one.offset, one.stop, one.is_finished) for partition, one in splits.items()}
+        return {partition: replace(one) for partition, one in splits.items()}
 
 
 class TopicSource(Source):
@@ -169,12 +206,14 @@ class TopicSource(Source):
         return splits
 
     def _restored(self, state: Splits) -> Splits:
-        return {
-            (topic, number): replace(
-                split, offset=int(self._moved.get(f"{topic}:{number}:{split.offset}", split.offset))
-            )
-            for (topic, number), split in state.items()
-        }
+        accepted = self._properties.get("surecount.accepted", "").split(",")
+        forgets = self.attempt.is_from_origin and bool(self._moved or _REPLACED.intersection(accepted))
+        splits = super()._restored(state)
+        for (topic, number), split in splits.items():
+            split.offset = int(self._moved.get(f"{topic}:{number}:{split.offset}", split.offset))
+            if forgets:
+                split.last = None
+        return splits
 
     def read(self, *, everything: bool) -> None:
         if self.world.now_ms >= self._next_discovery_ms:

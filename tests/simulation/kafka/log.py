@@ -35,6 +35,8 @@ class PartitionLog:
         self.entries: list[LogEntry] = []
         self.start = self.end = 0
         self.leader_epoch = 0
+        self.disconnections = 0
+        """How often its consumers have lost their connection."""
         self.last_gone_ms = -1
         """The newest timestamp of a deleted entry."""
         self._first_offsets: dict[Transaction, int] = {}
@@ -53,6 +55,7 @@ class PartitionLog:
             self._first_offsets.pop(transaction, None)
         elif transaction is not None:
             self._first_offsets.setdefault(transaction, self.end)
+            transaction.written[self] += 1
         self.entries.append(LogEntry(self.end, timestamp_ms, message, transaction))
         self.end += 1
 
@@ -68,6 +71,11 @@ class PartitionLog:
             if entry.message is not None and not (committed and entry.is_aborted):
                 messages.append(entry.message)
         return messages, max(offset, end)
+
+    def entry_at(self, offset: int) -> LogEntry | None:
+        """None if the offset is deleted, or not given yet."""
+        index = bisect_left(self.entries, offset, key=_OFFSET)
+        return next((entry for entry in self.entries[index : index + 1] if entry.offset == offset), None)
 
     def first_since(self, timestamp_ms: int) -> LogEntry | None:
         """The first entry with this timestamp or a later one. Markers and aborted records count."""
@@ -93,6 +101,7 @@ class PartitionLog:
         self._first_offsets = {owner: first for owner, first in self._first_offsets.items() if first < offset}
         self.end = offset
         self.leader_epoch += 1
+        self.disconnections += 1
 
     def restore(self, offset: int) -> None:
         """Lose the entries from an offset on, as when a broker gets an older disk. It uses its leader epoch again."""

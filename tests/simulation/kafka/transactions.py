@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, Message
 
 from tests.simulation.kafka.errors import failure
 from tests.simulation.kafka.groups import Committed, Group
@@ -29,6 +30,13 @@ class Transaction:
     unmarked: dict[PartitionLog, int] = field(default_factory=dict)
     """Once it has ended, each with the time at which its marker is due."""
     offsets: dict[Group, dict[tuple[str, int], Committed]] = field(default_factory=dict)
+    written: Counter[PartitionLog] = field(default_factory=Counter)
+    """The number of its records in each partition."""
+
+    def kept_records(self) -> list[Message]:
+        """Its records that are not deleted, partition by partition."""
+        entries = (entry for log in self.written for entry in log.entries)
+        return [entry.message for entry in entries if entry.transaction is self and entry.message is not None]
 
 
 class TransactionCoordinator:
@@ -41,6 +49,8 @@ class TransactionCoordinator:
         self.timeouts_ms: dict[str, int] = {}
         self.last: dict[str, Transaction] = {}
         """The newest transaction of each id that has had one."""
+        self.by_epoch: dict[tuple[str, int], Transaction] = {}
+        """The newest transaction of each id and epoch. Flink takes a new epoch for each."""
         self._incomplete: dict[str, Transaction] = {}
 
     def register(self, name: str, timeout_ms: int) -> int:
@@ -58,7 +68,7 @@ class TransactionCoordinator:
         if transaction is None or transaction.state != "open":
             self._complete(name)
             transaction = Transaction(name, epoch, self._world.now_ms, self.timeouts_ms[name])
-            self.last[name] = self._incomplete[name] = transaction
+            self.last[name] = self.by_epoch[name, epoch] = self._incomplete[name] = transaction
         return transaction
 
     def commit(self, name: str, epoch: int) -> None:

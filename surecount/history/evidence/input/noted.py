@@ -1,8 +1,8 @@
 """Keep a loss known when its witnesses are gone.
 
 What shows that a raw partition has lost its end is in Flink's folders, or depends on offsets. A move to a mirror may
-end both, and the totals of a view need not tell: the job has skipped as many records as were lost. So the audit leaves
-a note in the topic of periods, which is mirrored with the raw topics.
+end both, and the totals of a view need not tell: the job has skipped as many records as were lost. So the audit and the
+view leave a note in the topic of periods, which is mirrored with the raw topics.
 """
 
 from __future__ import annotations

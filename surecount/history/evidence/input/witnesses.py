@@ -20,7 +20,7 @@ from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.errors import SurecountError
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.input import compaction, noted, overwritten, remembered
+from surecount.history.evidence.input import compaction, failed_jobs, noted, overwritten, remembered
 from surecount.history.evidence.input.gaps import REBUILD_FIX, Gap
 from surecount.history.evidence.input.landmarks import Landmark, Landmarks, lacking_in_copies
 from surecount.history.evidence.input.memories import (
@@ -90,7 +90,11 @@ class Witnesses:
     def written_again(self) -> list[Gap]:
         """The partitions that have lost their end, whether or not other records have got these offsets."""
         gaps = [*remembered.shortened(self.memories, self.topic_ids, self._ends), *self.missed_landmarks()]
-        return gaps or self._overwritten_inputs()
+        gaps = gaps or self._overwritten_inputs()
+        # A job knows least about a loss: only its last record.
+        pasts, alarming = self.history.values(), {gap.topic for gap in gaps if not gap.is_accepted}
+        gaps += [gap for gap in failed_jobs.gaps(pasts, self.max_ahead_ms) if gap.topic not in alarming]
+        return [*gaps, *failed_jobs.accepted_gaps(pasts, self.max_ahead_ms)]
 
     def lost_outputs(self, since: int = 0) -> list[Gap]:
         """The results and corrections that Kafka has lost, and that a view knew, or an entry from a number on."""
