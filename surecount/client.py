@@ -176,16 +176,18 @@ class Client:
         """
         from surecount.answers.view.contents import databases_of
         from surecount.audit import audit
+        from surecount.history.cuts.checkpointed_output import CheckpointedOutput
         from surecount.history.periods.bounds import optional_range
         from surecount.operate.lifecycle.clusters import cluster_and_history
 
         pipeline = self._current()
-        _, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
+        flink, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
         between = optional_range(pipeline, _optional_text(since), _optional_text(until), None)
         views = databases_of(pipeline, self._file, between) if view else []
         return audit(
-            pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh
-        )
+            pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh,
+            ask_flink=CheckpointedOutput(pipeline, flink),
+        )  # fmt: skip
 
     def doctor(self) -> list[dict[str, Any]]:
         """Check for risks of loss, duplicates and delay. A finding raises no error.

@@ -35,8 +35,9 @@ from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.errors import SurecountError
-from surecount.history.cuts.consistent_cut import Cut, find_cut
+from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage, relay_stage
+from surecount.history.cuts.waiting_output import WaitingOutput
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import Evidence
 from surecount.history.log import KafkaLog, OnProgress
@@ -51,7 +52,7 @@ _MAX_CUTS = 3
 
 @dataclass(frozen=True)
 class Question:
-    """What an audit is asked. The fields are the arguments of :func:`surecount.audit.run.audit`."""
+    """What an audit is asked. The fields are the arguments of :func:`surecount.audit.run.audit`, or made of them."""
 
     pipeline: Pipeline
     history: Mapping[str, Past]
@@ -61,6 +62,7 @@ class Question:
     views: Sequence[Open]
     copies: CopyQuestion | None
     runner: Runner
+    waiting: WaitingOutput
 
     def past(self, job: str) -> Past:
         """What the run ledger knows of a job."""
@@ -222,7 +224,8 @@ class Attempt:
 
     def _find_cut(self, stage: Stage) -> Cut:
         """A cut of one job, without the offsets that cannot concern the scope."""
-        cut = find_cut(stage, bounded=self._question.bounded, timeout_s=self._question.timeout_s)
+        question = self._question
+        cut = question.waiting.find_cut(stage, bounded=question.bounded, timeout_s=question.timeout_s)
         for topic_partition, (begin, _) in cut.sources.items():
             self._begins[topic_partition] = begin
         if self._scope is not None:

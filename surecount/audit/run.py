@@ -25,6 +25,8 @@ from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.tasks.pool import Pool
 from surecount.audit.tasks.work import Runner
+from surecount.history.cuts.aborted_results import WaitingOutputError
+from surecount.history.cuts.waiting_output import AskFlink, WaitingOutput
 from surecount.history.evidence.input import noted
 from surecount.history.evidence.input.lost_books import lost_journal
 from surecount.history.evidence.input.witnesses import Witnesses
@@ -50,6 +52,7 @@ def audit(
     copies: CopyQuestion | None = None,
     fresh: bool = False,
     runner: Runner | None = None,
+    ask_flink: AskFlink | None = None,
 ) -> Report:
     """Count a pipeline's input, and compare it with results, corrections and rejects.
 
@@ -65,14 +68,18 @@ def audit(
     - ``copies``: also compare the records that share an event id in these windows, as ``close`` does.
     - ``fresh``: use no stored subtotals, and store none. If it finds a difference, delete those that may hide it.
     - ``runner``: runs the tasks that count records and judge ids. By default, local processes do.
+    - ``ask_flink``: tells whether the jobs have output to write again.
 
-    Raises SurecountError if Kafka does not answer, topics are missing, or a job's offsets keep moving.
+    Raises SurecountError if Kafka does not answer, topics are missing, a job's offsets keep moving, or its output waits
+    to be written again.
     """
     # 1. Take the user's functions as they are now, and settle what is asked.
     if pipeline.source.functions:
         loaded_code.reload_changed()
+    doubts: list[str] = []
+    waiting = WaitingOutput(pipeline, ask_flink, doubts.append)
     question = Question(
-        pipeline, history or {}, bounded, timeout_s, on_progress, tuple(views), copies, runner or Pool()
+        pipeline, history or {}, bounded, timeout_s, on_progress, tuple(views), copies, runner or Pool(), waiting
     )
     scope = _scope_of(question, between)
     past = question.past("aggregate")
@@ -85,8 +92,10 @@ def audit(
     # topic, and the subtotals of earlier audits stand in for their records.
     attempt = Attempt(question, scope, subtotals)
     try:
+        if pipeline.has_ingest:  # its proof comes last, and the aggregate job may wait for it
+            waiting.wait([pipeline.ingest_job], timeout_s)
         report = attempt.report()
-    except WaitTimeoutError as error:
+    except (WaitTimeoutError, WaitingOutputError) as error:
         if not losses:
             raise
         # A job ends when it notices a loss, and then has no cut.
@@ -118,6 +127,8 @@ def audit(
         notes.append(f"subtotals are not kept, so the next audit counts again: {subtotals.problem}")
 
     # 7. Report the books, with the losses, and with the windows that they cover.
+    if not report.balanced:
+        notes += dict.fromkeys(doubts)
     report = joined([report], losses, notes)
     if between is not None:
         report = _limited(report, between)

@@ -39,6 +39,7 @@ from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
+from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.periods import bounds
@@ -104,19 +105,22 @@ def audit(
             for present in each_generation(loaded, directory, flink):
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)
                 past_of = _Pasts(present, directory, flink)
+                cluster = _cluster(directory, flink)
                 with suppress(_SwitchedError), keeping():
-                    _follow(present, store, share, past_of, timeout_s, as_json=as_json, runner=runner)
+                    _follow(present, store, share, past_of, timeout_s, as_json=as_json, runner=runner, flink=cluster)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
             raise SurecountError(f"{option} needs --follow", f"leave out {option}, or add --follow")
     bounds.optional_range(loaded, since, until, zone)  # wrong usage needs no Kafka
     loaded = followed(loaded, directory, flink)
     between = bounds.optional_range(loaded, since, until, zone)
-    known, views = _history(loaded, directory, flink), _views(loaded, pipeline, between) if with_view else []
+    cluster, known = cluster_and_history(loaded, directory, flink, _print_note)
+    views = _views(loaded, pipeline, between) if with_view else []
     runner = runner_for(pipeline, directory, flink, parallelism)
     report = run_audit(
-        loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh, runner=runner
-    )
+        loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh, runner=runner,
+        flink=cluster,
+    )  # fmt: skip
     if as_json:
         print_json(report.to_dict())
     else:
@@ -132,9 +136,15 @@ def _views(pipeline: Pipeline, file: Path, between: tuple[int, int] | None) -> l
     return databases_of(pipeline, file, between)
 
 
-def _history(pipeline: Pipeline, directory: Path, flink: str | None) -> History:
-    """Read the run ledger; assume the present settings, with a note, if it cannot be read."""
-    return cluster_and_history(pipeline, directory, flink, lambda note: err.print(f"note: {note}", style="yellow"))[1]
+def _print_note(note: str) -> None:
+    err.print(f"note: {note}", style="yellow")
+
+
+def _cluster(directory: Path, flink: str | None) -> Flink | None:
+    """None if there is no local stack and no ``--flink``."""
+    with suppress(SurecountError):
+        return Flink(flink_url(directory, flink))
+    return None
 
 
 def _share(sample: float | None, shard: str | None) -> Share:
@@ -176,6 +186,7 @@ def _follow(
     *,
     as_json: bool,
     runner: Runner | None,
+    flink: Flink | None,
 ) -> NoReturn:
     """Audit the jobs until Ctrl-C, or until another generation is the current one."""
     if pipeline.has_ingest and share.sample < 1:
@@ -197,6 +208,7 @@ def _follow(
             on_progress=show,
             ingest_past=partial(past, "ingest") if pipeline.has_ingest else lambda: NO_PAST,
             runner=runner,
+            ask_flink=CheckpointedOutput(pipeline, flink),
         )
         watch = SwitchWatch(pipeline)
 
@@ -252,6 +264,7 @@ def run_audit(
     between: tuple[int, int] | None = None,
     fresh: bool = False,
     runner: Runner | None = None,
+    flink: Flink | None = None,
 ) -> auditing.Report:
     """Run an audit with a progress bar."""
     with progress("records", None) as bar:
@@ -265,4 +278,5 @@ def run_audit(
             between=between,
             fresh=fresh,
             runner=runner,
+            ask_flink=CheckpointedOutput(pipeline, flink),
         )

@@ -73,6 +73,21 @@ def test_a_loss_that_only_the_job_has_seen_leaves_the_month_unproven(simulate, i
     assert "--accept partial" in owner.refusal("close", *FEBRUARY, "--name", "feb")
 
 
+def test_a_start_that_accepts_replaced_records_leaves_the_month_unproven(simulate):
+    owner = Owner(simulate, has_past=False)
+    owner.send(1)
+    write_again(owner, [2])
+    owner.send(4)
+    owner.command("start", "--accept", "records_replaced")
+    owner.send(8)
+    owner.cluster.kill()
+    owner.skip_to("2025-02-03")
+
+    assert owner.cluster.running
+    closed = owner.run.attempt("close", *JANUARY, "--name", "jan", "--json")
+    assert closed.code == 1 or closed.json()["audit"]["unproven"]
+
+
 def test_the_continuous_audit_notices_offsets_that_are_written_again(simulate):
     owner = Owner(simulate, has_past=False)
     owner.send(1)

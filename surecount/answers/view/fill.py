@@ -33,6 +33,7 @@ from surecount.answers.view.running_reader import RunningReader
 from surecount.answers.view.store import FencedError, Store, check_replaceable, drop_spare
 from surecount.answers.view.switch_trial import check_keeps_rights
 from surecount.answers.view.tables import moment_of
+from surecount.answers.view.waiting_results import WaitingResults
 from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin, MissingError, NoBrokerError
@@ -100,8 +101,9 @@ class Session:
         self.positions: dict[TopicPartition, Position] = {}
         self.missing: list[Missing] = []
         self._assigned: list[TopicPartition] | None = None
-        self._committed: tuple[int, dict[TopicPartition, int]] = (0, {})
+        self._committed: tuple[int | None, dict[TopicPartition, int]] = (0, {})
         self._ends = CommittedEnds(self._admin, pipeline.checkpoint.interval)
+        self.waiting = WaitingResults(pipeline)
         self._has_begun = False
         """Running totals wait for this: the store has to know which results Kafka has deleted."""
         self._looks = Looks()
@@ -256,7 +258,9 @@ class Session:
 
     def _look(self) -> None:
         """Note where the topics end at present, by the database's clock."""
-        self._committed = self._ends.look(self.positions, self.store.clock_ms())
+        now_ms = self.store.clock_ms()
+        at_ms, ends = self._ends.look(self.positions, now_ms)
+        self._committed = None if self.waiting.look(is_overdue=at_ms < now_ms) else at_ms, ends
 
     def _write(self, messages: Sequence[Message]) -> bool:
         """Write records in one transaction. If the database refuses one for its content, it is noted as missing.
@@ -300,7 +304,7 @@ class Session:
             closed_until = max(position.closed_until or "", batch.closed.get(topic_partition, ""))
             changed = replace(
                 position, next_offset=next_offset, closed_until=closed_until or None,
-                complete_ms=at_ms if is_complete else position.complete_ms,
+                complete_ms=at_ms if is_complete and at_ms is not None else position.complete_ms,
             )  # fmt: skip
             if changed != position:
                 now[topic_partition] = changed
@@ -427,6 +431,7 @@ def fill_once(pipeline: Pipeline, database: Database) -> list[Missing]:
         with suppress(FencedError), Session(pipeline, database) as session:
             while not session.is_complete:
                 session.step()
+                session.waiting.check()
             return session.store.missing()
 
 
@@ -456,4 +461,5 @@ def rebuild(pipeline: Pipeline, database: Database) -> None:
     with Session(pipeline, database, is_spare=True) as session:
         while not session.is_complete:
             session.step()
+            session.waiting.check()
         session.store.replace_main()

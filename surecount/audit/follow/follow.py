@@ -38,8 +38,10 @@ from surecount.cluster.kafka.reader import DeletedError, NoAnswerError, Ranges
 from surecount.cluster.kafka.refusals import LoginError
 from surecount.cluster.kafka.topics import ids_of
 from surecount.errors import SurecountError
-from surecount.history.cuts.consistent_cut import Cut, find_cut
+from surecount.history.cuts.aborted_results import WaitingOutputError
+from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage
+from surecount.history.cuts.waiting_output import AskFlink, WaitingOutput
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.deletions.topic_identity import recreated_or_deleted
@@ -53,7 +55,7 @@ from surecount.model.config.generations import REBUILD
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline
 
-_PASSING = (NoAnswerError, NoBrokerError, WaitTimeoutError, DeletedError)
+_PASSING = (NoAnswerError, NoBrokerError, WaitTimeoutError, DeletedError, WaitingOutputError)
 _SAVE_EVERY_S = 60.0
 _TURN_S = 10.0
 """While entries are proven, the job is followed after each such time."""
@@ -95,6 +97,7 @@ class Follower:
     - ``on_progress`` is called before each save of the state. So after a crash, it may get the same differences again.
     - ``timeout_s`` is the limit for each consistent cut, and for each wait for records.
     - ``runner`` counts a backlog, searches many ids, and merges and judges past days. By default, local processes do.
+    - ``ask_flink`` tells whether the jobs have output to write again. Nothing is judged meanwhile.
 
     Tests pass their own ``open_reader`` and ``log``.
     """
@@ -112,7 +115,9 @@ class Follower:
         log: Log | None = None,
         ingest_past: Callable[[], Past] = lambda: NO_PAST,
         runner: Runner | None = None,
+        ask_flink: AskFlink | None = None,
     ) -> None:
+        self._waiting = WaitingOutput(pipeline, ask_flink, on_doubt=lambda _: None)  # a step needs Flink, too
         self._ingest_past, self._is_indexed = past if pipeline.is_inline else ingest_past, log is None
         self._ingest: IngestFollower | None = None
         self._proofs: Proofs | None = None
@@ -203,7 +208,7 @@ class Follower:
 
     def _follow(self) -> None:
         stage = self._stage(self._newest)
-        cut = find_cut(stage, bounded=False, timeout_s=self._timeout_s)
+        cut = self._waiting.find_cut(stage, bounded=False, timeout_s=self._timeout_s)
         self._passing = (*_PASSING, LoginError)  # after the first login
         if cut.has_group:
             topics = {topic for topic, _ in (*cut.sources, *cut.outputs)} | {*filter(None, [stage.dropped])}
@@ -249,7 +254,8 @@ class Follower:
         if versions:
             newest = versions[-1].pipeline.model_copy(update={"kafka": self._pipeline.kafka})
         stage = ingest_stage(newest)
-        cut = find_cut(stage, bounded=False, timeout_s=min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000))
+        timeout_s = min(self._timeout_s, _TURN_S + 3 * stage.checkpoint_ms / 1000)
+        cut = self._waiting.find_cut(stage, bounded=False, timeout_s=timeout_s)
         if cut.has_group and versions == self._ingest_past().versions:
             self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
             ingest.step(newest, cut, versions, self._take_ingest, self._keeping.store)

@@ -19,8 +19,10 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.topics import ids_of
 from surecount.errors import SurecountError
 from surecount.history.cuts.alignment import Weight, aligned
+from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.cuts.closed_until import closed_until
 from surecount.history.cuts.progress import Progress, Sample
+from surecount.history.cuts.waiting_output import WaitingOutput
 from surecount.history.journal.entries import Cut, Span, positions
 from surecount.history.journal.writing import take_over
 from surecount.history.kept import await_list
@@ -60,8 +62,24 @@ def take_cut(
     """Wait until the running jobs have committed what their inputs have now, and return a cut.
 
     It is exact for the closed windows of ``spans``, or for all closed windows. A job that does not run is taken as it
-    is, and a note tells if records wait for it. Raises SurecountError if a job is behind for longer than ``timeout_s``.
+    is, and a note tells if records wait for it. Raises SurecountError if a job is behind for longer than ``timeout_s``,
+    or has output to write again.
     """
+    take = partial(_take, pipeline, weights, flink, history, spans, timeout_s, on_note, on_wait)
+    jobs = [job for job in pipeline.jobs if not job.is_relay]
+    return WaitingOutput(pipeline, CheckpointedOutput(pipeline, flink)).when_written(jobs, take, timeout_s)
+
+
+def _take(
+    pipeline: Pipeline,
+    weights: Callable[[Kafka, Sequence[ConfigVersion], Sequence[Span], int, Sample], Weighing],
+    flink: Flink | None,
+    history: History | None,
+    spans: Sequence[Span],
+    timeout_s: float,
+    on_note: OnNote,
+    on_wait: OnNote,
+) -> Cut:
     topics = pipeline.topics
     raw: Offsets = {}
     clean: Offsets = {}

@@ -9,13 +9,11 @@ from dataclasses import dataclass
 from surecount.cluster.flink import run_ledger
 from surecount.cluster.flink.launchers import may_run
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.flink.run_ledger import Ledger
-from surecount.cluster.flink.snapshots import Folders, latest, read, with_translated_offsets
 from surecount.cluster.kafka.consumer_groups import asking
 from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.patterns import reads
-from surecount.cluster.local.own_client import environment_for
 from surecount.errors import SurecountError
+from surecount.history.cuts.checkpointed_output import last_snapshots, newest_of
 from surecount.history.ledger import finished_run
 from surecount.history.log import Offsets
 from surecount.history.partitions import Partitions
@@ -79,18 +77,13 @@ class Progress:
         if (finished := finished_run(self.job, self._flink)) is not None and finished.ends:
             self._take_ends(finished)
             return
-        folders = Folders.of(self._flink)
-        runs = folders.begun(Ledger(folders.savepoints, self.job.name).runs())
-        started_from = {run.snapshot: run for run in runs[-1:] if run.snapshot}
-        paths = folders.paths(runs[-1:]) or {p: run for p, run in folders.paths(runs).items() if p in started_from}
-        newest = latest(runs, read(lambda: paths, environment_for(self._flink))) if paths else None
-        if newest is None:
+        if (newest := newest_of(*last_snapshots(self.job, self._flink), self._flink)) is None:
             raise SurecountError(
                 f"{self.job.name} does not run, and no snapshot tells how far it has read",
                 f"start it first; `--flink` or `--dir` names its cluster. If its state is lost, {REBUILD}",
                 exit_code=1,
             )
-        self._of_snapshot = with_translated_offsets(newest, runs).offsets
+        self._of_snapshot = newest.offsets
 
     def _take_ends(self, run: run_ledger.Run) -> None:
         """A bounded run leaves no snapshot. It has read to where its inputs ended at some moment of its start."""

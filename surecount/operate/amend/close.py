@@ -23,6 +23,7 @@ from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
 from surecount.feed.rejects.of_period import Outstanding, outstanding
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.cuts.closed_until import is_about_to_show
 from surecount.history.cuts.stopped import backlogs, stopped_jobs
 from surecount.history.deletions.outputs import deleted_outputs
@@ -289,7 +290,7 @@ class Closer:
         return audit(
             pipeline, history=self.history, bounded=bounded, timeout_s=self.timeout_s, on_progress=self.on_progress,
             views=views, between=between, copies=question if pipeline.source.id_fields else None, fresh=self.fresh,
-            runner=self.runner,
+            runner=self.runner, ask_flink=CheckpointedOutput(pipeline, flink),
         )  # fmt: skip
 
     def _verdict(self, entry: Close, candidate: Candidate, report: Report) -> dict[str, Any]:

@@ -8,7 +8,6 @@ from typing import TypeVar
 
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import (
-    Committable,
     Folders,
     Snapshot,
     latest,
@@ -23,6 +22,7 @@ from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
+from surecount.history.cuts.checkpointed_output import topics_of
 from surecount.history.retired import unread_records
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
@@ -88,7 +88,7 @@ def find(
         chosen = replace(chosen, offsets={**trimmed, **chosen.offsets})
     known = AdminAnswer((), {})
     if chosen.committables and chosen.run.stopped_with != chosen.path:
-        written = _topics_of(chosen.committables, pipeline, job)
+        written = topics_of(chosen.committables, pipeline, job)
         known = ask(pipeline.kafka, environment, written=written)
     ids = None if chosen.moved else ids_of_topics(job)
     committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
@@ -118,25 +118,6 @@ def _retired(pipeline: Pipeline, job: Job, snapshot: Snapshot, runs: Sequence[Ru
         if topics.existing(pipeline.kafka, [topic]):
             reasons[topic] = next(unread_records(pipeline.kafka, read_to), None)
     return reasons
-
-
-def _topics_of(committables: Collection[Committable], pipeline: Pipeline, job: Job) -> dict[Committable, str]:
-    """The topic of each transaction, by the kind of sink in its id. Running totals are written again anyway."""
-    by_kind = {
-        "results": pipeline.topics.results,
-        "corrections": pipeline.topics.corrections,
-        "rejects": pipeline.topics.rejects,
-        "clean": pipeline.topics.clean,
-        "duplicate": pipeline.topics.duplicates,
-        "dropped": pipeline.dropped_topic,
-        "copy": pipeline.relay_topic(job.pathway) if job.pathway else None,
-    }
-    return {
-        committable: topic
-        for committable in committables
-        for kind, topic in by_kind.items()
-        if topic and committable[0].startswith(job.transactional_id_prefix(kind))
-    }
 
 
 def _missing(path: str, more: str) -> SurecountError:

@@ -12,6 +12,7 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
 from surecount.cluster.flink.code import users_code
 from surecount.errors import SurecountError
+from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.input import rereading
 from surecount.history.evidence.rules import GenerationChanges
@@ -107,6 +108,7 @@ class Prover:
             timeout_s=self._timeout_s,
             on_progress=jobs.observer.progress,
             copies=CopyQuestion(tuple(pipeline.spec().by_name), 0, MAX_EVENT_TIME_MS) if compares_copies else None,
+            ask_flink=CheckpointedOutput(pipeline, jobs.flink),
         )
         if report.balanced:
             return report

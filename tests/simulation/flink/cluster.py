@@ -20,7 +20,7 @@ from surecount.cluster.local.stack import Stack
 from surecount.model.config import loading, stored
 from tests.simulation.flink.graph import Graph
 from tests.simulation.flink.installation import SLOTS, Installation, version_of
-from tests.simulation.flink.job import Job
+from tests.simulation.flink.job import Job, Phase
 from tests.simulation.flink.programs import JVM_START_S, Programs
 from tests.simulation.flink.rest import Rest
 from tests.simulation.flink.snapshots import SnapshotStore
@@ -152,10 +152,16 @@ class Cluster:
         for job in self.running:
             job.is_held |= job.graph.name.endswith(name)
 
+    def hold_before(self, is_wanted: Callable[[Phase], bool], name: str = "") -> None:
+        """Hold each of these jobs when it comes to such a phase of a checkpoint."""
+        for job in self.running:
+            if job.graph.name.endswith(name):
+                job.holds_before = is_wanted
+
     def release(self) -> None:
         """Let all jobs continue."""
         for job in self.running:
-            job.is_held = False
+            job.release()
 
     def restart(self) -> None:
         """Kill Flink and start it again. It forgets its jobs. Their snapshots and open transactions stay."""

@@ -34,6 +34,10 @@ class Phase(NamedTuple):
     run: Callable[[], None]
 
 
+def _never(_: Phase) -> bool:
+    return False
+
+
 @dataclass
 class SavepointRequest:
     """It gets a ``location`` or a ``failure``."""
@@ -69,6 +73,8 @@ class Job:
         self.phases: list[Phase] = []
         self.is_held = False
         """While it is held, it does nothing, and keeps its state: RUNNING in a stall, or RESTARTING in an outage."""
+        self.holds_before: Callable[[Phase], bool] = _never
+        """It is held before the first phase for which this is true."""
         self._operators: list[Operator] = []
         self._sources: list[Source] = []
         self._sinks: list[TransactionalSink] = []
@@ -110,7 +116,7 @@ class Job:
                 return
             self._next_tick_ms = self._world.now_ms + _TICK_MS
             self._run_due_phases()
-            if not (self._is_ending or self.has_ended):
+            if not (self._is_ending or self.has_ended or self.is_held):
                 self._read(everything=passed_ms >= _CATCH_UP_MS)
                 if not self.phases:
                     self._checkpoint_if_due()
@@ -145,8 +151,13 @@ class Job:
         self.state, self.timestamps[state] = state, self._world.now_ms
         self._world.note(f"{self.graph.name} is {state}")
 
+    def _newest_snapshot(self) -> Snapshot | None:
+        if self.checkpoints:
+            return self.checkpoints[-1]
+        return self._store.load(self._origin) if self._origin else None
+
     def _start(self) -> None:
-        snapshot = self.checkpoints[-1] if self.checkpoints else self._origin and self._store.load(self._origin)
+        snapshot = self._newest_snapshot()
         if snapshot:
             self.restored, self._last_id = self.restored + 1, max(self._last_id, snapshot.id)
         parallelism, key_groups = self.graph.parallelism, self.graph.pipeline.state.max_parallelism
@@ -214,7 +225,21 @@ class Job:
 
     def _run_due_phases(self) -> None:
         while self.phases and self.phases[0].due_ms <= self._world.now_ms:
+            if self.holds_before(self.phases[0]):
+                self.is_held = True
+                return
             self.phases.pop(0).run()
+
+    def release(self) -> None:
+        """Continue after it was held."""
+        self.is_held, self.holds_before = False, _never
+
+    def aborted_sinks(self) -> list[str]:
+        """The names of the sinks with an aborted transaction in the snapshot that it would be restored from."""
+        snapshot, transactions = self._newest_snapshot(), self._world.kafka.transactions.by_epoch
+        committables = snapshot.committables if snapshot else []
+        aborted = (name for name, _, epoch in committables if transactions[name, epoch].state == "aborted")
+        return sorted({name.rsplit("-", 2)[0] for name in aborted})
 
     def _complete(self, snapshot: Snapshot, request: SavepointRequest | None) -> None:
         is_full = request is None and len(self.checkpoints) == _RETAINED

@@ -91,23 +91,27 @@ class Source(Operator):
             raise JobFailureError(f"UnknownTopicOrPartitionException: {partition[0]}-{partition[1]}")
         self.splits[partition], self._logs[partition] = split, log
         self._disconnections[partition] = log.disconnections
-        self._check_last_record(partition)
+        self._check_last_record(partition, FinalFailureError)
         if not split.is_finished:
             self._announcements += self._encoder.encode(*partition, [])
             split.is_finished = split.stop is not None and split.offset >= split.stop
         group = self.metrics.add_group("KafkaSourceReader", "topic", log.topic, "partition", str(log.number))
         group.gauge("currentOffset", lambda: split.offset - 1)
 
-    def _check_last_record(self, partition: Partition) -> None:
-        """End the job if Kafka no longer has the last record that a split has read, unless retention has deleted it."""
-        log, last = self._logs[partition], self.splits[partition].last
-        if last is None or ((entry := log.entry_at(last.offset)) is None and last.offset < log.end):
+    def _check_last_record(self, partition: Partition, failure: type[JobFailureError]) -> None:
+        """Fail if Kafka no longer has the last record that a split has read, unless retention has deleted it."""
+        log, split = self._logs[partition], self.splits[partition]
+        if (last := split.last) is None:
             return
-        if entry is None or entry.message is None or _digest_of(entry.message) != last.digest:
-            raise FinalFailureError(
-                f"{log.topic} partition {log.number} has another record at offset {last.offset} than the job has read, "
-                "or none; cure: `surecount rebuild`, or --accept records_replaced"
-            )
+        entry = log.entry_at(last.offset)
+        if split.offset > log.end:
+            problem = f"ends before offset {split.offset}, up to which the job has read"
+        elif entry is not None and (entry.message is None or _digest_of(entry.message) != last.digest):
+            problem = f"has another record at offset {last.offset} than the job has read"
+        else:
+            return
+        cure = "`surecount rebuild`, or --accept records_replaced"
+        raise failure(f"{log.topic} partition {log.number} {problem}: a broker has lost records; cure: {cure}")
 
     def _pending(self) -> int:
         return sum(self._logs[partition].stable - split.offset for partition, split in self.splits.items())
@@ -128,7 +132,7 @@ class Source(Operator):
             log = self._logs[partition]
             if log.disconnections != self._disconnections[partition]:
                 self._disconnections[partition] = log.disconnections
-                self._check_last_record(partition)
+                self._check_last_record(partition, JobFailureError)  # the restart checks its checkpoint
             if split.offset > log.end:
                 raise JobFailureError(
                     f"OffsetOutOfRangeException: offset {split.offset} is beyond the end of {log.topic}-{log.number}"

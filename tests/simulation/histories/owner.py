@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 from surecount.cluster.kafka import topics
@@ -15,6 +16,7 @@ from tests.simulation.histories.deletions import EVIDENCE, INPUT, OUTPUTS
 from tests.simulation.histories.desk import Desk
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.old_records import OldRecords
+from tests.simulation.histories.outages import Outages
 from tests.simulation.histories.plan import PARALLELISMS, Step
 from tests.simulation.histories.producer import PARTITIONS, Producer
 from tests.simulation.histories.questions import Questions
@@ -24,7 +26,7 @@ from tests.simulation.histories.stage import Done, Trouble
 
 _OLD = 10 * DAY
 """Far beyond the horizon."""
-_RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild")
+_RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild", "outage")
 _CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open", "lower_bound")
 
 
@@ -83,11 +85,19 @@ class Owner:
         if days:
             self._stage.settle()
             self._settled = {*self._model.passed}
+        if self._step.trouble == "outage":
+            self._outages().during(partial(self._begin_day, days))
+        else:
+            self._begin_day(days)
+        self._stage.settle()
+        self._may_lack_watermark = self._step.trouble == "outage"
+
+    def _begin_day(self, days: int) -> None:
         self._stage.advance_to((self._stage.now_ms // DAY + days) * DAY + 9 * HOUR)
         now = self._stage.now_ms
         self._desk.days_ms.append(now)
         events = self._new(self._random.randint(2, 9), now - min(days * DAY, 30 * HOUR) - MINUTE, now)
-        self._send_with_ticks(events)
+        self._producer.send(self._random, events, with_ticks=True)
 
     def _send_with_ticks(self, events: list[Event]) -> None:
         self._producer.send(self._random, events, with_ticks=True)
@@ -145,6 +155,16 @@ class Owner:
         for _ in range(self._random.randint(1, 3)):
             self.copies()
             self._stage.kill_jobs()
+
+    def outage(self) -> None:
+        def send() -> None:
+            self.junk()
+            self.copies()
+
+        self._outages().during(send)
+
+    def _outages(self) -> Outages:
+        return Outages(self._desk, Random(f"{self._step.seed} outage {len(self._desk.days_ms)}"))
 
     # What the owner does
 

@@ -61,7 +61,15 @@ def plan_of(seed: int) -> Plan:
     for _ in range(random.choice([0, 1, 1, 2])):
         last = len(steps) - 4 if plan.input_days in (None, 400) else len(steps) // 4
         steps.insert(random.randint(1, max(1, last)), _step(random, "rebuild"))
-    return replace(plan, steps=tuple(steps))
+    return replace(plan, steps=_with_outages(steps, Random(f"{seed} outages")))
+
+
+def _with_outages(steps: list[Step], random: Random) -> tuple[Step, ...]:
+    """Some come while days pass, and so while windows close. Others come with late events."""
+    steps = [replace(one, trouble="outage") if one.kind == "days" and random.random() < 0.3 else one for one in steps]
+    for _ in range(random.choice([0, 1, 1, 2])):
+        steps.insert(random.randint(1, len(steps) - 4), Step("outage", random.randrange(1000)))
+    return tuple(steps)
 
 
 def plain_plan_of(seed: int) -> Plan:

@@ -10,6 +10,7 @@ from surecount.model.config import Kafka
 from surecount.model.config.generations import default_topic
 from tests.simulation import commands, losses
 from tests.simulation.flink import Cluster
+from tests.simulation.flink.job import Phase
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.rules import HOUR
 from tests.simulation.histories.stage import Done, Trimmed, Trouble
@@ -20,6 +21,8 @@ _IDLE_MS = 8_000
 """After so long, partitions without records hold no window open, also after a restore."""
 _TRANSACTION_MS = 75_000
 """After so long, Kafka has aborted what a killed command has left open."""
+_STEP_MS, _MOST_STEPS = 500, 24
+"""Within so many steps, a record passes all jobs, also after a restart."""
 _A_WHILE_MS = 20_000
 _TROUBLE_OF_FOLLOWER = 0.1
 
@@ -105,6 +108,34 @@ class SimulatedStage:
     def kill_jobs(self) -> None:
         name = self._world.random.choice(["", "", ".ingest", ".aggregate"])
         self._cluster.kill(name if len(self._cluster.running) > 1 else "")
+
+    def hold_next_commit(self, random: Random) -> None:
+        chance = Random(random.random())
+
+        def is_wanted(phase: Phase) -> bool:
+            return chance.random() < (0.45 if phase.name.startswith("commit") else 0.02)
+
+        name = random.choice(["", ".ingest", ".aggregate", ".aggregate"])
+        self._cluster.hold_before(is_wanted, name if len(self._cluster.running) > 1 else "")
+
+    def outlast_timeout(self, kind: str) -> list[str]:
+        cluster, jobs = self._cluster, self._cluster.running
+        for _ in range(_MOST_STEPS):
+            if not any(job.is_held for job in jobs):
+                self._world.advance(_STEP_MS)
+        cluster.hold()
+        if kind == "kill":
+            cluster.kill()
+        elif kind == "cancel":
+            for job in jobs:
+                job.end("CANCELED")
+        elif kind == "forget":
+            cluster.restart()
+        self._world.advance(jobs[0].graph.pipeline.sink.transaction_timeout + 1_000)
+        return [sink for job in jobs for sink in job.aborted_sinks()]
+
+    def release_jobs(self) -> None:
+        self._cluster.release()
 
     def lose_state(self) -> None:
         losses.lose_state(self._cluster)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from random import Random
 from typing import NamedTuple, Protocol
 
 
@@ -71,6 +72,18 @@ class Stage(Protocol):
 
     def kill_jobs(self) -> None:
         """Flink restores them."""
+
+    def hold_next_commit(self, random: Random) -> None:
+        """Let jobs stand still at a coming checkpoint, most likely between its completion and its last commit."""
+
+    def outlast_timeout(self, kind: str) -> list[str]:
+        """Let the jobs come to that checkpoint, and stay there until Kafka has aborted their transactions.
+
+        ``kind`` is stall, kill, cancel, or forget for a new Flink. Returns the sinks that have to copy records.
+        """
+
+    def release_jobs(self) -> None:
+        """The jobs that have not ended continue."""
 
     def lose_state(self) -> None:
         """Flink's jobs, snapshots and run ledger are gone."""

@@ -32,7 +32,8 @@ class Kafkas:
         self.cuts: list[str] = []
         self.clusters = run_jobs(SENT)
         aggregate(self.clusters)
-        monkeypatch.setattr("surecount.audit.attempt.find_cut", self._cut)
+        monkeypatch.setattr("surecount.history.cuts.waiting_output.find_cut", self._cut)
+        monkeypatch.setattr("surecount.history.cuts.waiting_output.aborted_results", lambda _: "")
         for module in ("adjustments.log", "upstream"):
             monkeypatch.setattr(f"surecount.audit.{module}.read_journal", lambda *_, **__: Journal())
         monkeypatch.setattr("surecount.audit.run.read_journal", lambda *_, **__: Journal(is_hidden=True))

@@ -1,0 +1,38 @@
+"""Notice that results are aborted and wait to be written again. A window may then look closed, and lack rows."""
+
+from __future__ import annotations
+
+from surecount._util import clock
+from surecount.history.cuts.aborted_results import WaitingOutputError, aborted_results
+from surecount.model.config import Pipeline
+
+_AGAIN_S = 2.0
+_RESTORE_S = 10.0
+
+
+class WaitingResults:
+    """Asks Kafka at the first look, and after a transaction was open for too long: only such a one times out."""
+
+    def __init__(self, pipeline: Pipeline) -> None:
+        self._pipeline = pipeline
+        self._is_suspected = True
+        self._problem = ""
+        self._asked_s = self._found_s = float("-inf")
+
+    def look(self, *, is_overdue: bool) -> bool:
+        """Whether results wait. ``is_overdue`` tells of a transaction that is open for too long."""
+        self._is_suspected |= is_overdue
+        now_s = clock.monotonic()
+        if self._is_suspected and not is_overdue and not (self._problem and now_s - self._asked_s < _AGAIN_S):
+            if not self._problem:
+                self._found_s = now_s
+            self._problem, self._asked_s = aborted_results(self._pipeline), now_s
+            self._is_suspected = bool(self._problem)
+        return bool(self._problem)
+
+    def check(self) -> None:
+        """Raise WaitingOutputError if results have waited for longer than a restart takes."""
+        patience_s = _RESTORE_S + 2 * self._pipeline.checkpoint.interval / 1000
+        if self._problem and self._asked_s - self._found_s > patience_s:
+            name = self._pipeline.aggregate_job.name
+            raise WaitingOutputError(f"output of {name} is waiting to be written again: {self._problem}", may_run=True)

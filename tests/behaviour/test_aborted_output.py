@@ -1,0 +1,203 @@
+"""Kafka has aborted a transaction of a complete checkpoint. Nothing is judged until the job has copied it."""
+
+import json
+
+import pytest
+
+from surecount.history.cuts.aborted_results import aborted_results
+from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
+from tests.simulation.meter import JANUARY
+from tests.simulation.owner import INGEST, INLINE, NO_IDS, Owner
+
+WAITING = "is waiting to be written again"
+CUSTOMERS = [f"customer {number}" for number in range(12)]
+RECOUNT = ("recount", *JANUARY, "--reason", "an outage", "--yes")
+CLOSE = ("close", *JANUARY, "--name", "jan")
+ENDS = {
+    "stalled": lambda _: None,
+    "restarting": lambda cluster: cluster.kill(),
+    "forgotten": lambda cluster: cluster.restart(),
+}
+
+
+class Outage(Owner):
+    """It has two subtasks. Each of twelve customers has used 5 on January 31."""
+
+    def __init__(self, simulate, ids=INLINE):
+        super().__init__(simulate, ids, has_past=False)
+        self.command("rescale", "--parallelism", 2)
+        self.skip_to("2025-01-31")
+        for customer in CUSTOMERS:
+            self.produce(5, id=customer, customer=customer)
+        self.send(0, customer="clock")
+
+    def produce(self, amount, **fields):
+        event = {"id": f"a{amount}", "ts": self.world.now_ms, "customer": "ada", "env": "live", "amount": amount}
+        self.run.produce("shop.in", json.dumps(event | fields))
+
+    def hold_at_commit(self, sink, number=1):
+        """Let the job stand still before its commit of a sink with this number."""
+        seen = []
+
+        def is_wanted(phase):
+            seen.extend([phase] * (phase.name == f"commit of {sink}"))
+            return len(seen) == number
+
+        self.cluster.hold_before(is_wanted)
+
+    def outlast_timeout(self, sink, end):
+        for _ in range(60):
+            if not any(job.is_held for job in self.cluster.running):
+                self.world.advance(5_000)
+        jobs = self.cluster.running
+        self.cluster.hold()
+        ENDS[end](self.cluster)
+        self.world.advance(20 * MINUTE)
+        assert any(name.endswith(sink) for job in jobs for name in job.aborted_sinks())
+
+    def lose_half_of_january(self, end):
+        """The idle clock closes the month, without new input. Only one subtask commits its results."""
+        self.world.advance(ms_of("2025-02-01T00:00:00Z") - self.world.now_ms - HOUR)
+        self.hold_at_commit("results", 2)
+        self.world.advance(HOUR)
+        self.outlast_timeout("results", end)
+        assert 0 < len(self.january()) < len(CUSTOMERS)
+
+    def continue_jobs(self, *arguments):
+        self.cluster.release()
+        if not self.cluster.running:
+            self.command("start", *arguments)
+        for _ in range(2):
+            self.world.advance(MINUTE)
+            assert self.cluster.settle()
+
+    def january(self):
+        """The customers of the month's results, as often as each has one."""
+        results = (json.loads(record.value()) for record in self.world.kafka.records("shop.results"))
+        customers = (one["key"]["customer"] for one in results if one["aggregate"] == "monthly")
+        return sorted(customer for customer in customers if customer != "clock")
+
+    def expect_right_january(self):
+        assert self.january() == sorted(CUSTOMERS)
+        self.send(0, customer="clock")
+        closed = self.close()
+        assert (closed["totals"]["monthly"]["sum"], closed["audit"]["unproven"]) == ({"amount": 60}, [])
+
+
+@pytest.mark.parametrize("end", ENDS)
+def test_no_command_judges_a_window_that_lacks_aborted_results(simulate, end):
+    owner = Outage(simulate)
+    owner.lose_half_of_january(end)
+
+    void = ("void", "--id", CUSTOMERS[0], "--reason", "a test", "--yes")
+    for command in (RECOUNT, CLOSE, void, ("audit",)):
+        refusal = owner.refusal(*command, "--timeout", "20 s")
+        assert WAITING in refusal, refusal
+        assert "surecount start" in refusal
+        assert "surecount recount" not in refusal
+    assert owner.run.attempt("backup", "backup").code != 0
+    assert owner.kinds() == []
+
+    owner.continue_jobs("--parallelism", 3)
+    owner.expect_right_january()
+
+
+def test_without_flink_the_results_tell_that_they_wait(simulate):
+    owner = Outage(simulate)
+    owner.lose_half_of_january("forgotten")
+    nowhere = ("--flink", "http://127.0.0.1:1", "--timeout", "5 s")
+    for command in (CLOSE, ("audit",)):
+        assert WAITING in owner.refusal(*command, *nowhere), command
+
+
+def test_the_view_is_not_complete_while_results_wait(simulate):
+    owner = Outage(simulate)
+    owner.command("view", "--once")
+    owner.lose_half_of_january("restarting")
+
+    assert WAITING in owner.refusal("view", "--once")
+    assert owner.ask("query", "monthly")["as_of"]["complete_until"] < "2025-02-01"
+
+    owner.continue_jobs()
+    owner.command("view", "--once")
+    answer = owner.ask("query", "monthly")
+    assert len(answer["rows"]) == len(CUSTOMERS) + 1
+    assert answer["as_of"]["complete_until"] > "2025-02-01"
+
+
+def test_the_continuous_audit_waits_for_aborted_results(simulate):
+    owner = Outage(simulate)
+    assert owner.follow() == []
+    owner.lose_half_of_january("forgotten")
+    assert owner.follow() == []
+    owner.continue_jobs()
+    assert owner.follow() == []
+    owner.expect_right_january()
+
+
+@pytest.mark.parametrize(("ids", "sink"), [(NO_IDS, "corrections"), (INLINE, "corrections"), (INGEST, "clean")])
+def test_a_recount_does_not_add_a_late_event_whose_output_is_aborted(simulate, ids, sink):
+    owner = Outage(simulate, ids)
+    owner.skip_to("2025-02-01")
+    owner.hold_at_commit(sink)
+    owner.produce(1_000, ts=ms_of("2025-01-31T18:00:00Z"))
+    owner.outlast_timeout(sink, "forgotten")
+
+    assert WAITING in owner.refusal(*RECOUNT)
+    owner.continue_jobs()
+    assert owner.close()["totals"]["monthly"]["sum"] == {"amount": 1_060}
+
+
+@pytest.mark.parametrize("ids", [INLINE, INGEST])
+def test_a_replay_in_an_outage_sends_each_reject_once(simulate, ids):
+    owner = Outage(simulate, ids)
+    owner.produce(100, ts=owner.world.now_ms - 10 * DAY)
+    assert owner.cluster.settle()
+    owner.hold_at_commit("rejects")
+    owner.produce(1_000, ts=owner.world.now_ms - 10 * DAY)
+    owner.outlast_timeout("rejects", "restarting")
+
+    def replay():
+        return sum(one["count"] for one in owner.ask("rejects replay", "--reason", "beyond_horizon")["replayed"])
+
+    assert replay() == 1
+    owner.continue_jobs()
+    assert (replay(), replay()) == (1, 0)
+    owner.skip_to("2025-02-03")
+    assert owner.close()["totals"]["monthly"]["sum"] == {"amount": 1_160}
+
+
+@pytest.mark.parametrize("end", ["restarting", "forgotten"])
+def test_a_rebuild_takes_aborted_results_for_no_difference(simulate, end):
+    owner = Outage(simulate)
+    owner.lose_half_of_january(end)
+    owner.rebuild()
+    owner.send(0, customer="clock")
+    assert owner.close()["totals"]["monthly"]["sum"] == {"amount": 60}
+
+
+def test_a_copy_that_is_aborted_is_made_again(simulate):
+    owner = Outage(simulate)
+    owner.lose_half_of_january("restarting")
+    owner.cluster.release()
+    owner.hold_at_commit("results")
+    owner.outlast_timeout("results", "forgotten")
+
+    assert WAITING in owner.refusal(*RECOUNT)
+    owner.continue_jobs("--parallelism", 1)
+    owner.expect_right_january()
+    assert not aborted_results(owner.run.pipeline)
+
+
+def test_a_job_ends_if_kafka_has_deleted_what_it_must_copy(simulate):
+    owner = Outage(simulate)
+    owner.lose_half_of_january("restarting")
+    for log in owner.world.kafka.topics["shop.results"].logs:
+        log.delete_before(log.end)
+    owner.cluster.release()
+    owner.world.advance(MINUTE)
+
+    assert not owner.cluster.running
+    assert "--accept transactions_gone" in owner.refusal("start")
+    owner.continue_jobs("--accept", "transactions_gone")
+    assert owner.cluster.running
