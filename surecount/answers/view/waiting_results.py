@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from surecount._util import clock
+from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.history.cuts.aborted_results import WaitingOutputError, aborted_results
 from surecount.model.config import Pipeline
 
@@ -26,7 +27,10 @@ class WaitingResults:
         if self._is_suspected and not is_overdue and not (self._problem and now_s - self._asked_s < _AGAIN_S):
             if not self._problem:
                 self._found_s = now_s
-            self._problem, self._asked_s = aborted_results(self._pipeline), now_s
+            try:
+                self._problem, self._asked_s = aborted_results(self._pipeline), now_s
+            except (NoAnswerError, DeletedError):
+                return True  # it is unknown, and the next look asks again
             self._is_suspected = bool(self._problem)
         return bool(self._problem)
 

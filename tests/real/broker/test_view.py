@@ -29,6 +29,7 @@ from surecount.audit.proofs.view.tables import TableAudit
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
+from surecount.history.cuts.aborted_results import aborted_results
 from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.model import config
 from surecount.model.config import Pipeline
@@ -81,6 +82,7 @@ def test_once_fills_both_stores_and_nothing_of_aborted_transactions(shop: tuple[
     job = Job(pipeline)
     job.checkpoint(500)
     job.checkpoint(500, commit=False)
+    wait_until(lambda: aborted_results(pipeline), 30, "the aborted results to be noticed")
     job.checkpoint(500)
     said = run_command(file.parent, "view", file.name, "--once")
     assert said.count("is complete") == 2 and PASSWORD not in said
