@@ -28,7 +28,7 @@ def chaos(
     minutes: Annotated[float, typer.Option(min=0.5, help="Inject faults for this time.")] = 5.0,
     faults: Annotated[
         str | None,
-        typer.Option(metavar="NAME,…", help="Inject only these faults; default: all that must not lose records."),
+        typer.Option(metavar="NAME,…", help="Inject only these faults; default: all."),
     ] = None,
     rate: Annotated[float, typer.Option(help="Send this many events a second on each pathway.")] = 1_000.0,
     keys: Annotated[int | None, typer.Option(min=1, help="Use this many distinct keys in the first aggregate.")] = None,
@@ -53,7 +53,7 @@ def chaos(
         raise SurecountError(f"--minutes {minutes}: not a time", "write 10 for ten minutes")
     lacking = _lacking(loaded, spool=spool)
     names = [name.strip() for name in faults.split(",")] if faults else []
-    wanted = chosen(names) or [one for one in FAULTS.values() if not one.loses and one.target not in lacking]
+    wanted = chosen(names) or [one for one in FAULTS.values() if one.target not in lacking]
     if wrong := next((one for one in wanted if one.target in lacking), None):
         raise SurecountError(f"--faults {wrong.name}: {lacking[wrong.target]}", "leave it out")
     failed = []
@@ -101,8 +101,6 @@ def _print(account: Account, page: Path) -> None:
         )
     if account.failure is not None:
         out.print(account.failure, style="red", soft_wrap=True)
-    if account.passed and not account.verdict.passed:
-        out.print("records were lost, as these faults may do, and the doctor reported it", style="yellow")
     out.print(f"{account.faults} faults injected; report: {page}", soft_wrap=True)
 
 

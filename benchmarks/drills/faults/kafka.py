@@ -18,7 +18,7 @@ from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Kafka, Pipeline
-from surecount.operate.chaos.inject import Victim, frozen
+from surecount.operate.chaos.freezing import Victim, frozen
 
 KEPT = "kept"
 RETENTION_S = 360

@@ -312,6 +312,10 @@ class Flink:
         found: dict[str, Any] = self.get(f"/jobs/{job_id}/checkpoints")
         return found
 
+    def trigger_checkpoint(self, job_id: str) -> None:
+        """Ask for a checkpoint, without waiting for it."""
+        self._call("POST", f"/jobs/{job_id}/checkpoints", {})
+
     def checkpoint_config(self, job_id: str) -> dict[str, Any] | None:
         """A job's checkpoint settings, such as ``interval`` and ``timeout`` in ms; None if it has no checkpoints."""
         try:

@@ -22,7 +22,10 @@ from surecount.cluster.local.spec import SUPERVISOR
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.model.config import Job, Pipeline
+from surecount.operate.chaos.freezing import Victim, frozen
 from surecount.operate.chaos.load import Load
+from surecount.operate.chaos.long_faults import LongFaults
+from surecount.operate.chaos.request import shortest_window_ms
 from surecount.operate.chaos.schedule import Moment, Step, Target
 from surecount.operate.chaos.seen import KILLS, EventKind
 from surecount.operate.chaos.spool_process import SpoolProcess
@@ -35,9 +38,6 @@ _LONGEST_QUIET_S = 90.0
 _PRE_COMMIT_S = 1.0
 
 T = TypeVar("T")
-
-Victim = tuple[str, int]
-"""Name and pid of a process."""
 
 
 @dataclass
@@ -55,7 +55,9 @@ class Injector:
     def inject(self, step: Step) -> None:
         """Inject the fault of a step; return when a temporary fault is over."""
         fault = step.fault
-        if fault.moment is not None:
+        if fault.name in ("long-outage", "long-stall"):
+            self._outlast_transactions(step)
+        elif fault.moment is not None:
             self._kill_at(fault.moment, step)
         elif fault.action is None:
             self._disturb(step)
@@ -65,6 +67,23 @@ class Injector:
                 self._freeze(victims, step.hold_s)
             else:
                 self._signal(victims, signal.SIGKILL if fault.action == "kill" else signal.SIGTERM)
+
+    def _outlast_transactions(self, step: Step) -> None:
+        """Keep a job from committing its results or its clean records, until Kafka aborts them."""
+        pipeline = self.pipeline
+        jobs = [job for job in pipeline.jobs if not job.is_relay]
+        job = jobs[step.pick_2 % len(jobs)]
+        running = self.flink.running(job.name)
+        if running is None:
+            raise SurecountError(f"{job.name} has ended", exit_code=1)
+        timeout_s = pipeline.sink.transaction_timeout / 1000
+        window_s = shortest_window_ms(pipeline) / 1000
+        faults = LongFaults(self.stack, pipeline.kafka, running.id, job.outputs[0], timeout_s, window_s)
+        if step.fault.name == "long-stall":
+            faults.stall(partial(self.add_event, "fault"))
+        else:
+            faults.outage(partial(self.add_event, "fault"))
+        self.add_event("note", f"Kafka has aborted records in {job.outputs[0]}")
 
     def _signal(self, victims: Sequence[Victim], number: signal.Signals) -> None:
         for name, pid in victims:
@@ -106,7 +125,7 @@ class Injector:
     def _kill_at(self, moment: Moment, step: Step) -> None:
         """Kill a process of a job at a moment, such as a commit; without such a moment, after a deadline."""
         jobs = [job for job in self.pipeline.jobs if not job.is_relay]
-        # A fault that loses records hits the first job: it writes all the time, and the loss shows in all outputs.
+        # A long fault hits the first job: it writes all the time, and a loss would show in all outputs.
         job = jobs[0] if step.fault.loses else jobs[step.pick_2 % len(jobs)]
         running = self.flink.running(job.name)
         if running is None:
@@ -176,7 +195,7 @@ class Injector:
         """Kill a job's TaskManagers after all subtasks have pre-committed, and before one gets the order to commit.
 
         1. Freeze the JobManager when the first subtask has pre-committed. The others pre-commit without it.
-        2. Kill the TaskManagers, and the brokers too if the fault may lose records.
+        2. Kill the TaskManagers, and the brokers too if the fault outlasts transactions.
         3. Let the JobManager continue.
         """
 
@@ -198,7 +217,7 @@ class Injector:
             clock.sleep(_PRE_COMMIT_S)
             self._signal([*victims, *brokers], signal.SIGKILL)
         if brokers:
-            self._delay_restart(brokers, step.hold_s)
+            self._delay_restart(brokers, self.pipeline.sink.transaction_timeout / 1000 + step.hold_s)
         history = _answer(lambda: self.flink.checkpoints(job_id)["history"]) or ()
         ended = [one["status"] for one in history if one["id"] == checkpoint]
         self.add_event("note", f"checkpoint {checkpoint} of {job}: {', '.join(ended) or 'unknown'}")
@@ -292,20 +311,6 @@ class Injector:
             return set()
         vertices = [self.flink.get(f"/jobs/{running.id}/vertices/{v['id']}") for v in self.flink.vertices(running.id)]
         return {subtask["taskmanager-id"] for vertex in vertices for subtask in vertex["subtasks"]}
-
-
-@contextmanager
-def frozen(victims: Sequence[Victim]) -> Iterator[None]:
-    """Suspend processes with SIGSTOP, and resume them afterwards."""
-    try:
-        for _, pid in victims:
-            with suppress(psutil.NoSuchProcess):  # it has ended
-                psutil.Process(pid).suspend()
-        yield
-    finally:
-        for _, pid in victims:
-            with suppress(psutil.NoSuchProcess):  # Flink or the supervisor has killed it
-                psutil.Process(pid).resume()
 
 
 @contextmanager

@@ -74,7 +74,7 @@ def to_dict(account: Account) -> dict[str, Any]:
         "logs": account.logs,
         "notes": list(account.notes),
         "failure": account.failure,
-        "told": None if account.doctor_findings is None else list(account.doctor_findings),
+        "told": None,  # a released field
     }
 
 
@@ -144,7 +144,6 @@ def markdown(account: Account, picture: str) -> str:
         "## Judge",
         "",
         *(["Not judged."] if account.books is None else _verdict(account.verdict)),
-        *_doctor_findings(account.doctor_findings),
         "",
         "## Faults",
         "",
@@ -170,19 +169,6 @@ def _verdict(verdict: Verdict) -> list[str]:
     for kind, violations in groupby(by_kind, key=lambda violation: violation.kind):
         lines += [f"- {_plain(kind)}", *(f"  - {_plain(violation.detail)}" for violation in violations)]
     return lines
-
-
-def _doctor_findings(findings: Sequence[str] | None) -> list[str]:
-    if findings is None:
-        return []
-    return [
-        "",
-        "## Doctor",
-        "",
-        "This run has faults that may outlast a transaction and lose its records. The doctor reported:",
-        "",
-        *([f"- {_plain(line)}" for line in findings] or ["No lost commits."]),
-    ]
 
 
 def _faults(account: Account) -> list[str]:

@@ -60,7 +60,7 @@ class Request:
 
     @property
     def may_lose(self) -> bool:
-        """Whether one of the faults may lose records."""
+        """Whether one of the faults outlasts the transaction timeout."""
         return any(fault.loses for fault in self.faults)
 
     def command(self, file: Path) -> str:

@@ -33,12 +33,12 @@ from surecount.model.config import Job, Pipeline
 from surecount.operate.chaos.inject import Injector
 from surecount.operate.chaos.judge import comparable, judge, unjudged
 from surecount.operate.chaos.load import Load
+from surecount.operate.chaos.long_faults import KAFKA_SETTINGS
 from surecount.operate.chaos.request import Listener, Request, check, load_options, of_load, shortest_window_ms
-from surecount.operate.chaos.schedule import TRANSACTION_TIMEOUT_S, schedule
+from surecount.operate.chaos.schedule import schedule, short_timeout_ms
 from surecount.operate.chaos.seen import Account, Expected, Verdict
 from surecount.operate.chaos.spool_process import SpoolProcess
 from surecount.operate.chaos.watcher import Watcher, committed
-from surecount.operate.doctor import diagnose
 from surecount.operate.lifecycle.life import Life
 
 _RECOVERY_S = 240.0
@@ -46,8 +46,6 @@ _AUDIT_S = 300.0
 _TAKEOVER_S = 30.0
 # How much older than its expected age the newest result may be.
 _AGE_MARGIN_MS = 5_000
-# Brokers check every 10 s by default, and until then a transaction can be committed after its timeout.
-_KAFKA_SETTINGS = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "100"}
 
 
 def run(pipeline: Pipeline, file: Path, request: Request, kept: Path, listener: Listener) -> Account:
@@ -88,7 +86,7 @@ def _start_stacks(
     }
     stack.up(
         brokers=request.brokers, taskmanagers=request.taskmanagers, slots=slots, kafka_port=0, flink_port=0, ha=True,
-        secure=request.secure, flink_settings=settings, kafka_settings=_KAFKA_SETTINGS, on_ready=listener.ready,
+        secure=request.secure, flink_settings=settings, kafka_settings=KAFKA_SETTINGS, on_ready=listener.ready,
     )  # fmt: skip
     used = [stack]
     own_cluster: dict[str, Any] = {"bootstrap_servers": None, "properties": {}, "security": None}
@@ -110,7 +108,8 @@ def _start_stacks(
     source = pipeline.source.model_copy(update={"pathway": pathways})
     relocated = pipeline.model_copy(update={"kafka": kafka, "source": source})
     if request.may_lose:
-        sink = pipeline.sink.model_copy(update={"transaction_timeout": round(TRANSACTION_TIMEOUT_S * 1000)})
+        timeout_ms = short_timeout_ms(pipeline.sink.transaction_timeout, pipeline.checkpoint.interval)
+        sink = pipeline.sink.model_copy(update={"transaction_timeout": timeout_ms})
         relocated = relocated.model_copy(update={"sink": sink})
     # Validate again: topics of the same name on two remote clusters would now be one topic.
     relocated = config.parse(
@@ -142,7 +141,6 @@ class _Run:
         )
         self._flink = Flink(stack.flink_url)
         self._life = Life(pipeline, file, self._flink, stack.flink_env(), code=request.code)
-        self._doctor_findings: list[str] = []
 
     def run(self, parallelism: int = 1) -> Account:
         """Start the jobs, run the load and the faults, audit and judge."""
@@ -212,17 +210,7 @@ class _Run:
             self._listener.step(f"fault {number}: {step.fault.what}; waiting for the recovery")
             self._wait_for_recovery(clock.now_ms(), may_have_ended=step.fault.moment == "rescale")
             watcher.add_event("recovered", step.fault.name)
-            if step.fault.loses:
-                self._keep_lost_commits(watcher)
             self._wait_for_backlog(watcher, load, max_age_ms)
-
-    def _keep_lost_commits(self, watcher: Watcher) -> None:
-        """Keep the doctor's findings about failed commits; its other findings are the injected faults."""
-        for row in diagnose(self._pipeline, self._flink, self._stack.flink_env()):
-            if row.check.id == "failed_commits" and row.state == "fail":
-                for finding in row.notable:
-                    self._doctor_findings.append(finding.seen)
-                    watcher.add_event("note", f"doctor: {finding.seen}")
 
     def _wait_for_recovery(self, since_ms: int, *, may_have_ended: bool = False) -> None:
         """Wait until all processes run, and all jobs have completed a checkpoint that began after ``since_ms``."""
@@ -307,7 +295,6 @@ class _Run:
             verdict=verdict,
             notes=(*(sent.notes if sent else ()), *(books.notes if books else ())),
             failure=failure,
-            doctor_findings=tuple(self._doctor_findings) if self._request.may_lose else None,
         )
 
 

@@ -23,8 +23,10 @@ FREEZE_S = (12.0, 18.0)
 """Longer than ``heartbeat.timeout``, 10 s: Flink replaces the process, which then wakes as a zombie."""
 OUTAGE_S = (4.0, 9.0)
 PAUSE_S = (1.0, 6.0)
-TRANSACTION_TIMEOUT_S = 20.0
-"""``sink.transaction_timeout`` of runs with a fault that outlasts it."""
+TRANSACTION_TIMEOUT_S = 30.0
+"""The shortest ``sink.transaction_timeout`` of a run with a long fault. A transaction lasts for up to two checkpoints,
+which a backlog slows down."""
+_CHECKPOINTS_PER_TIMEOUT = 4
 
 
 @dataclass(frozen=True)
@@ -33,7 +35,8 @@ class Fault:
 
     ``action`` is done to a process of kind ``target``: at once, or at a ``moment``, such as a commit. A fault without
     an action concerns the checkpoint folder, the disk or the load. ``hold_s`` is the shortest and longest duration, in
-    seconds. A fault that ``loses`` may lose records, if the doctor reports it.
+    seconds. A fault that ``loses`` is a *long* one: it lasts for the transaction timeout, and then for ``hold_s``. So
+    Kafka aborts output, which the job has to write again.
     """
 
     name: str
@@ -71,6 +74,16 @@ def _moments() -> Iterator[Fault]:
     yield Fault("kill-in-recovery", "kill -9 during the recovery from another one", "kill", moment="recovery")
 
 
+def _long() -> Iterator[Fault]:
+    what = "the TaskManagers die between a complete checkpoint and its commit, and return after the transaction timeout"
+    yield Fault("long-outage", what, loses=True)
+    yield Fault("long-stall", "the Python workers stop for longer than the transaction timeout", loses=True)
+    what = (
+        "kill -9 of a job and all brokers between pre-commit and commit; brokers return after the transaction timeout"
+    )
+    yield Fault("outlast-transactions", what, "kill", moment="commit", hold_s=(2.0, 5.0), loses=True)
+
+
 FAULTS = {
     fault.name: fault
     for fault in (
@@ -80,14 +93,9 @@ FAULTS = {
         Fault("full-disk", "Flink's processes cannot write files, as on a full disk", hold_s=OUTAGE_S),
         Fault("burst", "the load pauses, then sends its backlog at once", hold_s=(9.0, 10.0)),
         Fault("quiet", "the load pauses until all partitions are idle, then sends its backlog", hold_s=(3.0, 6.0)),
-        Fault(
-            "outlast-transactions",
-            "kill -9 of a job and all brokers between pre-commit and commit; brokers return after the "
-            "transaction timeout",
-            "kill", moment="commit", hold_s=(TRANSACTION_TIMEOUT_S + 2, TRANSACTION_TIMEOUT_S + 5), loses=True,
-        ),
+        *_long(),
     )
-}  # fmt: skip
+}
 """All faults by name."""
 
 
@@ -104,6 +112,11 @@ class Step:
     pick: int
     pick_2: int
     hold_s: float
+
+
+def short_timeout_ms(timeout_ms: int, checkpoint_ms: int) -> int:
+    """Return the transaction timeout for a run with long faults. It still lets a healthy job commit."""
+    return min(timeout_ms, max(round(TRANSACTION_TIMEOUT_S * 1000), _CHECKPOINTS_PER_TIMEOUT * checkpoint_ms))
 
 
 def chosen(names: Sequence[str]) -> list[Fault]:

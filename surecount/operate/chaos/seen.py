@@ -57,7 +57,7 @@ class Violation:
 
 
 LOST = {"lost", "rejected"}
-"""The only kinds of violations that a lost commit can cause: missing windows and rejects."""
+"""The kinds of violations that a lost commit causes: missing windows and rejects. A released name."""
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ class Account:
     ``command`` repeats the run. ``happened`` has the events of the timeline. ``sent`` and ``results`` are pairs: a
     second since the load began, and the number of records sent or received in it. ``books`` is None if the run ended
     before the audit, for the reason in ``failure``. ``logs`` is the folder with the logs of a failed run.
-    ``doctor_findings`` are those about lost commits, or None if no fault of the run may lose records.
+    ``doctor_findings`` is a released name, and decides nothing.
     """
 
     pipeline: str
@@ -132,14 +132,5 @@ class Account:
 
     @property
     def passed(self) -> bool:
-        """Whether the books balance without violations, or all that is wrong is a loss that was reported.
-
-        A loss is reported if the doctor found lost commits, the judge found nothing but missing records, and the books
-        do not balance.
-        """
-        if self.books is None:
-            return False
-        if self.books.balanced and self.verdict.passed:
-            return True
-        lost = {violation.kind for violation in self.verdict.violations}
-        return bool(self.doctor_findings and lost and lost <= LOST and not self.books.balanced)
+        """Whether the books balance, and the judge has found no violation."""
+        return self.books is not None and self.books.balanced and self.verdict.passed

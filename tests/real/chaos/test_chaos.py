@@ -1,4 +1,4 @@
-"""`surecount chaos` on two pathways and all measures, with each kind of kill once."""
+"""`surecount chaos` on two pathways and all measures, with each kind of kill once, and faults beyond the timeout."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from surecount.operate.chaos.schedule import schedule
 from tests.support.pipelines import KEPT_LOGS
 from tests.support.terminal import invoke
 
-FAULTS = ("kill-taskmanager", "kill-worker", "kill-jobmanager", "kill-broker", "kill-two", "kill-in-commit")
+KILLS = ("kill-taskmanager", "kill-worker", "kill-jobmanager", "kill-broker", "kill-two", "kill-in-commit")
+QUICK = (*KILLS, "long-outage")
+THOROUGH = (*QUICK, "long-stall", "outlast-transactions")
 PATHWAYS = """event_id = "id"
 remember = "1 h"
 idle_after = "10 s"
@@ -42,25 +44,31 @@ def inline_and_running(meters: str) -> str:
 
 SOAKED = [
     (with_pathways, 5, 200, 1),
+    (with_pathways, 6, 100, 2),
     *((inline_and_running, seed, 100, 1) for seed in (601, 602, 603)),
     *((inline_and_running, seed, 100, 4) for seed in (701, 702)),
 ]
-RUNS = [(inline_and_running, 5, 100, 2), *(pytest.param(*run, marks=pytest.mark.soak) for run in SOAKED)]
+RUNS = [
+    (inline_and_running, 5, 100, 2, QUICK),
+    *(pytest.param(*run, THOROUGH, marks=pytest.mark.soak) for run in SOAKED),
+]
 
 
 @pytest.mark.timeout(1_800)
-@pytest.mark.parametrize(("variant", "seed", "rate", "subtasks"), RUNS)
-def test_each_record_counts_once_through_each_kind_of_kill(tmp_path, monkeypatch, variant, seed, rate, subtasks):
+@pytest.mark.parametrize(("variant", "seed", "rate", "subtasks", "faults"), RUNS)
+def test_each_record_counts_once_through_each_kind_of_kill(
+    tmp_path, monkeypatch, variant, seed, rate, subtasks, faults
+):
     file = tmp_path / "meters.toml"
     file.write_text(variant((EXAMPLES / "meters.toml").read_text()))
     # The run ends after one round of faults, so that a slow machine meets them all, too.
     monkeypatch.setattr(run, "schedule", lambda seed, faults: islice(schedule(seed, faults), len(faults)))
     monkeypatch.setattr("surecount.cli.chaos.Request", partial(Request, subtasks=subtasks))
-    options = ("--minutes", 15, "--rate", rate, "--keys", 20, "--brokers", 1, "--faults", ",".join(FAULTS))
+    options = ("--minutes", 15, "--rate", rate, "--keys", 20, "--brokers", 1, "--faults", ",".join(faults))
 
     report = json.loads(invoke("chaos", file, "--seed", seed, *options, "--json", "--to", KEPT_LOGS / "chaos"))
 
     assert report["passed"]
-    assert sorted(event["what"] for event in report["happened"] if event["kind"] == "recovered") == sorted(FAULTS)
+    assert sorted(event["what"] for event in report["happened"] if event["kind"] == "recovered") == sorted(faults)
     assert report["books"]["ingest"]["duplicates"] > 0
     assert report["verdict"]["corrections"] >= report["verdict"]["lower_bounds"] > 0

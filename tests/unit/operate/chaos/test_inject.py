@@ -9,7 +9,8 @@ import psutil
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.operate.chaos.inject import frozen, missing
+from surecount.operate.chaos.freezing import frozen
+from surecount.operate.chaos.inject import missing
 
 
 @pytest.mark.parametrize("recreated", [False, True])

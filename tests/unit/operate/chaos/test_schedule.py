@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.errors import SurecountError
-from surecount.operate.chaos.schedule import FAULTS, FREEZE_S, PAUSE_S, chosen, schedule
+from surecount.operate.chaos.schedule import FAULTS, FREEZE_S, PAUSE_S, chosen, schedule, short_timeout_ms
 
 ALL = list(FAULTS.values())
 
@@ -40,6 +40,14 @@ def test_pauses_and_durations_of_faults_are_within_limits(seed: int) -> None:
         if step.fault.action == "freeze":
             assert step.hold_s >= FREEZE_S[0]
         assert step.fault.action is not None or step.fault.moment is None
+
+
+@pytest.mark.parametrize(
+    ("timeout_ms", "checkpoint_ms", "expected_ms"),
+    [(900_000, 2_000, 30_000), (900_000, 30_000, 120_000), (10_000, 1_000, 10_000), (900_000, 300_000, 900_000)],
+)
+def test_a_shortened_timeout_leaves_time_for_checkpoints(timeout_ms: int, checkpoint_ms: int, expected_ms: int) -> None:
+    assert short_timeout_ms(timeout_ms, checkpoint_ms) == expected_ms
 
 
 def test_faults_are_chosen_by_their_names() -> None:
