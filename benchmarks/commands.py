@@ -22,6 +22,7 @@ from benchmarks import (
     large_store,
     latency,
     life,
+    long_outage,
     monitoring,
     months,
     outage,
@@ -461,6 +462,18 @@ def restarts_command(
 ) -> None:
     """Compare a rescale and a killed TaskManager with Flink SQL, and with the checkout of --released."""
     restarts.run(only or (), context.obj.released, rate, rounds, warm_up, stacks, rescales=rescale)
+
+
+@app.command("long-outage")
+def long_outage_command(
+    only: Annotated[
+        list[str] | None, typer.Option(help="Run only this program: surecount or flink-sql. Repeatable.")
+    ] = None,
+    rate: Rate = 1_000,
+    rounds: Annotated[int, typer.Option(min=0, help="Give each program this many outages.")] = 2,
+) -> None:
+    """Compare what an outage beyond the transaction timeout loses with Flink SQL."""
+    long_outage.run(only or (), rate, rounds)
 
 
 @app.command("monitoring")

@@ -72,9 +72,13 @@ class Stage:
         topics.ensure_outputs(loaded)
         return loaded, file
 
-    def start(self, pipeline: Pipeline, file: Path, job: Job | None = None, *, bounded: bool = False) -> str:
+    def start(
+        self, pipeline: Pipeline, file: Path, job: Job | None = None, *, bounded: bool = False, parallelism: int = 1
+    ) -> str:
         """Submit a job, by default the aggregate job, and return its id. Waits until an unbounded job runs."""
-        job_id = submit(pipeline, file, self.flink, self.stack.flink_env(), job=job, bounded=bounded)
+        job_id = submit(
+            pipeline, file, self.flink, self.stack.flink_env(), job=job, bounded=bounded, parallelism=parallelism
+        )
         if not bounded:
             wait_until_running(self.flink, job_id)
         return job_id

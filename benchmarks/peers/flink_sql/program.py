@@ -201,11 +201,12 @@ def source(work: Work) -> str:
 
 def sink(work: Work) -> str:
     """Return the options of the table that is written."""
+    timeout_ms = work.get("transaction_timeout_ms", 900_000)  # the broker's maximum; the sink's default is 1 h
     return f"""{kafka(work, work["results"])}, 'format' = 'json',
         'sink.delivery-guarantee' = 'exactly-once',
         'sink.transactional-id-prefix' = '{work["results"]}',
         'properties.linger.ms' = '20', 'properties.batch.size' = '262144', 'properties.compression.type' = 'lz4',
-        'properties.transaction.timeout.ms' = '900000'"""  # the broker's maximum; the sink's default is 1 h
+        'properties.transaction.timeout.ms' = '{timeout_ms}'"""
 
 
 def select(work: Work, time: str, i: int) -> str:
