@@ -8,21 +8,26 @@ from __future__ import annotations
 import os
 import random
 import signal
+import threading
 import time
 import warnings
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from surecount._util.waiting import wait_until
+from surecount._util.waiting import WaitTimeoutError, wait_until
+from surecount.answers.view.database import Database
+from surecount.answers.view.fill import Session
 from surecount.cluster.kafka import topics
+from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Pipeline
 from tests.support import seeds
-from tests.support.faults import rounds
+from tests.support.faults import broker_away, rounds
 from tests.support.postgres import PASSWORD, needs_postgres, running_postgres
 from tests.support.proxy import Proxy
 from tests.support.questions import Asked, check_answers, keep_asking
@@ -120,6 +125,45 @@ def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[Wo
         warnings.warn(f"a view did not end by itself:\n{broken.log[-8_000:]}", stacklevel=1)
     # Transactions fail while the broker is away.
     assert len(written) >= 0.9 * results_per_s * (happened[-1][0] - happened[0][0]), "the faults came under less load"
+
+
+@pytest.mark.soak
+def test_a_broker_that_dies_between_two_requests_makes_no_answer_complete(
+    broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A view asks for the ends, and then for the stable offsets. Random kills rarely hit these milliseconds."""
+    store = f'[view]\nstore = "sqlite:///{tmp_path}/shop.db"\n'
+    pipeline, _ = pipeline_of("dying", broker.bootstrap_servers, store)
+    topics.ensure_source(pipeline, 3)
+    topics.ensure_outputs(pipeline)
+    asked, readable = list[Asked](), list[Readable]()
+    with (
+        running_thread(keep_writing, pipeline, 400, 0, readable),
+        running_thread(keep_asking, pipeline, asked),
+        Session(pipeline, Database(pipeline.name, pipeline.view)) as session,
+        ExitStack() as outage,
+    ):
+        wait_until(lambda: session.step() and session.is_complete and len(readable) > 10, 300, "the view", poll_s=0)
+        offsets, died = session._admin.offsets, threading.Event()
+
+        def die_before_stable_offsets(*arguments: Any, committed: bool) -> dict[tuple[str, int], int]:
+            if committed and not died.is_set():
+                died.set()
+                outage.enter_context(broker_away(broker))
+            return offsets(*arguments, committed=committed)
+
+        def step_until_death() -> bool:
+            session.step()
+            return died.is_set()
+
+        monkeypatch.setattr("surecount.cluster.kafka.admin._CONFIRMED_S", float("inf"))  # a slow kill must not matter
+        monkeypatch.setattr(session._admin, "offsets", die_before_stable_offsets)
+        with suppress(NoBrokerError, WaitTimeoutError):
+            wait_until(step_until_death, 60, "the view's next look", poll_s=0)
+        assert died.is_set()
+        answers = len(asked)
+        wait_until(lambda: len(asked) > answers + 1, 60, "an answer in the outage")
+    check_answers(asked, committed(pipeline), readable)
 
 
 def table(seed: int, records: int, happened: list[tuple[float, str]], asked: list[Asked]) -> str:
