@@ -24,7 +24,7 @@ def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid
     # Takeover.java refuses a sink without state whose topic has records, unless these are expected.
     if arguments.recovery_number or kind in _OPTIONAL_SINKS:
         properties["surecount.continues"] = "true"
-    if kind == "corrections":
+    if kind == "corrections" or (kind == "rejects" and pipeline.has_ingest):
         properties["surecount.shared"] = "true"
     if kind == "running":
         properties["surecount.rewrites"] = "true"

@@ -131,7 +131,7 @@ final class Commits implements AutoCloseable {
 
     @Override
     public void close() {
-        thread.shutdownNow();
+        thread.shutdown(); // the last report of a finished task must arrive
     }
 
     /** Runs in the JobManager. A report has sink, subtask, parallelism and checkpoint. An empty one only asks. */

@@ -39,6 +39,7 @@ final class GuardedWriter
     private final List<String> prepared = new ArrayList<>();
 
     private Lease lease;
+    private boolean hasUsedLease;
     private WrittenOffsets offsets;
     private boolean hasEnded;
 
@@ -82,6 +83,7 @@ final class GuardedWriter
             // 1. Check that the snapshot is the newest, and stop any other job.
             Takeover takeover = new Takeover(admin.get(), topic, properties, prefix, states);
             lease = takeover.run(kafka.ownedSubtasks(), kafka.totalSubtasks());
+            hasUsedLease = takeover.hasKept(lease);
             subtask.commits.register();
 
             // 2. Abort what was written after the snapshot, and begin a transaction.
@@ -129,7 +131,7 @@ final class GuardedWriter
     @Override
     public Collection<KafkaCommittable> prepareCommit() throws IOException, InterruptedException {
         // After the flush: a job that takes the lease later finds these records in the topic.
-        lease.confirm(admin.get(), topic.name());
+        confirmLease();
         Extent extent = offsets.finishTransaction();
         List<KafkaCommittable> transactions = new ArrayList<>();
         for (KafkaCommittable committable : writer.prepareCommit()) {
@@ -137,6 +139,21 @@ final class GuardedWriter
             prepared.add(committable.getTransactionalId());
         }
         return transactions;
+    }
+
+    /**
+     * The job that has taken the lease may have been refused since, by another sink. So the job that was there first
+     * restarts, and takes it back unless the other has committed. A job that loses it before any checkpoint gives up.
+     */
+    private void confirmLease() throws IOException {
+        if (lease.status(admin.get()) == Lease.Status.TAKEN) {
+            String found = "another job of this name has started to write " + topic.name();
+            if (hasUsedLease) {
+                throw new IOException(found + "; this one restarts, and ends if the other has committed");
+            }
+            throw Start.refusal(found + ", so this one ends before it commits; let only one of them run");
+        }
+        hasUsedLease = true;
     }
 
     @Override

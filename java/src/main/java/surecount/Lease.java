@@ -25,16 +25,18 @@ record Lease(String id, long producerId, int epoch) {
         return new Lease(id, producerId, StoredTopic.answer(fenced.epochId(id), "the epoch of " + id));
     }
 
-    /**
-     * Ends the job if another start has taken the lease. Returns false if Kafka has forgotten the id, as it does after 7
-     * days: then nobody has taken it within that time.
-     */
-    boolean confirm(Admin admin, String topic) throws IOException {
+    enum Status {
+        HELD,
+        /** Kafka forgets the id after 7 days. So nobody has taken it within that time. */
+        FORGOTTEN,
+        TAKEN
+    }
+
+    Status status(Admin admin) throws IOException {
         TransactionDescription now = Outcomes.describe(admin, id);
-        if (now != null && (now.producerId() != producerId || now.producerEpoch() > epoch)) {
-            throw Start.refusal("another job has started to write " + topic + " for this pipeline, so this one has ended"
-                    + " before it commits; if the other job has ended, too, start one from the newest snapshot of both");
+        if (now == null) {
+            return Status.FORGOTTEN;
         }
-        return now != null;
+        return now.producerId() != producerId || now.producerEpoch() > epoch ? Status.TAKEN : Status.HELD;
     }
 }

@@ -19,7 +19,7 @@ final class Takeover {
     /** "true" if the topic may have records although the sink has no state: it is new in the job, or recovered. */
     static final String CONTINUES_CONFIG = "surecount.continues";
 
-    /** "true" if commands write the topic, too. */
+    /** "true" if commands or another job write the topic, too. */
     static final String SHARED_CONFIG = "surecount.shared";
 
     /** Covers the rest of a checkpoint after one writer's snapshot, and the difference between two machines' clocks. */
@@ -47,11 +47,11 @@ final class Takeover {
     Lease run(int[] owned, int total) throws IOException {
         // 1. After a failure, the job keeps its lease. If nobody has had it since, nobody has written.
         Lease held = heldLease(Lease.idOf(prefix, owned[0]));
-        if (held != null && held.confirm(admin, topic.name())) {
+        if (held != null && held.status(admin) == Lease.Status.HELD) {
             return held;
         }
 
-        // 2. Refuse before anything is changed, so that a job which runs stays unharmed.
+        // 2. Refuse before anything is changed.
         refuseLaterOutput(owned[0]);
 
         // 3. Take the leases. A job that runs learns of it before its next checkpoint can complete.
@@ -74,6 +74,11 @@ final class Takeover {
         return lease;
     }
 
+    /** Returns whether {@link #run} has returned a lease under which the job has completed a checkpoint. */
+    boolean hasKept(Lease lease) {
+        return lease == heldLease(lease.id());
+    }
+
     /** Returns the lease with this id, if the snapshot is a checkpoint of this very start. */
     private Lease heldLease(String id) {
         for (WriterState state : states) {
@@ -93,7 +98,7 @@ final class Takeover {
         }
         // The first subtask has state if any has.
         if (states.isEmpty() && subtask == 0 && !isSet(CONTINUES_CONFIG) && !start.accepts(NOT_NEWEST, "")) {
-            refuse(later.find(Map.of(), (producerId, committedMs) -> true), "the job has no state, but");
+            refuse(later.find(Map.of(), (producerId, committedMs) -> isOfSink(producerId)), "the job has no state, but");
             later.undecidedIds().stream().filter(id -> id.startsWith(prefix + "-")).forEach(undecided::add);
         }
         for (WriterState state : states) {
@@ -105,6 +110,10 @@ final class Takeover {
             }
         }
         return undecided;
+    }
+
+    private boolean isOfSink(long producerId) throws IOException {
+        return !isSet(SHARED_CONFIG) || later.idOf(producerId).startsWith(prefix + "-");
     }
 
     /** Returns whether a transaction after a state's reach was written by that state's subtask, or by a successor. */
