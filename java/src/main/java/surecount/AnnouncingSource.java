@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
 import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.api.connector.source.ReaderOutput;
@@ -89,7 +90,8 @@ public final class AnnouncingSource<T>
         String clientId = properties.get("client.id.prefix") + "-" + context.getIndexOfSubtask();
         TopicIds topicIds = new TopicIds(properties);
         Progress progress = announcer == null ? null : Progress.begin(asked -> Progress.ask(topicIds.admin(), asked));
-        LastRecords lastRecords = new LastRecords(new Start(properties));
+        Function<String, StoredTopic> topics = name -> new StoredTopic(topicIds.admin(), Connectors.of(properties), name);
+        LastRecords lastRecords = new LastRecords(new Start(properties), announcer == null ? null : topics);
         String group = properties.get("group.id");
         var jobManager = Commits.jobManagerOf(((RichSourceReaderContext) context).getRuntimeContext());
         return new Reader<>(
@@ -226,6 +228,7 @@ public final class AnnouncingSource<T>
                 all.add(lastRecords.restore(moved(split)));
             }
             reader.addSplits(all);
+            lastRecords.checkStart(all); // meanwhile, the consumer starts
             available.complete(null);
         }
 

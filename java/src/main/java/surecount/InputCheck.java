@@ -38,6 +38,8 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
 
     private static final class Position {
         LastRecord last;
+
+        /** Otherwise no checkpoint may have counted the record yet. A restart then checks that checkpoint's. */
         boolean isOfSnapshot;
 
         /**
@@ -100,7 +102,7 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
         try {
             for (RecordBatch batch : fetcher.fetch(leader, partition, offset, 1)) {
                 if (position.last.differsFrom(batch)) {
-                    throw loss(partition, position, "has another record at offset " + offset + " than the job has read");
+                    throw position.last.loss(partition, position.isOfSnapshot);
                 }
                 return true;
             }
@@ -119,23 +121,11 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
         }
         try (StoredTopic topic = new StoredTopic(admin.get(), properties, partition.topic())) {
             if (offset > topic.ends().getOrDefault(partition.partition(), Long.MAX_VALUE)) {
-                throw loss(partition, position, "ends before offset " + offset + ", up to which the job has read");
+                throw position.last.loss(partition, position.isOfSnapshot);
             }
         } catch (IOException e) {
             LOG.info("The end of {} is not known: {}", partition, e.toString());
         }
-    }
-
-    /** Records that no checkpoint has counted may get lost. A restart forgets them, and checks that checkpoint. */
-    private static RuntimeException loss(TopicPartition partition, Position position, String what) {
-        String found = partition.topic() + " partition " + partition.partition() + " " + what
-                + ": a broker has lost records, or the topic was deleted and recreated";
-        if (!position.isOfSnapshot) {
-            return new IllegalStateException(found + "; the job restarts from its last checkpoint");
-        }
-        return Start.refusal(found + ", so the job would skip new records; `surecount rebuild PIPELINE --reason TEXT`"
-                + " counts what Kafka has now; or start with --accept " + LastRecords.REPLACED
-                + ", and the skipped records are never counted");
     }
 
     @Override

@@ -5,6 +5,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.zip.CRC32;
 import java.util.zip.CRC32C;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
@@ -34,6 +35,18 @@ record LastRecord(long offset, long digest) {
             }
         }
         return false; // compaction has removed it
+    }
+
+    /** Says that Kafka no longer has this record. With {@code isCounted}, a checkpoint has it, and the job ends. */
+    RuntimeException loss(TopicPartition partition, boolean isCounted) {
+        String found = partition.topic() + " partition " + partition.partition() + " no longer has the record that the job"
+                + " has read at offset " + offset + ": a broker has lost records, or the topic was deleted and recreated";
+        if (!isCounted) {
+            return new IllegalStateException(found + "; the job restarts from its last checkpoint");
+        }
+        return Start.refusal(found + ", so the job would skip the new records that get those offsets; raise `generation`,"
+                + " and `surecount rebuild PIPELINE --reason TEXT` counts what Kafka has now; or start with --accept "
+                + LastRecords.REPLACED + ", and the skipped records are never counted");
     }
 
     private static ByteBuffer wrap(byte[] bytes) {

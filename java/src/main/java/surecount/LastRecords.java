@@ -1,23 +1,32 @@
 package surecount;
 
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Function;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** The last record that a source's task has passed on of each partition, for its snapshots. */
 final class LastRecords {
 
+    private static final Logger LOG = LoggerFactory.getLogger(LastRecords.class);
+
     static final String REPLACED = "records_replaced";
 
     private final Start start;
+    private final Function<String, StoredTopic> topics;
     private final Map<TopicPartition, LastRecord> emitted = new HashMap<>();
 
-    LastRecords(Start start) {
+    /** {@code topics} opens a topic by its name. It is null for a relay, which starts also while its cluster is down. */
+    LastRecords(Start start, Function<String, StoredTopic> topics) {
         this.start = start;
+        this.topics = topics;
     }
 
     /** Takes the last record of a restored split. Returns the split without it if the user accepts other records. */
@@ -31,6 +40,41 @@ final class LastRecords {
         }
         emitted.put(split.getTopicPartition(), checked.last);
         return split;
+    }
+
+    /**
+     * Checks the splits of the snapshot that the job is started from, so that whoever starts it never sees it run. {@link
+     * InputCheck} would find the same at the first fetch, and does so if Kafka does not answer now.
+     */
+    void checkStart(List<KafkaPartitionSplit> splits) {
+        Map<String, List<CheckedSplit>> byTopic = new HashMap<>();
+        for (KafkaPartitionSplit split : splits) {
+            if (topics != null && split instanceof CheckedSplit checked && !checked.start.equals(start.id())) {
+                byTopic.computeIfAbsent(split.getTopic(), unseen -> new ArrayList<>()).add(checked);
+            }
+        }
+        byTopic.forEach((name, ofTopic) -> {
+            try (StoredTopic topic = topics.apply(name)) {
+                check(topic, ofTopic);
+            } catch (IOException e) {
+                LOG.info("The last records of {} cannot be checked yet: {}", name, e.toString());
+            }
+        });
+    }
+
+    private static void check(StoredTopic topic, List<CheckedSplit> splits) throws IOException {
+        Map<Integer, Long> firsts = topic.firsts();
+        for (CheckedSplit split : splits) {
+            long offset = split.last.offset();
+            if (offset >= firsts.getOrDefault(split.getPartition(), Long.MAX_VALUE)) {
+                topic.read(split.getPartition(), offset, offset + 1, batch -> {
+                    if (split.last.differsFrom(batch)) {
+                        throw split.last.loss(split.getTopicPartition(), true);
+                    }
+                    return false;
+                });
+            }
+        }
     }
 
     void emitted(TopicPartition partition, ConsumerRecord<byte[], byte[]> record) {

@@ -20,7 +20,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.ControlRecor
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 
-/** An output topic as the brokers store it, with aborted records and transaction markers. */
+/** A topic as the brokers store it, with aborted records and transaction markers. */
 final class StoredTopic implements AutoCloseable {
 
     private static final int FETCH_BYTES = 1 << 20;

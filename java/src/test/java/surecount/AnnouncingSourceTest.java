@@ -39,7 +39,7 @@ class AnnouncingSourceTest {
                     progress,
                     "group",
                     new RetiredSplits(null),
-                    new LastRecords(new Start(Map.of())),
+                    new LastRecords(new Start(Map.of()), null),
                     checkpoint -> true);
 
     private static KafkaPartitionSplit split(String topic, int partition) {
