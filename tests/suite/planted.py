@@ -48,8 +48,8 @@ FAULTS = {
     "sink-uncommitted": Fault(
         "a sink takes the open transaction of its snapshot for committed",
         f"{_JAVA}/RecoveringCommitter.java",
-        "committer.commit(List.of(new Open(request)))",
-        "request.signalAlreadyCommitted()",
+        "case COMMIT -> commitOrFail(request)",
+        "case COMMIT -> finish(request)",
         _TRANSACTIONS,
         "the commit of the restored transaction",
     ),

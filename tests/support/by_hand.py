@@ -27,5 +27,5 @@ def flink_run(run: Running, snapshot: str | None, variables: dict[str, str], **o
 def refusal(run: Running, job: str) -> str:
     """Wait until the job has failed, at its first attempt, and return the cause."""
     wait_until(lambda: run.flink.state(job) == "FAILED", 120, "the refusal", seen=lambda: run.flink.cause(job))
-    (failure,) = run.flink.failures(job, 10)
-    return failure.cause
+    assert run.flink.get(f"/jobs/{job}")["timestamps"]["RESTARTING"] == 0, run.flink.failures(job, 10)
+    return run.flink.cause(job)

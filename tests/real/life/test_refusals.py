@@ -115,7 +115,7 @@ def test_starts_of_a_relay_that_would_lose_records_are_refused(make: Callable[..
 
 
 @pytest.mark.long
-def test_a_job_continues_without_a_retired_topic_and_only_knowingly_after_a_drain(make: Callable[..., Running]) -> None:
+def test_a_job_continues_without_a_retired_topic_and_after_a_drain(make: Callable[..., Running]) -> None:
     # When Flink drains an idle source, it drops the last watermark. So the source must not become idle.
     both = PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 min"').replace('"NAME.in"', '"NAME.in", "NAME.old"')
     run = make(both, partitions=1)
@@ -150,12 +150,16 @@ def test_a_job_continues_without_a_retired_topic_and_only_knowingly_after_a_drai
     drain(run, job)
     assert [result["count"] for result in results(run)] == [3 + 20]
     text = run.file.read_text()
-    with pytest.raises(SurecountError, match=r"closed every window(?s:.*)max parallelism 128"):
+    with pytest.raises(SurecountError, match="max parallelism 128"):
         life_of(changed(run, text + "\n[state]\nmax_parallelism = 64\n")).start([run.job])
     run.file.write_text(text)
 
-    # The job was drained before the window had ended: later records of the window are counted in a correction.
-    life.start([run.job], parallelism=1, accepted=["drained"])
-    send(run, 5, now)
-    (correction,) = wait_until(lambda: run.read(run.pipeline.topics.corrections), 60, "a correction")
-    assert json.loads(correction.value())["count"] == 5
+    # The job was drained before the window had ended: later records of the window are counted in corrections,
+    # also in buckets that have had no row.
+    life.start([run.job], parallelism=1)
+    send(run, 50, now, keys=25)
+
+    def late() -> int:
+        return sum(json.loads(correction.value())["count"] for correction in run.read(run.pipeline.topics.corrections))
+
+    wait_until(lambda: late() == 50, 60, "the corrections", seen=late)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable
 
-import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -13,7 +12,6 @@ from surecount.audit import audit
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.transactions import transactions
 from surecount.cluster.kafka import clients, topics
-from surecount.errors import SurecountError
 from tests.support.pipelines import Running, changed, life_of, read_committed, take_checkpoint, wait_for_checkpoint
 
 # Checkpoints are only triggered by the test. Brokers abort transactions that exceed their timeout.
@@ -43,11 +41,6 @@ def send_rejects(run: Running) -> None:
     producer.flush()
 
 
-def failed_commits(run: Running, job: str) -> dict[str, int]:
-    metrics.refresh(run.flink)
-    return metrics.failed_commits(run.flink, job, [vertex["id"] for vertex in run.flink.vertices(job)])
-
-
 def write_rejects(run: Running, job: str) -> None:
     """Send bad records, and wait until the job has written their rejects into an open transaction."""
 
@@ -74,7 +67,7 @@ def test_a_restart_tells_committed_transactions_from_aborted_ones(make: Callable
     run = changed(run, run.file.read_text().replace("15 min", "10 s"))
     job = life_of(run).start([run.job])[run.job]
     check_repeated_commit_is_no_failure(run, job)
-    check_aborted_transactions_are_refused(run, job)
+    check_aborted_transactions_are_copied(run, job)
 
 
 def check_open_transaction_is_committed(run: Running, job: str) -> str:
@@ -98,11 +91,11 @@ def check_repeated_commit_is_no_failure(run: Running, job: str) -> None:
         found = [run.flink.metric(job, vertex["id"], "alreadyCommittedCommittables") for vertex in vertices]
         return sum(value for of_vertex in found for _, value in of_vertex)
 
-    wait_until(lambda: committed_before() == 1, 60, "the repeated commit", seen=lambda: failed_commits(run, job))
-    assert failed_commits(run, job) == {"results": 0, "corrections": 0, "rejects": 0}
+    wait_until(lambda: committed_before() == 1, 60, "the repeated commit", seen=lambda: run.failures(job))
+    assert run.failures(job) == []
 
 
-def check_aborted_transactions_are_refused(run: Running, job: str) -> None:
+def check_aborted_transactions_are_copied(run: Running, job: str) -> None:
     life = life_of(run)
     write_rejects(run, job)
     life.savepoint([run.job])
@@ -121,17 +114,13 @@ def check_aborted_transactions_are_refused(run: Running, job: str) -> None:
     # Waits until the brokers have aborted the transactions.
     assert len(read_committed(run.pipeline, run.pipeline.topics.rejects, settle_s=90)) == 2 * BAD
     wait_until(lambda: states() == {"CompleteAbort"}, 30, "the transactions to be aborted", seen=states)
-    with pytest.raises(SurecountError, match=r"transactions that exceeded sink\.transaction_timeout"):
-        life.start([run.job])
 
-    # If accepted, the job starts, and the records of those transactions are lost.
-    job = life.start([run.job], accepted=["transactions_gone"])[run.job]
-    assert life.ledger(run.job).runs()[-1].accepted == ("transactions_gone",)
-    wait_until(lambda: failed_commits(run, job).get("rejects"), 60, "the failed commit")
+    # Its next transaction must outlast the start of the job.
+    run = changed(run, run.file.read_text().replace("10 s", "15 min"))
+    job = life_of(run).start([run.job])[run.job]
     # The source commits its offsets after a checkpoint. After the savepoint of `stop`, it may end before the commit.
     take_checkpoint(run, job)
     wait_for_checkpoint(run, 3 * BAD)
-    life.stop([run.job])
-    assert len(run.read(run.pipeline.topics.rejects)) == 2 * BAD
-    report = audit(run.pipeline)
-    assert [difference.kind for difference in report.differences] == ["reject_missing"] * BAD
+    life_of(run).stop([run.job])
+    assert len(run.read(run.pipeline.topics.rejects)) == 3 * BAD
+    assert audit(run.pipeline).balanced

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -18,7 +17,6 @@ from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from tests.support.by_hand import flink_run, refusal
-from tests.support.commands import run_for
 from tests.support.pipelines import Running, changed, life_of, read_committed, running_stack, send, take_checkpoint
 from tests.support.transactions import TRANSACTION_RECORDS, write_transaction
 
@@ -107,27 +105,23 @@ def forget_offsets(run: Running) -> None:
     admin.delete_consumer_groups([run.job.group_id])[run.job.group_id].result(30)
 
 
-def delete_records(run: Running, topic: str) -> None:
+def delete_records(run: Running, topic: str, before: int) -> None:
     admin = admin_of(run)
-    ends = topics.offsets(run.pipeline.kafka, [topic])
-    for deleted in admin.delete_records([TopicPartition(*at, end) for at, (_, end) in ends.items()]).values():
+    for deleted in admin.delete_records([TopicPartition(topic, 0, before)]).values():
         deleted.result(30)
 
 
-def wait_for_commits(run: Running, job: str, *, skipped: int, failed: int) -> None:
+def wait_for_commits(run: Running, job: str, *, skipped: int) -> None:
     """Wait until the job runs, and has settled so many restored transactions."""
 
-    def counted() -> list[float]:
+    def counted() -> float:
         metrics.refresh(run.flink)
         vertices = [vertex["id"] for vertex in run.flink.vertices(job)]
-        return [
-            sum(value for vertex in vertices for _, value in run.flink.metric(job, vertex, name))
-            for name in ("alreadyCommittedCommittables", "failedCommittables")
-        ]
+        return sum(value for at in vertices for _, value in run.flink.metric(job, at, "alreadyCommittedCommittables"))
 
     def has_settled() -> bool:
         is_running = all(vertex["status"] == "RUNNING" for vertex in run.flink.vertices(job))
-        return is_running and counted() == [skipped, failed]
+        return is_running and counted() == skipped
 
     wait_until(has_settled, PATIENCE_S, "the restored commits", poll_s=1, seen=lambda: (counted(), run.failures(job)))
 
@@ -154,7 +148,7 @@ def check_idle_job(run: Running, job: str) -> None:
     take_checkpoint(run, job)
     forget(run, run.job.transactional_id_prefix())
     close_window(run, 1)
-    wait_for_commits(run, job, skipped=1, failed=0)
+    wait_for_commits(run, job, skipped=1)
     take_checkpoint(run, job)
     assert counts(run, run.pipeline.topics.results) == [EVENTS] * 2
 
@@ -166,48 +160,51 @@ def check_stopped_job(run: Running, job: str) -> tuple[Running, str]:
     savepoint = life_of(run).stop([run.job])[run.job]
     forget(run, run.job.transactional_id_prefix())
     forget_offsets(run)
-    delete_records(run, run.pipeline.topics.rejects)
+    delete_records(run, run.pipeline.topics.rejects, end_of(run, run.pipeline.topics.rejects))
 
     cause = refusal(run, flink_run(run, savepoint, {}))
     assert f"not found in {run.pipeline.topics.rejects}" in cause
     cure = cause.partition("SURECOUNT_TRANSACTIONS=")[2].split()[0]
     job = flink_run(run, savepoint, {"SURECOUNT_TRANSACTIONS": cure})
-    wait_for_commits(run, job, skipped=2, failed=0)
+    wait_for_commits(run, job, skipped=2)
     cancel(run, job)
 
     run = changed(run, run.file.read_text().replace("15 min", "10 s"))
     job = life_of(run).start([run.job])[run.job]
-    wait_for_commits(run, job, skipped=2, failed=0)
+    wait_for_commits(run, job, skipped=2)
     assert counts(run, run.pipeline.topics.results) == [EVENTS] * 3
     return run, job
 
 
-def check_crashed_job(run: Running, job: str) -> None:
-    """It ends between a snapshot and its commit. The transaction times out, and is forgotten."""
-    life = life_of(run)
+def crash(run: Running, job: str, minute: int) -> str:
+    """End the job between a snapshot and its commit. The transaction times out, and is forgotten."""
     take_checkpoint(run, job)
-    close_window(run, 3)
-    savepoint = life.savepoint([run.job])[run.job]  # Flink commits nothing after a savepoint
+    close_window(run, minute)
+    savepoint = life_of(run).savepoint([run.job])[run.job]  # Flink commits nothing after a savepoint
     cancel(run, job)
     forget(run, run.job.transactional_id_prefix())
+    return savepoint
 
-    assert f"was aborted, so its records are missing in {run.pipeline.topics.results}" in refusal(
-        run, flink_run(run, savepoint, {})
-    )
-    with pytest.raises(SurecountError, match=r"results-0-\d: aborted"):
-        life.start([run.job])
+
+def check_crashed_job(run: Running, job: str) -> None:
+    """Its result is written again, unless Kafka has deleted it."""
+    topic = run.pipeline.topics.results
+    crash(run, job, 3)
+    job = life_of(run).start([run.job])[run.job]
+    wait_until(lambda: counts(run, topic) == [EVENTS] * 4, PATIENCE_S, "the copy", seen=lambda: counts(run, topic))
+
+    # The marker of the abort stays, and the record before it goes.
+    savepoint = crash(run, job, 4)
+    delete_records(run, topic, end_of(run, topic) - 1)
+    assert topic in refusal(run, flink_run(run, savepoint, {}))
+    with pytest.raises(SurecountError, match="--accept transactions_gone"):
+        life_of(run).start([run.job])
     run = changed(run, run.file.read_text().replace("10 s", "15 min"))
-    life = life_of(run)
-    job = life.start([run.job], accepted=["transactions_gone"])[run.job]
-    wait_for_commits(run, job, skipped=0, failed=1)
+    job = life_of(run).start([run.job], accepted=["transactions_gone"])[run.job]
     take_checkpoint(run, job)
-    close_window(run, 4)
+    close_window(run, 5)
     take_checkpoint(run, job)
-    assert counts(run, run.pipeline.topics.results) == [EVENTS] * 4
-
-    start, end = (datetime.fromtimestamp(FIRST_MS / 1000 + minute * 60, UTC).isoformat() for minute in (3, 4))
-    run_for(run, "recount", "--from", start, "--to", end, "--reason", "a lost commit", "--yes")
-    assert counts(run, run.pipeline.topics.corrections) == [EVENTS]
+    assert counts(run, topic) == [EVENTS]
     cancel(run, job)
 
 
@@ -217,7 +214,7 @@ def check_recovered_job(run: Running) -> None:
     offsets = {(source, 0): end_of(run, source)}
     consumer_groups.commit(run.pipeline.kafka, run.job.group_id, offsets)
     job = flink_run(run, None, {}, recovery_number=1)
-    wait_for_commits(run, job, skipped=0, failed=0)
+    wait_for_commits(run, job, skipped=0)
     take_checkpoint(run, job)
     forget_offsets(run)
     take_checkpoint(run, job)
@@ -240,8 +237,8 @@ def test_a_topic_settles_transactions_of_version_1_far_from_its_end(make: Callab
     # An id that Kafka does not know stands for a forgotten one.
     expected = {
         (name, *committed): "COMMITTED",
-        ("forgotten", *aborted): "ABORTED_AND_FORGOTTEN",
-        ("forgotten", *fenced): "ABORTED_AND_FORGOTTEN",
+        ("forgotten", *aborted): "ABORTED",
+        ("forgotten", *fenced): "ABORTED",
         ("forgotten", *last): "COMMITTED",
         ("forgotten", last[0] + 1, 0): "UNKNOWN",
     }

@@ -8,11 +8,10 @@ from collections.abc import Callable
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.cluster.flink.metrics import restarts
-from surecount.cluster.kafka import clients
+from surecount.cluster.kafka import clients, topics
 from surecount.operate.doctor import health
 from tests.support.order_schemas import varint
-from tests.support.pipelines import PIPELINE, Running, results, wait_for_checkpoint
+from tests.support.pipelines import PIPELINE, Running, read_committed, results, wait_for_checkpoint
 from tests.support.small_registry import framed, small_registry
 
 SCHEMA = 'syntax = "proto3"; message Sale { int64 ts = 1; string customer = 2; int64 amount = 3; }'
@@ -99,8 +98,14 @@ def test_a_wait_longer_than_the_transaction_timeout_loses_nothing(make: Callable
     produce(run, 0, b"lookup")
     wait_for_problem(run, job_id, "your function raised Retry: the database is down")
     produce(run, 1, b"bad")
-    wait_until(lambda: restarts(run.flink, job_id), PATIENCE_S, "the sink to restart the job", poll_s=1)
-    assert "records have waited more than 14 s for a checkpoint" in run.flink.cause(job_id)
+    rejects_topic = [run.pipeline.topics.rejects]
+
+    def is_aborted() -> bool:
+        """The reject, and the marker after it."""
+        return sum(end for _, end in topics.offsets(run.pipeline.kafka, rejects_topic).values()) >= 2
+
+    wait_until(is_aborted, PATIENCE_S, "the broker to abort the reject", poll_s=1)
+    assert read_committed(run.pipeline, run.pipeline.topics.rejects, settle_s=0) == []
     down.unlink()
 
     wait_for_checkpoint(run, 1)
