@@ -17,7 +17,8 @@ write a lower one, if that can hold the data. Data without a marker has version 
 """
 _FOOT = """
 Results, corrections, adjustments and running totals have no marker. Rejects, clean records and duplicates name the
-release that wrote them, in the header `surecount.version`.
+release that wrote them, in the header `surecount.version`. In snapshots, the facts of sources and sinks follow the
+connector's own state, after a byte with their version, 1.
 
 - **A newer version is refused,** with an error that names it. A view lists a newer result as missing, and the audit
   reports it as malformed.
@@ -44,6 +45,7 @@ class Format(NamedTuple):
 _MEMBER = "`version`"
 FORMATS = (
     Format("Flink state of windows", "in each window log", "engine.windowing.window_state", "VERSION"),
+    Format("rules in Flink's state", "`v` in each bucket", "model.state_rules"),
     Format("partials in Flink's state", "in each partial", "engine.windowing.partials"),
     Format("Flink state of event ids", "in each id log", "engine.dedup.id_log"),
     Format("run ledger", f"{_MEMBER} in each file", "cluster.flink.run_ledger"),
