@@ -10,6 +10,8 @@ import pytest
 
 from surecount._util.waiting import wait_until
 from surecount.errors import SurecountError
+from surecount.history.evidence.input import failed_jobs
+from surecount.history.ledger import history
 from tests.support.aborted_output import WAIT_S, cancel, wait_for_records, written
 from tests.support.by_hand import flink_run, refusal
 from tests.support.faults import broker_away
@@ -157,6 +159,8 @@ def test_a_job_ends_if_a_broker_has_other_records_at_the_offsets_read(make):
     wait_until(lambda: run.flink.state(job_id) == "FAILED", WAIT_S, "the end", seen=lambda: run.failures(job_id))
     loss = f"{topic} partition 0 no longer has the record that the job has read at offset {2 * KEYS - 1}"
     assert loss in run.flink.cause(job_id)
+    (gap,) = failed_jobs.gaps(history(run.pipeline, run.flink).values(), 0)
+    assert f"{topic}-0 has lost its end" in gap.why
     with pytest.raises(SurecountError, match=loss):
         life_of(run).start([run.job])
 

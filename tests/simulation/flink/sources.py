@@ -104,14 +104,12 @@ class Source(Operator):
         if (last := split.last) is None:
             return
         entry = log.entry_at(last.offset)
-        if split.offset > log.end:
-            problem = f"ends before offset {split.offset}, up to which the job has read"
-        elif entry is not None and (entry.message is None or _digest_of(entry.message) != last.digest):
-            problem = f"has another record at offset {last.offset} than the job has read"
-        else:
-            return
-        cure = "`surecount rebuild`, or --accept records_replaced"
-        raise failure(f"{log.topic} partition {log.number} {problem}: a broker has lost records; cure: {cure}")
+        is_another = entry is not None and (entry.message is None or _digest_of(entry.message) != last.digest)
+        if split.offset > log.end or is_another:
+            raise failure(
+                f"{log.topic} partition {log.number} no longer has the record that the job has read at offset "
+                f"{last.offset}: a broker has lost records; `surecount rebuild`, or --accept records_replaced"
+            )
 
     def _pending(self) -> int:
         return sum(self._logs[partition].stable - split.offset for partition, split in self.splits.items())

@@ -18,7 +18,7 @@ PIPELINE = config.parse(SHOP, "shop.toml")
 
 
 def read(topics: list[str], *, bounded: bool = False) -> dict[str, str]:
-    arguments = Namespace(bounded=bounded, recovery_number=0, moved=[], topic_ids={})
+    arguments = Namespace(bounded=bounded, accepted=[], recovery_number=0, moved=[], topic_ids={})
     return connectors.record_batch_properties(
         PIPELINE, PIPELINE.ingest_job, topics, arguments, uid="1_kafka", projected=False
     )

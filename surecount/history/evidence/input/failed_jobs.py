@@ -22,10 +22,10 @@ RECORDS_REPLACED = "records_replaced"
 """The code with which such a job is started again."""
 
 _CAUSE = re.compile(
-    r"(?P<topic>\S+) partition (?P<partition>\d+) (has another record at|(?P<is_shorter>ends before)) "
-    r"offset (?P<offset>\d+)"
+    r"(?P<topic>\S+) partition (?P<partition>\d+) no longer has the record that the job has read "
+    r"at offset (?P<offset>\d+)"
 )
-"""As ``InputCheck.java`` words it."""
+"""As ``LastRecord.java`` words it. ``tests/real/life/test_snapshot_checks.py`` holds the two together."""
 
 
 def gaps(pasts: Iterable[Past], max_ahead_ms: int) -> Iterator[Gap]:
@@ -34,7 +34,7 @@ def gaps(pasts: Iterable[Past], max_ahead_ms: int) -> Iterator[Gap]:
         if past.failure is None or (cause := _CAUSE.search(past.failure.cause)) is None:
             continue
         partition = f"{cause['topic']}-{cause['partition']}"
-        offset = int(cause["offset"]) - (1 if cause["is_shorter"] else 0)
+        offset = int(cause["offset"])
         why = f"{partition} has lost its end: it no longer has the record that the job has read at offset {offset:,}"
         until = latest_event_ms(past.failure.at_ms, max_ahead_ms)
         yield Gap(until, why, REBUILD_FIX, "written_again", f"{partition}@{offset}")
