@@ -115,7 +115,7 @@ def test_a_field_name_is_refused_or_appears_unchanged_in_results(names: list[str
     found = OutputReader(truth.plans).result(key.encode(), result.encode())
     assert (found.key, found.sums) == (("ada", 'q"{}%s'), (3, 5))
     # The jar gets the names in hexadecimal.
-    arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={})
+    arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={}, accepted=[])
     read = record_batch_properties(pipeline, pipeline.aggregate_job, ["in"], arguments, uid="1_kafka", projected=True)
     given = {bytes.fromhex(node.split(".")[1]).decode() for node in read["surecount.record.batch.paths"].split(",")[1:]}
     assert given == {part for path in names for part in path.split(".")}

@@ -40,7 +40,7 @@ def test_flink_sql_has_kafkas_defaults_or_what_our_job_has():
     meter = pipeline()
     defaults, tuned = FlinkSql(None).variants().values()
     for task, bounded in (("meter", True), ("live", False)):
-        arguments = Namespace(bounded=bounded, topic_ids={})
+        arguments = Namespace(bounded=bounded, topic_ids={}, accepted=[])
         ours = record_batch_properties(meter, meter.aggregate_job, ["in"], arguments, uid="u", projected=True)
         assert defaults.consumer_properties(task) == {}
         assert tuned.consumer_properties(task) == {

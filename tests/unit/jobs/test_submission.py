@@ -93,7 +93,7 @@ pipeline = parse(
     },
     "p.toml",
 )
-arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={}, earlier=[])
+arguments = Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={}, earlier=[], accepted=[])
 for job in (ingest, aggregate):
     environment = StreamExecutionEnvironment.get_execution_environment(configuration(pipeline, {}))
     job.build(environment, pipeline, arguments)

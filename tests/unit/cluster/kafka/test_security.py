@@ -35,7 +35,10 @@ def test_the_java_client_gets_the_locations_of_secrets_and_no_secret(tmp_path: P
         **{f"surecount.security.{name}": path for name, path in files.items()},
     }
     assert translation.for_java(kafka) == expected
-    secured, arguments = pipeline(kafka.security), Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={})
+    secured, arguments = (
+        pipeline(kafka.security),
+        Namespace(bounded=False, recovery_number=0, moved=[], topic_ids={}, accepted=[]),
+    )
     for properties in (
         connectors.consumer_properties(secured, secured.aggregate_job, arguments),
         connectors.producer_properties(secured),
