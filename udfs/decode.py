@@ -31,8 +31,6 @@ from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_lim
 class Decode(ProcessFunction):
     """Decodes a batch into rows (:data:`udfs.rows.DECODED`): accepted records by bucket, rejects, and event times."""
 
-    touches_all_buckets = False
-    """Whether the first batch after a start sends something to every bucket, if only an empty piece."""
     applies_where = False
     """Whether a record that only some aggregates want is filtered here for the others."""
     header_names: tuple[str, ...] = ("topic", "partition", "offset", "reason", "timestamp", "detail")
@@ -60,7 +58,6 @@ class Decode(ProcessFunction):
         self._note = None
         if self._note_name is not None:
             self._note = note_file(self._note_name, context.get_index_of_this_subtask(), context.get_attempt_number())
-        self._untouched_buckets = range(self._spec.buckets if self.touches_all_buckets else 0)
         freeze_loaded_objects(context)
         limit_memory(context)
 
@@ -86,8 +83,7 @@ class Decode(ProcessFunction):
 
     def _completed(self, pieces: dict[int, bytes], _batch: Batch) -> dict[int, bytes]:
         """Return all that the buckets get for a batch."""
-        untouched, self._untouched_buckets = self._untouched_buckets, range(0)
-        return dict.fromkeys(untouched, b"") | pieces
+        return pieces
 
     def _with_found_topics(self, batch: Batch) -> Batch:
         """Number the topics that a pattern has found like listed ones, until the next such batch."""

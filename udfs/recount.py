@@ -39,8 +39,6 @@ class DecodeAndSelect(Decode):
     With ``id_buckets``, it sends records to :class:`KeepOneCopy`. Otherwise it combines them into partials.
     """
 
-    touches_all_buckets = True
-
     def __init__(
         self,
         spec: Spec,
@@ -56,13 +54,14 @@ class DecodeAndSelect(Decode):
 
     def open(self, context: RuntimeContext) -> None:
         self._selection = Selection(self._spec, self._task, is_inline=self._is_inline)
+        self._untouched_buckets = range(self._spec.buckets)
         super().open(context)
 
     def _process(self, batch: Batch) -> Iterator[Row]:
         try:
             decoded = patiently(lambda: self._decoder.decode(batch), None, limit_s=_PATIENCE_S)
         except WaitedTooLongError as error:
-            raise TimeoutError(f"decoding has waited {_PATIENCE_S:g} s: {str(error).partition(': ')[2]}") from None
+            raise TimeoutError(f"decoding has waited {_PATIENCE_S:g} s: {error}") from None
         pieces = dict.fromkeys(self._untouched_buckets, b"") | decoded.pieces
         self._untouched_buckets = range(0)
         if self._role != WITNESS:

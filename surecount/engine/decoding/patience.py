@@ -28,7 +28,7 @@ def note_file(name: str, subtask: int, attempt: int) -> Path:
 
 
 class WaitedTooLongError(RuntimeError):
-    """Restarts the job, so that a sink can commit."""
+    """Its text says why decoding has waited."""
 
 
 def patiently(
@@ -47,7 +47,7 @@ def patiently(
             except Retry as error:
                 why = _reason(error)
             if clock.monotonic() >= deadline:
-                raise WaitedTooLongError(f"the job restarts to commit its rejects before Kafka aborts them: {why}")
+                raise WaitedTooLongError(why)
             if why != noted:
                 _LOG.warning("decoding waits: %s", noted := why)
             if note is not None:

@@ -195,13 +195,6 @@ def test_a_rejected_relay_copy_has_the_origin_of_its_original(monkeypatch: pytes
     assert (one.key, one.value, one.producer_headers) == (None, good(POISON), [("own", b"1")])
 
 
-def test_every_bucket_is_touched_after_a_batch_was_split(monkeypatch: pytest.MonkeyPatch) -> None:
-    function = made(DecodeAndCombine)
-    break_stage(monkeypatch, "surecount.engine.windowing.combine.Combiner.__call__", ValueError())
-    found = process(function, batch([[Sent(good(POISON), kafka_ms=NOW)]]))
-    assert sorted(found.pieces) == list(range(SPEC.buckets))
-
-
 def test_a_shutdown_does_not_reject_a_record(monkeypatch: pytest.MonkeyPatch) -> None:
     function = made(DecodeAndCombine)
     break_stage(monkeypatch, "surecount.engine.windowing.combine.Combiner.__call__", KeyboardInterrupt())

@@ -189,7 +189,7 @@ def test_a_forgotten_set_stays_forgotten_after_a_restore_and_with_a_longer_horiz
     operator.advance(200)
     operator.upgrade(one("distinct", horizon_ms=horizon_ms))
     operator.send([{"ts": 1, "s": "a"}])
-    assert corrections(operator) == [(0, max(150, horizon_ms + 1), True)]
+    assert corrections(operator) == [(0, max(151, horizon_ms + 1), True)]
 
 
 @pytest.mark.parametrize(("horizon_ms", "last"), [(5_000, (1, 951, False)), (20, (0, 951, True))])

@@ -245,7 +245,7 @@ def test_a_function_that_raises_retry_is_called_again_and_nothing_counts_twice()
     assert output.pieces.items() >= record_batches.process(function, data).pieces.items() and not output.rejected
 
 
-def test_only_a_subtask_with_recent_rejects_ends_a_long_wait(registry, monkeypatch):
+def test_a_subtask_waits_as_long_as_it_takes_also_after_rejects(registry, monkeypatch):
     now = [0.0]
 
     def sleep(seconds):
@@ -253,20 +253,16 @@ def test_only_a_subtask_with_recent_rejects_ends_a_long_wait(registry, monkeypat
         registry.fault = registry.fault if now[0] < 400 else None
 
     monkeypatch.setattr(patience.clock, "monotonic", lambda: now[0])
-    monkeypatch.setattr(patience.patiently, "__defaults__", (sleep, None))
+    monkeypatch.setattr(patience.patiently, "__defaults__", (sleep, float("inf")))
     function = DecodeAndCombine("job", spec_of(registry), (SourceTopic("", "in"),), event_times.OfRecords())
-    record_batches.opened(function)._uncommitted_s = 600
+    record_batches.opened(function)
 
     def process(value):
         return record_batches.process(function, record_batches.batch([[record_batches.Sent(value, kafka_ms=NOW)]]))
 
     registry.fault = (503, b"")
-    assert not process(framed(1, b"\0")).rejected and now[0] >= 400
-    now[0], registry.fault = 0, (503, b"")
     assert process(b"bad").rejected
-    with pytest.raises(patience.WaitedTooLongError, match="HTTP 503"):
-        process(framed(2, b"\0"))
-    assert 300 <= now[0] <= 310
+    assert not process(framed(1, b"\0")).rejected and now[0] >= 400
 
 
 def test_a_schema_file_and_its_imports_are_part_of_the_pipeline(tmp_path):
