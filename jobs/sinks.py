@@ -15,14 +15,28 @@ from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import LARGEST_RECORD, Job, Pipeline
 
 
-def sink(outgoing: Any, pipeline: Pipeline, job: Job, kind: str, topic: str, uid: str, arguments: Namespace) -> None:
-    """Write a Java stream of records to a topic, exactly once. ``kind`` is part of the transactional id."""
+def sink(
+    outgoing: Any,
+    pipeline: Pipeline,
+    job: Job,
+    kind: str,
+    topic: str,
+    uid: str,
+    arguments: Namespace,
+    *,
+    may_end: bool = False,
+) -> None:
+    """Write a Java stream of records to a topic, exactly once. ``kind`` is part of the transactional id.
+
+    ``may_end`` says that the input may be bounded, although ``arguments`` do not.
+    """
     prefix = job.transactional_id_prefix(kind)
     # Windows may have keys from before sink.max_record was lowered. Write their results whole, if the topic takes them.
     limit = _allowed(topic) if kind in _SINKS_OF_RESULTS else largest_record(pipeline, topic) or LARGEST_RECORD
     properties = producer_properties(pipeline, limit) | start_properties(arguments) | {"surecount.group": job.group_id}
     # Takeover.java refuses a sink without state whose topic has records, unless these are expected.
-    if arguments.recovery_number or kind in _OPTIONAL_SINKS:
+    may_finish_early = (may_end or arguments.bounded) and kind in _SINKS_OF_SOURCES
+    if arguments.recovery_number or kind in _OPTIONAL_SINKS or may_finish_early:
         properties["surecount.continues"] = "true"
     if kind == "corrections" or (kind == "rejects" and pipeline.has_ingest):
         properties["surecount.shared"] = "true"
@@ -77,5 +91,8 @@ _QUICK_START = {"retry.backoff.ms": "20", "enable.metrics.push": "false", "metri
 
 _OPTIONAL_SINKS = ("running", "duplicate")
 """An upgrade may remove these, and a later one add them again."""
+
+_SINKS_OF_SOURCES = ("rejects", "copy")
+"""No shuffle precedes these. So one subtask may finish before the others, and later checkpoints lack its state."""
 
 _SINKS_OF_RESULTS = ("results", "corrections", "running")

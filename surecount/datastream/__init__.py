@@ -235,7 +235,10 @@ def write(counted: Counted) -> None:
     # Write each output in Kafka transactions. The sinks commit them when a checkpoint is complete. After a failure,
     # Flink restarts the job from the last complete checkpoint, and the sinks abort later transactions. "10_sink" and
     # the like are uids, by which Flink finds the state of an operator: never change them.
-    sink(counted._rejects, pipeline, job, "rejects", topics.rejects, part.uid("10_sink"), part.arguments)
+    may_end = not counted._is_of_kafka
+    sink(
+        counted._rejects, pipeline, job, "rejects", topics.rejects, part.uid("10_sink"), part.arguments, may_end=may_end
+    )
     sink(counted._results, pipeline, job, "results", topics.results, part.uid("15_sink"), part.arguments)
     sink(counted._corrections, pipeline, job, "corrections", topics.corrections, part.uid("19_sink"), part.arguments)
     if counted._dropped is not None:

@@ -116,6 +116,9 @@ public final class AnnouncingSource<T>
     @Override
     public SplitEnumerator<KafkaPartitionSplit, KafkaSourceEnumState> restoreEnumerator(
             SplitEnumeratorContext<KafkaPartitionSplit> context, KafkaSourceEnumState state) throws Exception {
+        if (source.getBoundedness() == Boundedness.BOUNDED) {
+            return new EndingEnumerator(context, ending -> source.restoreEnumerator(ending, state));
+        }
         return source.restoreEnumerator(context, state);
     }
 
