@@ -71,6 +71,8 @@ final class GuardedWriter
         GuardedWriter guarded = new GuardedWriter(sink, properties, topic, prefix, context, states);
         try {
             guarded.begin(prefix, states);
+            var clock = context.getProcessingTimeService();
+            clock.registerTimer(clock.getCurrentProcessingTime(), due -> guarded.copyAborted());
         } catch (IOException | RuntimeException e) {
             guarded.close(); // Flink closes only a writer that has started
             throw e;
@@ -92,8 +94,18 @@ final class GuardedWriter
             producerIds.add(kafka.producerId());
             long nowMs = System.currentTimeMillis();
             offsets = new WrittenOffsets(StoredTopic.answer(ends, "the offsets of " + topic.name()), topic::askForEnds, nowMs);
+        }
+    }
 
-            // 3. Write the snapshot's aborted transactions again, before any new record.
+    /**
+     * Writes the snapshot's aborted transactions again, before any new record. That waits until the task runs: its other
+     * operators restore their state after the writer, which may take longer than a transaction may last.
+     */
+    private void copyAborted() throws IOException {
+        if (subtask.aborted.isEmpty()) {
+            return;
+        }
+        try (topic) {
             for (AbortedTransaction aborted : subtask.aborted) {
                 copy(aborted);
             }
@@ -114,6 +126,7 @@ final class GuardedWriter
 
     @Override
     public void write(byte[][] element, Context context) throws IOException, InterruptedException {
+        copyAborted();
         writer.write(element, context);
     }
 
@@ -125,6 +138,7 @@ final class GuardedWriter
     @Override
     public void flush(boolean endOfInput) throws IOException, InterruptedException {
         hasEnded |= endOfInput;
+        copyAborted();
         writer.flush(endOfInput);
     }
 

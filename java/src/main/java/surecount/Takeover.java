@@ -6,6 +6,7 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.stream.IntStream;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
 
 /**
@@ -16,7 +17,10 @@ final class Takeover {
 
     private static final String NOT_NEWEST = "not_newest";
 
-    /** "true" if the topic may have records although the sink has no state: it is new in the job, or recovered. */
+    /**
+     * "true" if the topic may have records although the sink has no state: it is new in the job, is recovered,
+     * or its first subtask may have finished.
+     */
     static final String CONTINUES_CONFIG = "surecount.continues";
 
     /** "true" if commands or another job write the topic, too. */
@@ -68,8 +72,12 @@ final class Takeover {
 
         // 4. It may still commit what it has written so far. End those transactions, and see how they have ended.
         for (String id : refuseLaterOutput(owned[0])) {
-            Lease.take(admin, id);
-            refuseLaterOutput(owned[0]);
+            // Any other may be of a subtask of this job, which has started already.
+            int writer = WriterState.subtaskOf(prefix, id);
+            if (writer >= 0 && IntStream.of(owned).anyMatch(subtask -> subtask == writer % total)) {
+                Lease.take(admin, id);
+                refuseLaterOutput(owned[0]);
+            }
         }
         return lease;
     }
@@ -90,7 +98,7 @@ final class Takeover {
         return null;
     }
 
-    /** Returns the writer's transactional ids with later records that are neither committed nor aborted. */
+    /** Returns the transactional ids with later records that are neither committed nor aborted. */
     private List<String> refuseLaterOutput(int subtask) throws IOException {
         List<String> undecided = new ArrayList<>();
         if (Settlement.rewrites(properties)) {
@@ -99,21 +107,21 @@ final class Takeover {
         // The first subtask has state if any has.
         if (states.isEmpty() && subtask == 0 && !isSet(CONTINUES_CONFIG) && !start.accepts(NOT_NEWEST, "")) {
             refuse(later.find(Map.of(), (producerId, committedMs) -> isOfSink(producerId)), "the job has no state, but");
-            later.undecidedIds().stream().filter(id -> id.startsWith(prefix + "-")).forEach(undecided::add);
+            undecided.addAll(later.undecidedIds());
         }
         for (WriterState state : states) {
             WriterState.Reach reach = state.reach();
             if (reach != null && !start.accepts(NOT_NEWEST, reach.start())) {
                 String place = later.find(reach.ends(), (producerId, committedMs) -> isOf(state, producerId, committedMs));
                 refuse(place, "the snapshot is not the newest: after it,");
-                later.undecidedIds().stream().filter(state::owns).forEach(undecided::add);
+                undecided.addAll(later.undecidedIds());
             }
         }
         return undecided;
     }
 
     private boolean isOfSink(long producerId) throws IOException {
-        return !isSet(SHARED_CONFIG) || later.idOf(producerId).startsWith(prefix + "-");
+        return !isSet(SHARED_CONFIG) || WriterState.subtaskOf(prefix, later.idOf(producerId)) >= 0;
     }
 
     /** Returns whether a transaction after a state's reach was written by that state's subtask, or by a successor. */

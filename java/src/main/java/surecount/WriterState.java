@@ -7,6 +7,8 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.flink.connector.kafka.sink.KafkaWriterState;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 
@@ -58,13 +60,14 @@ record WriterState(KafkaWriterState ids, Reach reach) {
 
     /** Returns whether a transactional id of the sink is of this state's subtask, also at a higher parallelism. */
     boolean owns(String transactionalId) {
-        String prefix = ids.getTransactionalIdPrefix() + "-";
-        if (!transactionalId.startsWith(prefix)) {
-            return false;
-        }
-        String subtask = transactionalId.substring(prefix.length()).split("-")[0];
-        return subtask.matches("\\d{1,9}")
-                && Integer.parseInt(subtask) % ids.getTotalNumberOfOwnedSubtasks() == ids.getOwnedSubtaskId();
+        int subtask = subtaskOf(ids.getTransactionalIdPrefix(), transactionalId);
+        return subtask >= 0 && subtask % ids.getTotalNumberOfOwnedSubtasks() == ids.getOwnedSubtaskId();
+    }
+
+    /** Returns the subtask in a transactional id, or -1 if it is not of the sink with this prefix. */
+    static int subtaskOf(String prefix, String transactionalId) {
+        Matcher id = Pattern.compile(Pattern.quote(prefix) + "-(\\d{1,9})-\\d+").matcher(transactionalId);
+        return id.matches() ? Integer.parseInt(id.group(1)) : -1;
     }
 
     /** Adds the reach to the connector's bytes. */
