@@ -39,10 +39,9 @@ _METADATA = "_metadata"
 _SOURCE_STATE = "SourceReaderState"
 _MAX_LONG = (1 << 63) - 1
 _COMMITTER_STATE = "streaming_committer_raw_states"
+_WRITER_STATE = "writer_raw_states"
 _EVEN_MARK = "even placement"
-_KNOWN_STATES = frozenset(
-    {_SOURCE_STATE, _COMMITTER_STATE, "writer_raw_states", "newest", "limit", "listed", _EVEN_MARK}
-)
+_KNOWN_STATES = frozenset({_SOURCE_STATE, _COMMITTER_STATE, _WRITER_STATE, "newest", "limit", "listed", _EVEN_MARK})
 """The third is of Kafka sinks. The others are of the operators in ``java/``."""
 _READ_UIDS = r"(1_kafka|replayed|(10|15|19|dropped|running)_sink)(_\d+)?|(windows|deduplicate)(_gather)?"
 """The sources, sinks and keyed operators of :mod:`surecount.datastream`, without a prefix."""
@@ -69,6 +68,7 @@ def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
         content = partial(_downloaded, path) if is_s3 else _opened
         properties = metadata.getCheckpointProperties()
         savepoint = properties is not None and properties.isSavepoint()
+        is_drained = savepoint and properties.getCheckpointType().shouldDrain()
         operators = metadata.getOperatorStates().toArray()
         if uid_prefix:  # the user's operators may have any state, also that of other Kafka sources and sinks
             operators = [one for one in operators if is_ours(one.getOperatorUid().orElse(""), uid_prefix)]
@@ -77,10 +77,10 @@ def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
             "id": metadata.getCheckpointId(),
             "at_ms": at_ms,
             "savepoint": savepoint,
-            "drained": savepoint and properties.getCheckpointType().shouldDrain(),
+            "drained": is_drained,
             "is_final": savepoint and properties.getCheckpointType().isSynchronous(),
             "is_even": any(_EVEN_MARK in _state_names(operator) for operator in operators),
-            "has_watermark": any(_keeps_watermark(operator) for operator in operators),
+            "keeps_drain": is_drained and any(_has_lease(operator, content) for operator in operators),
             "max_parallelism": max((o.getMaxParallelism() for o in operators if _is_keyed(o)), default=0),
             "offsets": sorted(split for operator in operators for split in _splits(jvm, operator, content)),
             "committables": sorted(found for operator in operators for found in _committables(jvm, operator, content)),
@@ -151,9 +151,12 @@ def _is_keyed(operator: Any) -> bool:
     return any(not state.getManagedKeyedState().isEmpty() for state in operator.getStates().toArray())
 
 
-def _keeps_watermark(operator: Any) -> bool:
-    """Whether it has the state of ``ClosedWindows.java``."""
-    return operator.getOperatorUid().orElse("").endswith("windows_gather") and "newest" in _state_names(operator)
+def _has_lease(operator: Any, content: _Content) -> bool:
+    """Whether it is a sink's writer with a ``Lease.java``, so of 0.6.0 or later.
+
+    The state of ``ClosedWindows.java`` would not tell: after a rollback, earlier code keeps it without updating it.
+    """
+    return any(re.search(rb"-\d+-lease", element) for element in _elements(operator, _WRITER_STATE, content))
 
 
 def _state_names(operator: Any) -> list[str]:

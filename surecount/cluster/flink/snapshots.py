@@ -59,7 +59,7 @@ class Snapshot:
     - ``moved``: whether ``offsets`` were translated to topics that were restored from a backup.
     - ``recovery_number``: the recovery number for a run that starts from this snapshot.
     - ``is_final``: whether it is the savepoint of a stop. ``is_even``: whether it has the mark of that placement.
-    - ``has_watermark``: whether it knows which windows are closed. Snapshots up to 0.5.0 do not.
+    - ``keeps_drain``: whether it is drained, and knows which windows that has closed. Snapshots up to 0.5.0 do not.
     """
 
     path: str
@@ -75,7 +75,7 @@ class Snapshot:
     recovery_number: int = 0
     is_final: bool = False
     is_even: bool = False
-    has_watermark: bool = False
+    keeps_drain: bool = False
 
 
 @dataclass(frozen=True)

@@ -104,7 +104,7 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
 
 
 def _drained(snapshot: Snapshot, job: Job) -> Iterator[Refusal]:
-    if snapshot.drained and job.kind == "aggregate" and not snapshot.has_watermark:
+    if snapshot.drained and job.kind == "aggregate" and not snapshot.keeps_drain:
         yield Refusal(
             "drained",
             "a release up to 0.5.0 has taken it with --drain, and has not kept which windows that closed",

@@ -55,7 +55,7 @@ def codes(
 
 def test_the_newest_snapshot_is_accepted() -> None:
     assert codes() == set()
-    assert codes(replace(NEWEST, drained=True, has_watermark=True)) == set()
+    assert codes(replace(NEWEST, drained=True, keeps_drain=True)) == set()
 
 
 @pytest.mark.parametrize(
