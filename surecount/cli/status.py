@@ -38,6 +38,7 @@ def status(
 
     A job has a problem if it failed, runs twice, or restarted within 10 minutes or since its last checkpoint.
     So has one that waits for its schema registry, or because your function raises Retry.
+    So has one that was cancelled before it had committed its last checkpoint.
     Failed or overdue checkpoints are problems, and so are commits that an earlier release has lost. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.

@@ -26,6 +26,7 @@ from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
@@ -83,7 +84,7 @@ def view(
     if once:
         present = followed(loaded, directory, flink)
         note_losses(present)
-        _fill_once(present, members(present, tell))
+        _fill_once(present, members(present, tell), _left_unwritten(directory, flink, present))
         return
     with ending_within(_END_S), keeping():
         for present in each_generation(loaded, directory, flink):
@@ -105,6 +106,13 @@ def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], objec
         failed_jobs.note(pipeline, Flink(flink_url(directory, flink)), tell)
 
 
+def _left_unwritten(directory: Path, flink: str | None, pipeline: Pipeline) -> SurecountError | None:
+    """Until Kafka aborts the transactions that an ended job has left open, only its checkpoint tells of them."""
+    with suppress(SurecountError):  # there is no cluster
+        return left_unwritten(pipeline, pipeline.aggregate_job, Flink(flink_url(directory, flink)))
+    return None
+
+
 def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) -> None:
     """Return when another generation is the current one. Raises why a database cannot be filled any more."""
     watch, looked_s = SwitchWatch(filling.pipeline), clock.monotonic()
@@ -123,8 +131,8 @@ def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) 
             raise
 
 
-def _fill_once(pipeline: Pipeline, stores: Sequence[Member]) -> None:
-    """Fill each database. Raises SurecountError if one lacks records."""
+def _fill_once(pipeline: Pipeline, stores: Sequence[Member], unwritten: SurecountError | None) -> None:
+    """Fill each database. Raises SurecountError if one lacks records, also those that are ``unwritten``."""
     lacking = []
     for member in stores:
         with err.status(f"filling {member.database}"):
@@ -137,10 +145,12 @@ def _fill_once(pipeline: Pipeline, stores: Sequence[Member]) -> None:
             out.print(f"{member.database} has the results that Kafka has not deleted; {lacks}", soft_wrap=True)
         elif missing:
             out.print(f"{member.database} has the results that Kafka has not deleted", soft_wrap=True)
-        else:
+        elif unwritten is None:
             out.print(f"{member.database} is complete", soft_wrap=True)
     if lacking:
         raise SurecountError("\n".join(lacking), "`surecount audit PIPELINE --view` names their offsets", exit_code=1)
+    if unwritten is not None:
+        raise unwritten
 
 
 def _flink(directory: Path, flink: str | None) -> Flink | None:

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from surecount.history.cuts.aborted_results import aborted_results
+from surecount.operate.doctor import health
 from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, Owner
@@ -123,6 +124,27 @@ def test_the_view_is_not_complete_while_results_wait(simulate):
     answer = owner.ask("query", "monthly")
     assert len(answer["rows"]) == len(CUSTOMERS) + 1
     assert answer["as_of"]["complete_until"] > "2025-02-01"
+
+
+@pytest.mark.parametrize("outage_ms", [0, 20 * MINUTE], ids=["open", "aborted"])
+def test_nothing_is_green_after_a_cancel_between_two_commits(simulate, outage_ms):
+    owner = Outage(simulate)
+    owner.world.advance(ms_of("2025-02-01T00:00:00Z") - owner.world.now_ms - HOUR)
+    owner.hold_at_commit("results", 2)
+    owner.world.advance(HOUR)
+    while not any(job.is_held for job in owner.cluster.running):
+        owner.world.advance(5_000)
+    owner.run.flink.cancel(owner.run.flink.running("shop.aggregate").id)
+    owner.world.advance(outage_ms)
+    assert len(owner.january()) < len(CUSTOMERS)
+
+    assert WAITING in owner.refusal("view", "--once")
+    [job, *_] = health.of_jobs(owner.run.flink)
+    assert WAITING in job.problems[0]
+
+    owner.continue_jobs()
+    owner.command("view", "--once")
+    assert not any(job.problems for job in health.of_jobs(owner.run.flink))
 
 
 def test_the_continuous_audit_waits_for_aborted_results(simulate):

@@ -11,6 +11,7 @@ from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Committable, Folders, Snapshot, latest, read, with_translated_offsets
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.local.own_client import environment_for
+from surecount.history.cuts.aborted_results import WaitingOutputError
 from surecount.history.cuts.waiting_output import OutputState
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline
@@ -72,6 +73,16 @@ class CheckpointedOutput:
         outcomes = ask(self._pipeline.kafka, environment_for(flink), written=written).outcomes
         topics = sorted({topic for one, topic in written.items() if outcomes.get(one) in _NOT_WRITTEN})
         return f"checkpoint {snapshot.id} has records for {', '.join(topics)} that are not committed" if topics else ""
+
+
+def left_unwritten(pipeline: Pipeline, job: Job, flink: Flink) -> WaitingOutputError | None:
+    """The error if a job has ended before it has committed its last checkpoint. Raises SurecountError."""
+    if flink.running(job.name) is not None:
+        return None
+    state = CheckpointedOutput(pipeline, flink)(job, is_patient=False)
+    if state is None or not state.waiting:
+        return None
+    return WaitingOutputError(f"output of {job.name} is waiting to be written again: {state.waiting}", may_run=False)
 
 
 def last_snapshots(job: Job, flink: Flink) -> tuple[Sequence[Run], dict[str, Run]]:

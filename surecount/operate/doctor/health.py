@@ -15,7 +15,9 @@ from surecount.cluster.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import Ledger, Run, run_of
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka.refusals import mend_of
-from surecount.model.config import Kafka
+from surecount.cluster.kafka.topics import ids_of
+from surecount.history.cuts.checkpointed_output import left_unwritten
+from surecount.model.config import Job, Kafka, Pipeline
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
 from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
@@ -146,9 +148,32 @@ def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: b
     if job.state in _CHECKED:
         findings += _check_running(cluster, job, ledger)
     if not replaced and not isinstance(ledger, Unknown):
+        findings += _check_cancelled(cluster, job, ledger) if job.state == "CANCELED" else []
         lost = or_unknown(ledger.lost)
         findings.append(unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost))
     return findings
+
+
+def _check_cancelled(cluster: _Cluster, job: FlinkJob, ledger: Ledger) -> list[Finding]:
+    """A job that is cancelled between a checkpoint and its commit leaves output that only a start writes."""
+
+    def look() -> list[Finding]:
+        if (run := run_of(ledger.runs(), job.id)) is None:
+            return []
+        pipeline = run.pipeline()
+        ours = _job_of(pipeline, job)
+        ids_of(pipeline.kafka, ours.outputs)  # fails sooner than the JVM that asks for transactions
+        error = left_unwritten(pipeline, ours, cluster.flink)
+        return [] if error is None else [Finding("fail", f"{error.message}; `surecount start` writes it")]
+
+    findings = or_unknown(look)
+    if isinstance(findings, Unknown):  # no alarm: the brokers may require client properties
+        return [Finding("unknown", f"{job.name}: whether it has committed all output is unknown: {findings.why}")]
+    return findings
+
+
+def _job_of(pipeline: Pipeline, job: FlinkJob) -> Job:
+    return pipeline.job(job.name.removeprefix(pipeline.aggregate_job.name.removesuffix("aggregate")))
 
 
 def _check_recount(cluster: _Cluster, job: FlinkJob, *, replaced: bool) -> Iterator[Finding]:
@@ -175,7 +200,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
             unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}"),
             Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
         ]
-    ours = pipeline.job(job.name.removeprefix(pipeline.aggregate_job.name.removesuffix("aggregate")))
+    ours = _job_of(pipeline, job)
     facts = cluster.facts(job, ours.inputs)
     findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
     if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
