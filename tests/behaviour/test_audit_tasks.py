@@ -10,7 +10,7 @@ import pytest
 from surecount.audit.follow import delegation
 from surecount.audit.proofs.adjustments.stored_voids import StoredVoids
 from surecount.audit.proofs.inline.proof import ListProof
-from surecount.audit.subtotals import collector, days, id_table
+from surecount.audit.subtotals import collector, days, id_table, upkeep
 from surecount.audit.subtotals.archive import Archive
 from surecount.audit.subtotals.manifest import Manifest
 from surecount.audit.tasks import kinds as tasks
@@ -183,6 +183,8 @@ def kill_at(monkeypatch, meter, kind, numbers):
 @pytest.mark.parametrize("kind", [tasks.CountRange, tasks.JudgeIds])
 def test_after_a_killed_taskmanager_only_the_missing_tasks_run(meter, monkeypatch, kind):
     kill_at(monkeypatch, meter, kind, {3})
+    # The missing task is cut into small ones, whose files the command may merge afterwards.
+    monkeypatch.setattr(upkeep, "compact", lambda _: None)
 
     with work_done(monkeypatch) as done:
         said = meter.run.attempt("audit", *ON_FLINK, "--json")

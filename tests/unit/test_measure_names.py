@@ -27,7 +27,7 @@ OTHER_MEANINGS = {
         {"latest"},
         "operate/chaos/run cli/watch operate/doctor/ask_flink "
         "cluster/flink/access history/cuts/closed_until "
-        "operate/lifecycle/restore operate/lifecycle/upgrade",
+        "operate/lifecycle/restore operate/lifecycle/upgrade operate/lifecycle/prune operate/chaos/long_faults",
     ),
     "the latest version of a schema": ({"latest"}, "model/registry/client"),
     "the latest event time of some records": (

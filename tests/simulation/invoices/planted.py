@@ -14,7 +14,7 @@ FAULTS = {
     "continuous": Planted(f"{_EVIDENCE}.continuous", "switches.append(entry)", "pass"),
 }
 FINDERS = {
-    "input": "no_voids raw_end.cut none",
+    "input": "no_voids raw_end.cut state.deleted",
     "rules": "no_voids sum.default none",
     "once": "inline none calendar.east.rebuilt",
     "exact": "inline none late.straggler",
