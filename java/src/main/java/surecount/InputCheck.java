@@ -12,6 +12,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerR
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.PollLimit;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.KafkaException;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.Metric;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.Node;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
@@ -106,7 +107,8 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
                 }
                 return true;
             }
-        } catch (IOException e) {
+        } catch (IOException | IllegalStateException | KafkaException e) {
+            // The consumer and the connector would hide the unchecked ones, and then take the records.
             LOG.info("Offset {} of {} cannot be checked yet: {}", offset, partition, e.toString());
             close();
         }

@@ -10,6 +10,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.BufferSupplier;
+import org.apache.flink.util.FlinkRuntimeException;
 
 /** The offset and a digest of the last record that a source has read of a partition. The digest has 64 bits. */
 record LastRecord(long offset, long digest) {
@@ -42,7 +43,8 @@ record LastRecord(long offset, long digest) {
         String found = partition.topic() + " partition " + partition.partition() + " no longer has the record that the job"
                 + " has read at offset " + offset + ": a broker has lost records, or the topic was deleted and recreated";
         if (!isCounted) {
-            return new IllegalStateException(found + "; the job restarts from its last checkpoint");
+            // The connector would take an IllegalStateException of a poll for an empty assignment, and go on.
+            return new FlinkRuntimeException(found + "; the job restarts from its last checkpoint");
         }
         return Start.refusal(found + ", so the job would skip the new records that get those offsets; raise `generation`,"
                 + " and `surecount rebuild PIPELINE --reason TEXT` counts what Kafka has now; or start with --accept "
