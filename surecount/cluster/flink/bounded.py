@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 
 from surecount._util import clock
-from surecount._util.waiting import wait_until
+from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink.lost_channels import fix_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Failure, Flink
 from surecount.cluster.flink.run_ledger import TakenError
@@ -20,6 +21,7 @@ MAX_RESTARTS = 5
 """After so many restarts without progress, the wait for a bounded job ends. Flink itself never gives up."""
 
 _START_TIMEOUT_S = 120.0
+_CAUSE_TIMEOUT_S = 10.0
 _POLL_S = 0.5
 
 
@@ -33,7 +35,10 @@ def wait_until_running(flink: Flink, job_id: str) -> float:
     def running() -> bool:
         state = flink.state(job_id)
         if state in ("FAILED", "RESTARTING", "FAILING"):
-            cause = flink.cause(job_id)
+            cause = ""
+            # Flink lists a failure only after it has cancelled the other tasks.
+            with suppress(WaitTimeoutError):
+                cause = wait_until(partial(flink.cause, job_id), _CAUSE_TIMEOUT_S, "the cause")
             raise SurecountError(f"the job fails: {cause}", mend_of(cause), exit_code=1)
         if state in ("CANCELED", "CANCELLING"):
             raise TakenError(f"job {job_id} is {state}: another command has cancelled it")
