@@ -28,7 +28,8 @@ def test_aborted_output_of_the_release_is_written_again(make, tmp_path):
         pytest.skip(f"the clone lacks {WITHOUT_EXTENTS.commit}: run `git fetch --unshallow`")
     release = extracted(WITHOUT_EXTENTS.commit, tmp_path)
     release.build_jars()
-    run = make(PIPELINE.replace("MODE", "inline"))
+    # The release refuses an interval that leaves no time for an outage.
+    run = make(PIPELINE.replace("MODE", "inline").replace('interval = "1 h"', 'interval = "8 min"'))
     with stock_flink(tmp_path / "flink") as cluster:
         flink = Flink(cluster.url)
         release.run(tmp_path, "submit", run.file.name, "--flink", cluster.url, "--parallelism", 2)
