@@ -79,11 +79,12 @@ class Injector:
         timeout_s = pipeline.sink.transaction_timeout / 1000
         window_s = shortest_window_ms(pipeline) / 1000
         faults = LongFaults(self.stack, pipeline.kafka, running.id, job.outputs[0], timeout_s, window_s)
+        is_aborted = True
         if step.fault.name == "long-stall":
-            faults.stall(partial(self.add_event, "fault"))
+            is_aborted = faults.stall(partial(self.add_event, "fault"))
         else:
             faults.outage(partial(self.add_event, "fault"))
-        self.add_event("note", f"Kafka has aborted records in {job.outputs[0]}")
+        self.add_event("note", f"Kafka has aborted {'records' if is_aborted else 'no records'} in {job.outputs[0]}")
 
     def _signal(self, victims: Sequence[Victim], number: signal.Signals) -> None:
         for name, pid in victims:

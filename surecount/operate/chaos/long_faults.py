@@ -45,7 +45,7 @@ T = TypeVar("T")
 class LongFaults:
     """Faults of the job ``job_id``, which writes to ``topic`` at least once in ``output_every_s`` seconds.
 
-    ``timeout_s`` is its transaction timeout. The methods raise SurecountError if no attempt makes Kafka abort output.
+    ``timeout_s`` is its transaction timeout. :meth:`outage` raises SurecountError if Kafka aborts no output.
     """
 
     stack: Stack
@@ -67,9 +67,10 @@ class LongFaults:
                     return
         raise SurecountError(f"{self.topic}: each commit was quicker than the outage, or no checkpoint completed")
 
-    def stall(self, on_begin: Callable[[str], object]) -> None:
-        """Freeze all Python workers until Kafka has aborted output. No process ends.
+    def stall(self, on_begin: Callable[[str], object]) -> bool:
+        """Freeze all Python workers beyond the timeout, and return whether Kafka has aborted output. No process ends.
 
+        A job with little input may write only at checkpoints. Then its commits need no worker, and nothing is aborted.
         ``on_begin`` gets a description when the stall has outlasted a commit.
         """
         with closing(KafkaLog(self.kafka)) as log:
@@ -80,8 +81,11 @@ class LongFaults:
                     if held := self._held(log):
                         on_begin("SIGSTOP until Kafka aborts the output: all Python workers")
                         if self._ends_in_abort(log, held):
-                            return
-        raise SurecountError(f"{self.topic}: each commit was quicker than the stall")
+                            return True
+        with frozen(self._workers()):
+            on_begin("SIGSTOP beyond the transaction timeout: all Python workers")
+            clock.sleep(self.timeout_s + _COMMIT_S)
+        return False
 
     def _try_outage(self, log: KafkaLog, snapshot_s: float, on_begin: Callable[[str], object]) -> bool:
         """Return whether the TaskManagers were killed. Otherwise all processes continue."""
