@@ -7,7 +7,6 @@ the machine stops.
 from __future__ import annotations
 
 import fcntl
-import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -17,12 +16,12 @@ import orjson
 import pyarrow as pa
 
 from surecount._util.versions import version_of
+from surecount.audit.count import migrations
 from surecount.audit.count.durable import read_table, replace_file, unusable, write_table
 from surecount.audit.count.share import ALL, Share
 from surecount.audit.count.value_log import Extent, ValueLog
 from surecount.audit.outputs.given_up import RecordId
 from surecount.audit.outputs.rejects import Reject
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals.times import Times, as_times
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
@@ -32,6 +31,9 @@ VERSION = 8
 _STATUS_VERSION = 1
 _HEADER = b"surecount"
 _BEGIN_AGAIN = "choose another --state: the audit then begins again"
+_OFFSETS = ("positions", "judged_at", "rejects_from")
+_NUMBERS = ("results", "windows", "differences", "unjudged", "verdict_ms", "filtered")
+_PLAIN = ("topic_ids", "closed_through", *_NUMBERS, "forgotten", "watermarks", "doubted")
 
 
 @dataclass
@@ -189,7 +191,7 @@ class Store:
                     raise SurecountError(f"{self._file} is not the state of an audit", "choose another --state")
                 content = orjson.loads(file.read(int.from_bytes(file.read(8), "little")))
                 version = version_of(content, VERSION, str(self._file))
-                if version < 2:
+                if version < migrations.FIRST_VERSION:
                     raise SurecountError(f"{self._file} is of a version before the first release", _BEGIN_AGAIN)
                 if content["sample"] != self._share.sample:
                     raise SurecountError(
@@ -197,9 +199,8 @@ class Store:
                         "give that --sample, or choose another --state",
                     )
                 tables = {name: read_table(file) for name in content["tables"]}
-            if version == 2:
-                tables = {name: _from_version_2(table) for name, table in tables.items()}
-            return _state(content, tables | self._values.read(Extent(*content.get("values", ()))))
+            migrations.convert_state(version, content, tables)
+            return _state(content, tables | self._values.read(Extent(*content["values"])))
         except FileNotFoundError:
             return None
         except (OSError, ValueError, KeyError, TypeError, OverflowError, MemoryError) as error:
@@ -239,9 +240,7 @@ def status_of(folder: Path, pipeline: str) -> Status | None:
     """
     try:
         files = [folder / f"{pipeline}.json", *folder.glob(f"{pipeline}.*-of-*.json")]
-        found = [orjson.loads(file.read_bytes()) for file in files if file.exists()]
-        for content in found:
-            version_of(content, _STATUS_VERSION, f"the status of an audit in {folder}")
+        found = [_read_status(file) for file in files if file.exists()]
     except (OSError, ValueError) as error:
         raise SurecountError(f"{folder}: {error}", "name the --state folder of surecount audit --follow") from error
     if not found:
@@ -251,22 +250,14 @@ def status_of(folder: Path, pipeline: str) -> Status | None:
     verdict_ms = min(one["verdict_ms"] for one in found) if is_complete else 0
     # Each shard reads all records, and the first one proves the journal.
     of_any = ("filtered", "voided", "adjustments", "entries", "unproven_entries")
-    most = {name: max(one.get(name, 0) for one in found) for name in of_any}
+    most = {name: max(one[name] for one in found) for name in of_any}
     return Status(**{name: sum(one[name] for one in found) for name in names}, verdict_ms=verdict_ms, **most)
 
 
-def _from_version_2(table: pa.Table) -> pa.Table:
-    """Convert residuals that were stored as input less outputs. They are what the outputs still have to show."""
-
-    def renamed(name: str) -> str:
-        name = re.sub(r"^sum(\d+):", r"expected:\1:sum", name)
-        return "expected" if name == "count" else re.sub(r"^error(\d+):", r"found:\1:error", name)
-
-    table = table.rename_columns([*map(renamed, table.column_names)])
-    # The number of outputs is unknown. With more than one, each rounding is allowed for.
-    for name, value in (("found", 0), ("outputs", 2)):
-        table = table.append_column(name, pa.repeat(value, len(table)))
-    return table
+def _read_status(file: Path) -> dict[str, Any]:
+    content = orjson.loads(file.read_bytes())
+    version_of(content, _STATUS_VERSION, f"the status of an audit in {file.parent}")
+    return migrations.converted_status(content)
 
 
 def _listed(offsets: Mapping[TopicPartition, int]) -> list[Any]:
@@ -280,8 +271,8 @@ def _offsets(listed: list[Any]) -> dict[TopicPartition, int]:
 def _content(state: State) -> dict[str, Any]:
     """What is stored as JSON: everything but the tables."""
     return {
-        **{name: _listed(getattr(state, name)) for name in ("positions", "judged_at", "rejects_from")},
-        **{name: getattr(state, name) for name in (*_PLAIN, *_LATER)},
+        **{name: _listed(getattr(state, name)) for name in _OFFSETS},
+        **{name: getattr(state, name) for name in _PLAIN},
         "rejects": [
             [*record, one.expected and [*one.expected], list(map(list, one.found)), one.seen]
             for record, one in state.rejects.items()
@@ -291,11 +282,6 @@ def _content(state: State) -> dict[str, Any]:
     }
 
 
-_PLAIN = ("topic_ids", "closed_through", "results", "windows", "differences", "unjudged", "verdict_ms")
-_LATER = ("filtered", "forgotten", "watermarks", "doubted")
-"""Earlier versions lack these."""
-
-
 def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
     rejects = {
         (topic, partition, offset): OpenReject(
@@ -303,15 +289,9 @@ def _state(content: dict[str, Any], tables: dict[str, pa.Table]) -> State:
         )
         for topic, partition, offset, expected, found, seen in content["rejects"]
     }
-    offsets = {name: _offsets(content[name]) for name in ("positions", "judged_at", "rejects_from")}
-    others = {name: content[name] for name in _PLAIN} | {name: content[name] for name in _LATER if name in content}
-    given: dict[str, Any] = {**offsets, **others, "tables": tables, "rejects": rejects}
-    if "doubted" not in content and (content["differences"] or content["unjudged"]):
-        given["doubted"] = {"": max(content["closed_through"].values(), default=0)}
-    if content["version"] < 6:
-        last_starts = given.get("doubted", {})
-        given["doubted"] = last_starts | {"": max(last_starts.get("", NEVER), *content["reach"])}
-    given["doubted"] = {name: as_times(starts) for name, starts in given["doubted"].items() if as_times(starts)}
-    journal = content.get("journal", {})
-    watched = {entry: Watch(**one) for entry, one in journal.get("watched", {}).items()}
-    return State(**given, reach=Reach(*content["reach"]), journal=JournalState(**journal | {"watched": watched}))
+    given = {name: content[name] for name in _PLAIN}
+    given |= {name: _offsets(content[name]) for name in _OFFSETS}
+    given["doubted"] = {name: as_times(starts) for name, starts in content["doubted"].items()}
+    watched = {entry: Watch(**watch) for entry, watch in content["journal"]["watched"].items()}
+    journal = JournalState(**content["journal"] | {"watched": watched})
+    return State(**given, tables=tables, rejects=rejects, reach=Reach(*content["reach"]), journal=journal)

@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.audit.follow import former
+from surecount.audit.follow import migrations
 from surecount.audit.follow.shelf import Shelf, Shelved
 from surecount.audit.follow.window_digests import Digest, Window, add_digest
 from surecount.audit.records.times import FOREVER, NEVER
@@ -27,17 +27,16 @@ _READINGS = 5
 
 
 class DigestFiles:
-    """Writes the shelf, into which it moves the digests of 0.3.0. Its methods raise SurecountError."""
+    """Writes the shelf. Its methods raise SurecountError."""
 
     def __init__(self, folder: Path) -> None:
         self._shelf = Shelf(folder)
-        if (file := folder.with_suffix(f".{former.DIGESTS}")).is_file():
-            self._migrate(file)
+        migrations.move_digests(self._shelf, self._add)
 
     @property
     def head(self) -> Mapping[str, Any]:
         """That of the last commit."""
-        return self._shelf.head
+        return migrations.digests_head(self._shelf.head)
 
     def commit(self, head: Mapping[str, Any], digests: Mapping[Window, Digest]) -> None:
         """Replace the head, and add digests."""
@@ -49,15 +48,6 @@ class DigestFiles:
             shelf.drop(small)
         shelf.commit(head)
 
-    def _migrate(self, file: Path) -> None:
-        """The file goes last, so after a crash all is done again."""
-        self._shelf.drop({*self._shelf.archives})
-        with former.opened(file) as old:
-            for digests in old.digests(NEVER, FOREVER):
-                self._add(digests)
-            self._shelf.commit(old.head)
-        former.remove(file)
-
     def _add(self, digests: Mapping[Window, Digest], level: int = 0) -> None:
         if not digests:
             return
@@ -68,10 +58,10 @@ class DigestFiles:
 
 
 def shelves_in(folder: Path, pipeline: str) -> list[Path]:
-    """Those of a pipeline's audit or its shards, the first shards first. An audit of 0.3.0 has a file instead."""
+    """Those of a pipeline's audit or its shards, the first shards first."""
     found = {
         path.with_suffix(f".{SUFFIX}")
-        for suffix in (SUFFIX, former.DIGESTS)
+        for suffix in (SUFFIX, migrations.DIGESTS_SUFFIX)
         for path in (folder / f"{pipeline}.{suffix}", *folder.glob(f"{pipeline}.*-of-*.{suffix}"))
         if path.exists()
     }
@@ -89,11 +79,12 @@ def read(folder: Path, begin: int, end: int) -> tuple[Mapping[str, Any], dict[Wi
 
 
 def _read_once(folder: Path, begin: int, end: int) -> tuple[Mapping[str, Any], dict[Window, Digest]]:
-    if (file := folder.with_suffix(f".{former.DIGESTS}")).is_file():
-        with former.opened(file) as old:
-            return old.head, {window: digest for some in old.digests(begin, end) for window, digest in some.items()}
-    shelf = Shelf(folder)
-    return shelf.head, _summed(shelf, [one for one in shelf.archives if meets(one.times, begin, end)], begin, end)
+    if (found := migrations.unmoved_digests(folder, begin, end)) is None:
+        shelf = Shelf(folder)
+        archives = [shelved for shelved in shelf.archives if meets(shelved.times, begin, end)]
+        found = shelf.head, _summed(shelf, archives, begin, end)
+    head, digests = found
+    return migrations.digests_head(head), digests
 
 
 def _summed(shelf: Shelf, archives: Iterable[Shelved], begin: int, end: int) -> dict[Window, Digest]:

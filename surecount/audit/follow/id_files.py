@@ -9,9 +9,8 @@ from typing import Any
 import numpy as np
 
 from surecount.audit.dedup.events import EVENTS
-from surecount.audit.follow import former
+from surecount.audit.follow import migrations
 from surecount.audit.follow.shelf import Shelf, Shelved
-from surecount.audit.records.times import NEVER
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.audit.subtotals.id_table import IdTable, id_members
@@ -23,20 +22,19 @@ MOST_ROWS = 1_000_000
 
 
 class OwnIds:
-    """The ids on a shelf, into which it moves those of 0.3.0. Its methods raise SurecountError."""
+    """The ids on a shelf. Its methods raise SurecountError."""
 
     def __init__(self, folder: Path) -> None:
         self._shelf = Shelf(folder)
         self._waiting: list[Rows] = []
         self._searched: Sequence[Shelved] = ()
-        if (file := folder.with_suffix(f".{former.IDS}")).is_file():
-            self._migrate(file)
+        migrations.move_ids(self._shelf, self._write)
         self.roll_back()
 
     @property
     def head(self) -> Mapping[str, Any]:
         """That of the last commit."""
-        return self._shelf.head
+        return migrations.ids_head(self._shelf.head)
 
     def near(self, search: IdSearch) -> list[Rows]:
         """The records that a search finds, as rows of ``EVENTS``."""
@@ -71,21 +69,12 @@ class OwnIds:
         self._shelf.roll_back()
         self._searched = [*self._shelf.archives]
 
-    def _migrate(self, file: Path) -> None:
-        """The file goes last, so after a crash all is done again."""
-        self._shelf.drop({*self._shelf.archives})
-        with former.opened(file) as old:
-            for events in old.ids():
-                self.add(events)
-            self.commit(old.head, NEVER)
-        former.remove(file)
-
     def _flush(self) -> None:
         if self._waiting:
-            self._write(np.concatenate(self._waiting), 0)
+            self._write(np.concatenate(self._waiting))
         self._waiting = []
 
-    def _write(self, events: Rows, level: int) -> None:
+    def _write(self, events: Rows, level: int = 0) -> None:
         self._shelf.add(id_members(events), len(events), times_of(events["time"]), level)
 
     def _all_of(self, file: Shelved) -> Rows:

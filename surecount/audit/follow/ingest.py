@@ -38,7 +38,7 @@ from surecount.audit.scratch.spill import Rows, joined_rows
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.id_search import Found, IdSearch, SearchArea
 from surecount.audit.subtotals.store import Subtotals
-from surecount.audit.subtotals.times import Times, as_times, times_of, united
+from surecount.audit.subtotals.times import Times, as_times, times_of, times_through, united
 from surecount.audit.subtotals.upkeep import ids_kept_ms
 from surecount.cluster.kafka.reader import Ranges
 from surecount.history.cuts.consistent_cut import Cut
@@ -65,7 +65,7 @@ class IdsHead:
     - ``positions``: the next offsets to read. ``reached``: the watermark of each partition of the clean topic.
     - ``dropped``: earlier ids are not kept. ``deleted``: Kafka had deleted outputs up to then before they were read.
     - ``doubted``: events up to then are not proven. Nor are those with the times of ``doubts``.
-    - ``elsewhere``: with inline deduplication, the offsets that need no subtotal. None in a file of 0.3.0: all.
+    - ``elsewhere``: with inline deduplication, the offsets that need no subtotal.
     """
 
     positions: Positions = field(default_factory=dict)
@@ -75,12 +75,15 @@ class IdsHead:
     deleted: int = NEVER
     doubted: int = NEVER
     doubts: Times = ()
-    elsewhere: Elsewhere | None = None
+    elsewhere: Elsewhere = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.doubts = as_times(self.doubts)
 
     @property
     def unproven(self) -> Times:
         """The times of all events that are not proven."""
-        return united([*as_times(self.doubts), *as_times(self.doubted)])
+        return united([*self.doubts, *times_through(self.doubted)])
 
 
 class IngestFollower:
@@ -156,7 +159,7 @@ class IngestFollower:
             head.doubted = self._evidence.latest(cut.at_ms)
         elif gaps or step.has_forgotten:  # a late record among these shows in its window
             watermark = min(offsets(self.head.reached).values(), default=NEVER)
-            head.doubts = united([*as_times(head.doubts), (watermark, self._evidence.latest(cut.at_ms) + 1)])
+            head.doubts = united([*head.doubts, (watermark, self._evidence.latest(cut.at_ms) + 1)])
         on_verdict(report, step.passed)
         self._ids.commit(asdict(head), head.dropped)
         self.head = head
@@ -235,10 +238,8 @@ class _Step(Earlier):
     def elsewhere(self, sources: Ranges) -> Elsewhere:
         """The offsets before this step that need no subtotal. Kafka has deleted those between the two steps."""
         read = offsets(self._head.positions)
-        known = self._head.elsewhere
-        if known is None:
-            known = with_ranges([], {at: (0, read.get(at, 0)) for at in sources})
-        return with_ranges(known, {at: (read.get(at, 0), begin) for at, (begin, _) in sources.items()})
+        deleted = {at: (read.get(at, 0), begin) for at, (begin, _) in sources.items()}
+        return with_ranges(self._head.elsewhere, deleted)
 
     def note_ranges(self, sources: Ranges) -> None:
         """Note where the ids of this step will be."""
@@ -324,7 +325,7 @@ class _Step(Earlier):
         """Doubt the kept events whose earlier records may be among the lost ids."""
         if self.lost_ms > self._head.dropped and len(old := times[times <= self.lost_ms + self._horizon]):
             self.unchecked += len(old)
-            self._head.doubts = united([*as_times(self._head.doubts), *times_of(old)])
+            self._head.doubts = united([*self._head.doubts, *times_of(old)])
 
     def finish(self, read: Positions) -> IdsHead:
         """The new head."""

@@ -20,7 +20,6 @@ from surecount.audit.subtotals.times import Times, as_times
 from surecount.errors import SurecountError
 
 VERSION = 3
-"""Versions 1 and 2 were SQLite files, which :mod:`.former` reads."""
 AT_ONCE = 16
 """So many small archives of one level become one of the next."""
 _HEAD = "head.json"
@@ -40,7 +39,7 @@ class Shelf:
     """The last commit in a folder, and the changes since. Its methods raise SurecountError."""
 
     def __init__(self, folder: Path) -> None:
-        self._folder = folder
+        self.folder = folder
         self.head: dict[str, Any] = {}
         """Empty before the first commit."""
         self._committed: list[Shelved] = []
@@ -59,7 +58,7 @@ class Shelf:
     @contextmanager
     def opened(self, shelved: Shelved) -> Iterator[Archive]:
         """Read an archive within a block."""
-        with self._reading(shelved.name), (self._folder / shelved.name).open("rb") as stream:
+        with self._reading(shelved.name), (self.folder / shelved.name).open("rb") as stream:
             yield Archive(stream)
 
     def add(self, members: Members, rows: int, times: Times, level: int = 0) -> None:
@@ -90,11 +89,11 @@ class Shelf:
         self._committed = [*self.archives]
         named = {_HEAD, *(one.name for one in self.archives)}
         try:
-            for file in self._folder.iterdir():
+            for file in self.folder.iterdir():
                 if file.name not in named and _SUFFIX in file.suffixes:
                     file.unlink()
         except OSError as error:
-            raise unusable(self._folder, error) from error
+            raise unusable(self.folder, error) from error
 
     def roll_back(self) -> None:
         """Forget the changes since the last commit."""
@@ -102,22 +101,22 @@ class Shelf:
 
     def _write(self, name: str, content: bytes) -> None:
         try:
-            if not self._folder.is_dir():
-                self._folder.mkdir()
-                sync_folder(self._folder.parent)
+            if not self.folder.is_dir():
+                self.folder.mkdir()
+                sync_folder(self.folder.parent)
         except OSError as error:
-            raise unusable(self._folder, error) from error
-        replace_file(self._folder / name, lambda file: file.write(content))
+            raise unusable(self.folder, error) from error
+        replace_file(self.folder / name, lambda file: file.write(content))
 
     @contextmanager
     def _reading(self, name: str) -> Iterator[None]:
         try:
             yield
         except PermissionError as error:
-            raise unusable(self._folder / name, error) from error
+            raise unusable(self.folder / name, error) from error
         except DAMAGE as error:
             hint = (
-                f"restore it; or delete {self._folder}: the audit then reads again what Kafka still has, and can no "
+                f"restore it; or delete {self.folder}: the audit then reads again what Kafka still has, and can no "
                 "longer prove what Kafka has deleted"
             )
-            raise SurecountError(f"{self._folder / name} is missing or damaged: {error}", hint) from error
+            raise SurecountError(f"{self.folder / name} is missing or damaged: {error}", hint) from error

@@ -13,7 +13,6 @@ import pyarrow as pa
 
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals.archive import Archive, packed, parquet
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
@@ -66,8 +65,8 @@ class File:
     newest_ms: int
     level: int
     at_ms: int
-    has_untimed: bool = True
-    accepted: Times = ((NEVER, FOREVER),)
+    has_untimed: bool
+    accepted: Times
 
     def to_json(self) -> dict[str, Any]:
         """The JSON object."""
@@ -77,7 +76,7 @@ class File:
     def of_json(cls, content: Mapping[str, Any]) -> File:
         """Read that object."""
         ranges = {(topic, partition): (begin, end) for topic, partition, begin, end in content["ranges"]}
-        times = {name: as_times(content[name]) for name in ("times", "accepted") if name in content}
+        times = {name: as_times(content[name]) for name in ("times", "accepted")}
         return cls(**{**content, "ranges": ranges, **times})
 
 

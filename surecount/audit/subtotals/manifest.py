@@ -263,7 +263,7 @@ class Manifest:
             content = parse_checked(lines)
             version_of(content, VERSION, _NAME)
             self.expire(offsets(content["expired"]), content["expired_ms"])
-            listed = content["heads"]  # version 1 has none, so the files are opened
+            listed = content["heads"]
             for name in sorted(names.intersection(listed) - self._heads.keys()):
                 kind = Series if is_index(name) else File
                 self._heads[name] = [*map(kind.of_json, listed[name])]

@@ -26,11 +26,14 @@ def times_of(times: Ints) -> Times:
     return tuple((int(part[0]), int(part[-1]) + _STEP_MS) for part in parts if len(part))
 
 
-def as_times(stored: Iterable[Sequence[int]] | int) -> Times:
-    """Read intervals from JSON. Earlier releases have stored only the last time."""
-    if isinstance(stored, int):
-        return ((NEVER, stored + 1),) if stored > NEVER else ()
+def as_times(stored: Iterable[Sequence[int]]) -> Times:
+    """Read intervals from JSON."""
     return tuple((begin, end) for begin, end in stored)
+
+
+def times_through(last_ms: int) -> Times:
+    """All times up to and including one. There are none up to NEVER."""
+    return ((NEVER, last_ms + 1),) if last_ms > NEVER else ()
 
 
 def united(intervals: Iterable[tuple[int, int]]) -> Times:

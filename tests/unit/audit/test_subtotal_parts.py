@@ -54,9 +54,10 @@ def cuts(chance, count):
 
 
 def chain(name, places):
+    several = ({at: (begin[at], end[at]) for at in PARTITIONS} for begin, end in pairwise(places))
     return [
-        File(f"{name}{number}", "", {at: (begin[at], end[at]) for at in PARTITIONS}, {}, 0, 0, False, (), 0, 0, 0)
-        for number, (begin, end) in enumerate(pairwise(places))
+        File(f"{name}{number}", "", ranges, {}, 0, 0, False, (), 0, 0, 0, False, ())
+        for number, ranges in enumerate(several)
     ]
 
 
