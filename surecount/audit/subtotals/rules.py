@@ -56,12 +56,13 @@ class Rules:
 
         These files are of an earlier version of the count, or of other code that the job has run.
         """
-        codes = {"", *(version.code for version in self.versions)}  # 0.4.0 named no code
+        codes = {"", *(version.code for version in self.versions)}  # 0.4.0 named no code, and no zone
         digests: dict[str, int] = {}
         count_versions = range(_SAME_IDS_SINCE, COUNT_VERSION + 1)
         for number, count_version, left_out in product(range(len(self.versions)), count_versions, ((), _LATER_FIELDS)):
             of_settings = self._digest(number, count_version, left_out)
-            digests |= {_with_code(of_settings, code): number for code in codes}
+            zones = {"", _machines_zone(self.versions[number])}
+            digests |= {_with_code(of_settings, code) + zone: number for code, zone in product(codes, zones)}
         return {digest: number for digest, number in digests.items() if digest not in self.digests}
 
     def plans(self, version: int) -> list[AggregatePlan]:
