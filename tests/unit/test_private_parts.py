@@ -42,8 +42,9 @@ def test_only_internals_java_uses_reflection():
     users = {name for name, text in JAVA.items() if re.search(f"{reflection}|{others}", text)}
     assert users == {
         "Internals.java",
-        "EnvironmentLog.java",
-    }  # the second calls a public method of log4j, if it is there
+        "EnvironmentLog.java",  # calls a public method of log4j, if it is there
+        "EndingEnumerator.java",  # a proxy of a public interface, whose methods differ among Flink's versions
+    }
 
 
 def test_java_reflects_only_on_listed_names():

@@ -92,7 +92,9 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     with paused_taskmanager(run):
         recreate(run, source)
         send(run, 300, at_ms)
-    cancel_after_failure(run, job, f"{source} was deleted and recreated")
+    wait_until(lambda: run.flink.state(job) == "FAILED", 60, "the job to end", seen=lambda: run.flink.cause(job))
+    assert "was deleted and recreated" in run.flink.cause(job)
+    assert source in run.flink.cause(job)
 
     with pytest.raises(SurecountError, match="its records before offset 100 of partition 0 would be skipped"):
         life_of(run).start([run.job])

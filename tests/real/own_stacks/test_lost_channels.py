@@ -130,7 +130,9 @@ def test_a_users_job_gets_a_new_worker_while_another_task_keeps_the_slot(make):
     admin = AdminClient({"bootstrap.servers": run.stack.bootstrap_servers})
     [created] = admin.create_topics([NewTopic(f"{run.pipeline.name}.other", 1)]).values()
     created.result(30)
-    job = flink_run(run.stack, run.file.parent, "-py", SUPPORT / "two_regions_job.py", run.file)
+    # A user's job keeps its restart strategy, and this cluster's allows one restart.
+    two_restarts = "-Drestart-strategy.exponential-delay.attempts-before-reset-backoff=2"
+    job = flink_run(run.stack, run.file.parent, two_restarts, "-py", SUPPORT / "two_regions_job.py", run.file)
     wait_until_running(run.flink, job)
     before = time.time() * 1000
 
