@@ -62,12 +62,12 @@ FAULTS = {
         "rejects of records that were aborted",
     ),
     "source-recreated": Fault(
-        "the source reads on at its old offset in a topic that was created again",
-        "jobs/connectors.py",
-        'f"surecount.topic.id.{topic}"',
-        'f"surecount.topic.ids.{topic}"',
+        "the source takes the records of a topic that was created again for those that it has read",
+        f"{_JAVA}/LastRecord.java",
+        "if (record.offset() == offset) {",
+        "if (record.offset() == -1) {",
         "life/test_topic_ids.py::test_a_running_job_skips_no_records",
-        "the job to fail",
+        "the job to end",
     ),
     "restore-placement": Fault(
         "a job restores a savepoint of another placement, and finds none of its state",

@@ -66,7 +66,7 @@ public final class AnnouncingSource<T>
      * {@code moved} has new starting offsets, by {@code TOPIC:PARTITION:OFFSET} of a snapshot. {@code properties}
      * are those of the source's consumers.
      */
-    AnnouncingSource(
+    public AnnouncingSource(
             KafkaSource<T> source, Announcer<T> announcer, Map<String, String> moved, Map<String, String> properties) {
         Internals.requireForKafka("source", properties);
         this.properties = new HashMap<>(properties);

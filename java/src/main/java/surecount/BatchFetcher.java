@@ -24,7 +24,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.LogContext;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.Time;
 
 /** Fetches batches as brokers store them. A consumer shows neither their producers nor transaction markers. */
-final class BatchFetcher implements AutoCloseable {
+public final class BatchFetcher implements AutoCloseable {
 
     private static final String NAME = "surecount-markers";
     private static final int TIMEOUT_MS = 30_000;
@@ -35,7 +35,7 @@ final class BatchFetcher implements AutoCloseable {
     private final Metrics metrics = new Metrics();
     private final NetworkClient client;
 
-    BatchFetcher(Properties properties) {
+    public BatchFetcher(Properties properties) {
         client = ClientUtils.createNetworkClient(
                 new AdminClientConfig(properties),
                 NAME,
@@ -54,7 +54,7 @@ final class BatchFetcher implements AutoCloseable {
      * Returns the batch with this offset and those that follow within {@code bytes}, also aborted ones. Their records
      * stay compressed.
      */
-    Iterable<? extends RecordBatch> fetch(Node leader, TopicPartition partition, long offset, int bytes)
+    public Iterable<? extends RecordBatch> fetch(Node leader, TopicPartition partition, long offset, int bytes)
             throws IOException {
         if (leader == null || !NetworkClientUtils.awaitReady(client, leader, Time.SYSTEM, TIMEOUT_MS)) {
             throw new IOException("the leader of " + partition + " does not answer");

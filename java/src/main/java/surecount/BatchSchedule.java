@@ -30,14 +30,14 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
     static final long DECODING_MS = 1_500;
 
     /** The watermark of a task, and since when. {@link Decoded} sets it, and the {@link Batcher} before it reads it. */
-    static final class Seen {
+    public static final class Seen {
         private static final Map<StreamTask<?, ?>, Seen> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
 
         private long watermark = PartitionWatermarks.NONE;
         private long atMs;
         private long batchEndedMs = Long.MIN_VALUE;
 
-        static Seen of(StreamTask<?, ?> task) {
+        public static Seen of(StreamTask<?, ?> task) {
             return OF_TASKS.computeIfAbsent(task, any -> new Seen());
         }
 
@@ -46,7 +46,7 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
         }
 
         /** A watermark that follows a batch was reached before that was decoded. */
-        void set(long watermark, long nowMs) {
+        public void set(long watermark, long nowMs) {
             this.watermark = watermark;
             atMs = nowMs <= batchEndedMs + DECODING_MS ? batchEndedMs : nowMs;
         }

@@ -50,9 +50,9 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     static final int COLUMNS = RecordBatchLayout.PARTS - 1;
 
     /** Timestamps of batches: whether the task waits for Python after the batch. */
-    static final long MORE = 0;
+    public static final long MORE = 0;
 
-    static final long LAST = 1;
+    public static final long LAST = 1;
 
     /** The maximum number of bytes in flight to Python, in direct memory. One more batch may exceed it. */
     private static final int MAX_SENT_BYTES = 48 << 20;
@@ -185,7 +185,7 @@ public final class Batcher extends AbstractStreamOperator<byte[]>
     }
 
     /** Encodes record batches as one batch for Python. */
-    static byte[] batch(List<byte[]> recordBatches, int number) {
+    public static byte[] batch(List<byte[]> recordBatches, int number) {
         int count = recordBatches.size();
         ByteBuffer[] views = new ByteBuffer[count];
         int[] sizes = new int[COLUMNS];

@@ -7,7 +7,7 @@ import java.nio.ByteOrder;
 import java.util.Arrays;
 
 /** A growing byte buffer, reused for each record batch. Numbers are little-endian. */
-final class Bytes {
+public final class Bytes {
 
     private static final VarHandle INTS = MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.LITTLE_ENDIAN);
     private static final VarHandle LONGS = MethodHandles.byteArrayViewVarHandle(long[].class, ByteOrder.LITTLE_ENDIAN);
@@ -15,16 +15,16 @@ final class Bytes {
     private byte[] data = new byte[1024];
     private int length;
 
-    void clear() {
+    public void clear() {
         length = 0;
     }
 
-    int length() {
+    public int length() {
         return length;
     }
 
     /** Returns the array, with space for more bytes after the current length. Call {@link #setLength} after writing. */
-    byte[] room(int more) {
+    public byte[] room(int more) {
         if (more > data.length - length) {
             grow(Math.addExact(length, more));
         }
@@ -35,30 +35,30 @@ final class Bytes {
         data = Arrays.copyOf(data, Math.max(needed, (int) Math.min(2L * data.length, Integer.MAX_VALUE - 8)));
     }
 
-    void setLength(int length) {
+    public void setLength(int length) {
         this.length = length;
     }
 
-    void put(byte[] bytes) {
+    public void put(byte[] bytes) {
         put(bytes, 0, bytes.length);
     }
 
-    void put(byte[] bytes, int first, int count) {
+    public void put(byte[] bytes, int first, int count) {
         System.arraycopy(bytes, first, room(count), length, count);
         length += count;
     }
 
-    void putInt(int number) {
+    public void putInt(int number) {
         INTS.set(room(Integer.BYTES), length, number);
         length += Integer.BYTES;
     }
 
-    void putLong(long number) {
+    public void putLong(long number) {
         LONGS.set(room(Long.BYTES), length, number);
         length += Long.BYTES;
     }
 
-    void copyTo(ByteBuffer to) {
+    public void copyTo(ByteBuffer to) {
         to.put(data, 0, length);
     }
 }

@@ -21,7 +21,7 @@ import org.slf4j.LoggerFactory;
  * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end. So
  * it also closes their {@link StateGate} in time.
  */
-final class ChannelWatch {
+public final class ChannelWatch {
 
     private static final Logger LOG = LoggerFactory.getLogger(ChannelWatch.class);
     /** The pause between two looks grows from the first to the longest. Each task of a slot looks at its worker. */
@@ -52,7 +52,7 @@ final class ChannelWatch {
      * Watches the workers of all Python operators in a task, also those that open later. Throws IllegalStateException
      * if Flink lacks a private part that the task needs.
      */
-    static ChannelWatch start(StreamTask<?, ?> task) {
+    public static ChannelWatch start(StreamTask<?, ?> task) {
         ChannelWatch watch = new ChannelWatch(task);
         Internals.require("operators", ChannelWatch.class.getClassLoader());
         try {
@@ -77,7 +77,7 @@ final class ChannelWatch {
     }
 
     /** Ends the watch, and discards broken workers. The task may have failed on one before the thread saw it. */
-    void close() {
+    public void close() {
         if (isClosed) {
             return;
         }

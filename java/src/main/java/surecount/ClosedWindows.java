@@ -12,7 +12,7 @@ import org.apache.flink.runtime.execution.Environment;
  *
  * <p>It tells the buckets by signals of two little-endian int64: a kind, and a time. {@code udfs/windows.py} reads them.
  */
-final class ClosedWindows {
+public final class ClosedWindows {
 
     /** At a start: the last finite watermark of the snapshot. */
     static final long RESTORED = -1;
@@ -29,28 +29,28 @@ final class ClosedWindows {
     private long watermark;
 
     /** At a checkpoint, all subtasks have the same watermark. Broadcast state gives it to each at any parallelism. */
-    ClosedWindows(OperatorStateStore store) throws Exception {
+    public ClosedWindows(OperatorStateStore store) throws Exception {
         state = store.getBroadcastState(new MapStateDescriptor<>(NAME, LongSerializer.INSTANCE, LongSerializer.INSTANCE));
         watermark = state.contains(KEY) ? state.get(KEY) : PartitionWatermarks.NONE;
     }
 
     /** Notes a watermark that the buckets get. */
-    void passed(long ms) {
+    public void passed(long ms) {
         if (ms != Long.MAX_VALUE) {
             watermark = Math.max(watermark, ms);
         }
     }
 
-    void snapshot() throws Exception {
+    public void snapshot() throws Exception {
         state.put(KEY, watermark);
     }
 
-    byte[] atStart() {
+    public byte[] atStart() {
         return signal(RESTORED, watermark);
     }
 
     /** {@code name} is that under which the sources have told their {@link NewestTime}. */
-    byte[] atEnd(Environment task, String name) throws IOException {
+    public byte[] atEnd(Environment task, String name) throws IOException {
         return signal(ENDED, NewestTime.exchange(task, name, PartitionWatermarks.NONE));
     }
 

@@ -27,7 +27,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
  * <p>It reads the usual records, whose data is a JSON object, absent or unused. All others are {@link
  * JsonScanner#UNREAD}, and {@code surecount/engine/decoding/cloudevents.py} reads them.
  */
-final class CloudEventScanner implements RecordScanner {
+public final class CloudEventScanner implements RecordScanner {
 
     /** The attributes that the pipeline reads as numbers, by the numbers of their nodes, with commas between. */
     static final String NUMBERS_CONFIG = "surecount.record.batch.cloudevents.numbers";
@@ -77,7 +77,7 @@ final class CloudEventScanner implements RecordScanner {
     private byte[] lastJsonType;
 
     /** {@code paths} is the text that {@link UsedPaths#parse} reads. */
-    CloudEventScanner(String paths, boolean skipsByteOrderMark, Map<String, ?> configs) {
+    public CloudEventScanner(String paths, boolean skipsByteOrderMark, Map<String, ?> configs) {
         List<String> nodes = new ArrayList<>(List.of(paths.split(",")));
         tokens = nodes.size();
         dataNode = added(nodes, "data");

@@ -22,7 +22,7 @@ import org.slf4j.LoggerFactory;
  * <p>The view and the audit take the offsets of the job's group to mean that the output of all earlier records is
  * readable. So a source commits them only after all sinks have committed.
  */
-final class Commits implements AutoCloseable {
+public final class Commits implements AutoCloseable {
 
     private static final Logger LOG = LoggerFactory.getLogger(Commits.class);
 
@@ -63,7 +63,7 @@ final class Commits implements AutoCloseable {
         });
     }
 
-    static GlobalAggregateManager jobManagerOf(RuntimeContext context) {
+    public static GlobalAggregateManager jobManagerOf(RuntimeContext context) {
         return ((StreamingRuntimeContext) context).getGlobalAggregateManager();
     }
 
@@ -111,7 +111,8 @@ final class Commits implements AutoCloseable {
     }
 
     /** Waits until all sinks of the job with this group have committed a checkpoint. Returns false if they do not. */
-    static boolean await(GlobalAggregateManager jobManager, String group, long checkpoint) throws InterruptedException {
+    public static boolean await(GlobalAggregateManager jobManager, String group, long checkpoint)
+            throws InterruptedException {
         long endNanos = System.nanoTime() + PATIENCE_MS * 1_000_000;
         for (long pauseMs = 2; System.nanoTime() < endNanos; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
             long committed;

@@ -97,7 +97,7 @@ public final class Connectors {
         return hasTransactions ? new RecoveringSink(sink, of(properties)) : sink;
     }
 
-    static Properties of(Map<String, String> properties) {
+    public static Properties of(Map<String, String> properties) {
         Properties of = new Properties();
         of.putAll(properties);
         return of;

@@ -6,7 +6,7 @@ import org.apache.flink.api.common.operators.ProcessingTimeService;
  * Runs an action in a task's thread at a time that may change. It registers few timers: one for each batch would pile
  * up, as most batches of a backlog are full before it fires.
  */
-final class Deadline {
+public final class Deadline {
 
     private static final long NEVER = Long.MAX_VALUE;
 
@@ -16,13 +16,13 @@ final class Deadline {
     private long dueMs = NEVER;
     private long timerMs = NEVER;
 
-    Deadline(ProcessingTimeService clock, Runnable action) {
+    public Deadline(ProcessingTimeService clock, Runnable action) {
         this.clock = clock;
         this.action = action;
     }
 
     /** Replaces the time. */
-    void set(long ms) {
+    public void set(long ms) {
         dueMs = ms;
         if (dueMs < timerMs) {
             timerMs = dueMs;
@@ -30,7 +30,7 @@ final class Deadline {
         }
     }
 
-    void clear() {
+    public void clear() {
         dueMs = NEVER;
     }
 

@@ -41,7 +41,7 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
 
     private static final long serialVersionUID = 1L;
 
-    static final int REJECTS = -1;
+    public static final int REJECTS = -1;
     static final int END = -2;
 
     static final long TICK_MS = 200;

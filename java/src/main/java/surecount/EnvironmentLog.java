@@ -7,14 +7,14 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Beam logs all of them when a Python worker ends. A job cannot change the log settings in the cluster's files.
  */
-final class EnvironmentLog {
+public final class EnvironmentLog {
 
     private static final String LOGGER = "org.apache.beam.runners.fnexecution.control.DefaultJobBundleFactory";
 
     private EnvironmentLog() {}
 
     /** Lets that logger write only errors. By reflection, since a cluster may use another library than log4j. */
-    static void silence() {
+    public static void silence() {
         if (!LoggerFactory.getLogger(LOGGER).isWarnEnabled()) {
             return;
         }

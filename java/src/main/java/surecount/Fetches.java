@@ -52,7 +52,7 @@ public final class Fetches implements MetricsReporter {
      * Returns whether a fetch of the consumer was answered within {@link #FRESH_MS}. It compares counts between calls,
      * so call it more often than that. False for an unknown consumer.
      */
-    static boolean isFetching(String clientId, long nowMs) {
+    public static boolean isFetching(String clientId, long nowMs) {
         Answers found = BY_CLIENT.get(clientId);
         return found != null && found.areFresh(nowMs);
     }

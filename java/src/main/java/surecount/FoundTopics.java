@@ -15,7 +15,7 @@ import java.util.stream.Collectors;
  * <p>The numbers are negative, since the listed topics of a job count up from 0. They hold in this JVM only, and are in
  * no state. A batch tells Python the names of those that it uses.
  */
-final class FoundTopics {
+public final class FoundTopics {
 
     private static final List<String> NAMES = new ArrayList<>();
     private static final Map<String, Integer> NUMBERS = new HashMap<>();
@@ -29,12 +29,12 @@ final class FoundTopics {
         });
     }
 
-    static synchronized String name(int number) {
+    public static synchronized String name(int number) {
         return NAMES.get(-number - 1);
     }
 
     /** Returns the names of the found topics of record batches, by ascending number, with blanks between them. */
-    static byte[] namesIn(ByteBuffer[] recordBatches) {
+    public static byte[] namesIn(ByteBuffer[] recordBatches) {
         return Arrays.stream(recordBatches)
                 .mapToInt(recordBatch -> recordBatch.getInt(RecordBatchLayout.TOPIC_AT))
                 .filter(number -> number < 0)

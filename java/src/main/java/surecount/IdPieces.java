@@ -53,7 +53,7 @@ public final class IdPieces implements Serializable {
         this.areReplayed = areReplayed;
     }
 
-    void start(StreamTask<?, ?> task, boolean isRestored, Output<StreamRecord<Row>> to) {
+    public void start(StreamTask<?, ?> task, boolean isRestored, Output<StreamRecord<Row>> to) {
         TaskInfo info = task.getEnvironment().getTaskInfo();
         long forgottenMs = isRestored ? System.currentTimeMillis() + SKEW_MS : Long.MIN_VALUE;
         Consumer<Row> rows = row -> to.collect(new StreamRecord<>(row, 0));
@@ -69,7 +69,7 @@ public final class IdPieces implements Serializable {
     }
 
     /** Tells the watermark for the next pieces, unless it is the same as before. */
-    void tell(long watermark) {
+    public void tell(long watermark) {
         if (told != null && told == watermark) {
             return;
         }
@@ -84,12 +84,12 @@ public final class IdPieces implements Serializable {
     }
 
     /** Tells that this subtask sends no more records. */
-    void end() {
+    public void end() {
         tell(IdSenders.IGNORED);
     }
 
     /** Completes a row of the batch with this number. Pieces with markers begin with a negative number, and pass. */
-    StreamRecord<Row> completed(StreamRecord<Row> element, int batch) {
+    public StreamRecord<Row> completed(StreamRecord<Row> element, int batch) {
         int bucket = (Integer) element.getValue().getField(0);
         ByteBuffer piece = RecordBatchLayout.view((byte[]) element.getValue().getField(1));
         if (piece.hasRemaining() && piece.getInt(0) < 0) {

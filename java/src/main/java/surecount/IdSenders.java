@@ -10,21 +10,21 @@ import java.util.Map;
  * <p>Each sender tells it in a piece of {@link #BYTES}, little-endian: int32 number of senders, int32 number of this one,
  * and int64 watermark. No other piece has that size.
  */
-final class IdSenders {
+public final class IdSenders {
 
-    static final int BYTES = 16;
+    public static final int BYTES = 16;
 
     /** In place of the watermark of a subtask that holds no other back. */
-    static final long IGNORED = Long.MAX_VALUE;
+    public static final long IGNORED = Long.MAX_VALUE;
 
     private final Map<Integer, Long> ofSenders = new HashMap<>();
     private long watermark = PartitionWatermarks.NONE;
 
-    static byte[] piece(int senders, int sender, long watermark) {
+    public static byte[] piece(int senders, int sender, long watermark) {
         return RecordBatchLayout.buffer(BYTES).putInt(senders).putInt(sender).putLong(watermark).array();
     }
 
-    void note(byte[] piece) {
+    public void note(byte[] piece) {
         ByteBuffer from = RecordBatchLayout.view(piece);
         int senders = from.getInt();
         ofSenders.put(from.getInt(), from.getLong());
@@ -35,7 +35,7 @@ final class IdSenders {
     }
 
     /** Returns the watermark, which never decreases. */
-    long watermark() {
+    public long watermark() {
         return watermark;
     }
 }

@@ -7,14 +7,14 @@ import org.apache.flink.runtime.execution.Environment;
  * The watermark by which inline deduplication forgets ids. It is a second {@link SubtaskWatermark}, without the clock:
  * after a long silence, that would put the records of a backlog beyond the horizon.
  */
-final class IdWatermark implements AutoCloseable {
+public final class IdWatermark implements AutoCloseable {
 
     private final PartitionWatermarks partitions;
     private final Progress progress;
     private final Peers peers;
     private final SubtaskWatermark watermark;
 
-    IdWatermark(Watermarks settings, Environment task, Progress progress) {
+    public IdWatermark(Watermarks settings, Environment task, Progress progress) {
         this.progress = progress;
         partitions = settings.start();
         peers = settings.peers(task);
@@ -22,17 +22,17 @@ final class IdWatermark implements AutoCloseable {
         watermark = new SubtaskWatermark(partitions, progress, peers, settings.idleAfterMs());
     }
 
-    void observe(TopicPartition partition, long timeMs, long newestMs, long nowMs, long waitedMs) {
+    public void observe(TopicPartition partition, long timeMs, long newestMs, long nowMs, long waitedMs) {
         partitions.observe(partition, timeMs, newestMs, nowMs, waitedMs);
     }
 
-    void tick(long nowMs, boolean isFetching) {
+    public void tick(long nowMs, boolean isFetching) {
         partitions.tick(nowMs, isFetching);
         watermark.tick();
     }
 
     /** Returns the watermark, or {@link IdSenders#IGNORED} for a subtask without partitions. */
-    long current() {
+    public long current() {
         return !progress.hasPartitions() && partitions.isSilent() ? IdSenders.IGNORED : watermark.current();
     }
 

@@ -70,7 +70,7 @@ public final class Internals {
     private Internals() {}
 
     /** Throws IllegalStateException with the names of all parts of a section that a class loader lacks. */
-    static void require(String section, ClassLoader loader) {
+    public static void require(String section, ClassLoader loader) {
         List<Part> optional = PARTS.get("[java " + section + " optional]");
         List<Part> parts = optional == null ? PARTS.get("[java " + section + "]") : optional;
         String missing = parts.stream()
@@ -83,7 +83,7 @@ public final class Internals {
     }
 
     /** Like {@link #require}, for a source or sink whose Kafka clients have these properties. */
-    static void requireForKafka(String section, Map<?, ?> properties) {
+    public static void requireForKafka(String section, Map<?, ?> properties) {
         require(section, Internals.class.getClassLoader());
         if (properties.containsKey("security.protocol")) {
             require("security", Internals.class.getClassLoader());
@@ -104,7 +104,7 @@ public final class Internals {
 
     /** Follows a path of fields such as {@code call.stream}. Returns null if one is null. Throws like {@link #get}. */
     @SuppressWarnings("unchecked")
-    static <T> T at(Object owner, String path) {
+    public static <T> T at(Object owner, String path) {
         Object value = owner;
         for (String name : path.split("\\.")) {
             value = value == null ? null : get(value, name);
@@ -122,12 +122,13 @@ public final class Internals {
     }
 
     /** Calls a method without parameters. Throws like {@link #get}. */
-    static void call(Object owner, String name) throws ReflectiveOperationException {
+    public static void call(Object owner, String name) throws ReflectiveOperationException {
         listed(owner, name + "()", type -> type.getDeclaredMethod(name)).invoke(owner);
     }
 
     /** Returns an object that passes all calls of an interface on. One method gets another argument, and shows its result. */
-    static <T> T withArgument(Class<T> type, T target, String name, Supplier<?> argument, Consumer<Object> shown) {
+    public static <T> T withArgument(
+            Class<T> type, T target, String name, Supplier<?> argument, Consumer<Object> shown) {
         InvocationHandler handler = (proxy, method, arguments) -> {
             try {
                 if (!method.getName().equals(name)) {
@@ -148,7 +149,7 @@ public final class Internals {
     }
 
     /** Returns an object with the interfaces of {@code target}, which lets {@code around} make each call. */
-    static Object around(Object target, Around around) {
+    public static Object around(Object target, Around around) {
         List<Class<?>> types = new ArrayList<>();
         for (Class<?> type = target.getClass(); type != null; type = type.getSuperclass()) {
             types.addAll(List.of(type.getInterfaces()));

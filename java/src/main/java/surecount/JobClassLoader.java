@@ -12,7 +12,7 @@ import org.apache.flink.util.UserCodeClassLoader;
  * <p>A cancelled task does not wait for the threads of its Kafka clients. Once Flink has closed the class loader, they
  * cannot load the classes that they need to remove their metrics from JMX.
  */
-final class JobClassLoader {
+public final class JobClassLoader {
 
     /** The TaskManager's main thread waits this long at most, which is well below a heartbeat's timeout. */
     private static final long WAIT_NS = TimeUnit.SECONDS.toNanos(2);
@@ -24,7 +24,7 @@ final class JobClassLoader {
      *
      * <p>Each task calls this before its operators are opened, since a job may fail or be cancelled by then.
      */
-    static void releaseAtEnd(UserCodeClassLoader loader) {
+    public static void releaseAtEnd(UserCodeClassLoader loader) {
         if (JobClassLoader.class.getClassLoader() != ClassLoader.getSystemClassLoader()) {
             ClassLoader ofJob = loader.asClassLoader();
             loader.registerReleaseHookIfAbsent(JobClassLoader.class.getName(), () -> release(ofJob));

@@ -15,7 +15,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
  *
  * <p>Methods that read take a position, and return the position after what they read, or {@link #INVALID}.
  */
-final class JsonScanner implements RecordScanner {
+public final class JsonScanner implements RecordScanner {
 
     static final int MISSING = 0;
     static final int NULL = 1;
@@ -54,7 +54,7 @@ final class JsonScanner implements RecordScanner {
     }
 
     /** {@code paths} is the text that {@link UsedPaths#parse} reads. The JSON begins after {@code prefixBytes}. */
-    JsonScanner(String paths, boolean skipsByteOrderMark, int prefixBytes) {
+    public JsonScanner(String paths, boolean skipsByteOrderMark, int prefixBytes) {
         this.prefixBytes = prefixBytes;
         nodes = UsedPaths.parse(paths);
         kinds = new int[nodes.length];

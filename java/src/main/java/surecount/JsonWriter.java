@@ -24,11 +24,11 @@ import org.apache.flink.types.RowKind;
  * Writes Flink's values as JSON. Rows, tuples and maps are objects; fields without names are {@code f0}, {@code f1} and
  * so on. Times are ISO 8601, and bytes are Base64. Numbers that are not finite keep their names, so they are rejected.
  */
-final class JsonWriter {
+public final class JsonWriter {
 
     private final StringBuilder to = new StringBuilder();
 
-    static boolean isObject(Class<?> kind) {
+    public static boolean isObject(Class<?> kind) {
         return kind == Row.class || Tuple.class.isAssignableFrom(kind) || Map.class.isAssignableFrom(kind);
     }
 
@@ -36,7 +36,7 @@ final class JsonWriter {
      * Returns a value as UTF-8. {@code type} has the names of the fields of rows, and may be null. An update or a
      * deletion of a changelog begins with its kind, such as {@code -D}: it is not JSON then, and is not counted.
      */
-    byte[] bytes(Object value, TypeInformation<?> type) {
+    public byte[] bytes(Object value, TypeInformation<?> type) {
         to.setLength(0);
         if (value instanceof Row row && row.getKind() != RowKind.INSERT) {
             to.append(row.getKind().shortString());

@@ -13,10 +13,10 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.BufferSupplie
 import org.apache.flink.util.FlinkRuntimeException;
 
 /** The offset and a digest of the last record that a source has read of a partition. The digest has 64 bits. */
-record LastRecord(long offset, long digest) {
+public record LastRecord(long offset, long digest) {
 
     /** Takes a record of Kafka, or a record batch. Returns null for a batch of transaction markers alone. */
-    static LastRecord of(ConsumerRecord<byte[], byte[]> record) {
+    public static LastRecord of(ConsumerRecord<byte[], byte[]> record) {
         if (record instanceof RecordBatchEncoder.Encoded batch) {
             return batch.last;
         }

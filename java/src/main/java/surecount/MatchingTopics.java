@@ -18,17 +18,17 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.errors.UnknownTopic
  * <p>The connector's own class for patterns restarts the job if one broker lists a new topic that another one does not
  * know yet. Here the next search finds it.
  */
-final class MatchingTopics implements KafkaSubscriber {
+public final class MatchingTopics implements KafkaSubscriber {
 
     private static final long serialVersionUID = 1L;
 
     /** The property of a source's consumers that has the pattern. */
-    static final String PATTERN_CONFIG = "surecount.topic.pattern";
+    public static final String PATTERN_CONFIG = "surecount.topic.pattern";
 
     private final HashSet<String> listed;
     private final Pattern pattern;
 
-    MatchingTopics(List<String> listed, String pattern) {
+    public MatchingTopics(List<String> listed, String pattern) {
         this.listed = new HashSet<>(listed);
         this.pattern = Pattern.compile(pattern);
     }

@@ -29,7 +29,7 @@ public enum Outcome {
             Set.of(TransactionState.PREPARE_ABORT, TransactionState.COMPLETE_ABORT);
 
     /** What a batch in a topic holds: records, or the marker that ends a transaction. */
-    enum Content {
+    public enum Content {
         RECORDS,
         COMMIT,
         ABORT

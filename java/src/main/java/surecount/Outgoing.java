@@ -36,23 +36,23 @@ public final class Outgoing {
     public static final OutputTag<byte[][]> DUPLICATES = new OutputTag<>("duplicates", TYPE);
     public static final OutputTag<byte[][]> RUNNING = new OutputTag<>("running", TYPE);
 
-    static final int TIMESTAMP = 0;
-    static final int KEY = 1;
-    static final int VALUE = 2;
-    static final int HEADERS = 3;
+    public static final int TIMESTAMP = 0;
+    public static final int KEY = 1;
+    public static final int VALUE = 2;
+    public static final int HEADERS = 3;
 
     /** "SCRJ". */
     static final int REJECTS_MAGIC = 0x4A524353;
 
     /** Returns a value that stayed in the JVM. */
-    interface ValueLookup {
+    public interface ValueLookup {
         byte[] value(int recordBatch, int start, int size);
     }
 
     private Outgoing() {}
 
     /** Splits a block of rejected records. */
-    static void rejects(byte[] block, ValueLookup wholes, Consumer<byte[][]> to) {
+    public static void rejects(byte[] block, ValueLookup wholes, Consumer<byte[][]> to) {
         ByteBuffer from = RecordBatchLayout.view(block);
         check(from, REJECTS_MAGIC, "rejected records");
         int count = from.getInt();
@@ -75,7 +75,7 @@ public final class Outgoing {
     }
 
     /** Reads the magic number and the layout with which blocks from Python begin. */
-    static void check(ByteBuffer from, int magic, String what) {
+    public static void check(ByteBuffer from, int magic, String what) {
         int found = from.getInt();
         int layout = from.getInt();
         if (found != magic || layout != RecordBatchLayout.VERSION) {
@@ -87,7 +87,7 @@ public final class Outgoing {
     }
 
     /** Reads a length and as many bytes. A length of -1 stands for null. */
-    static byte[] part(ByteBuffer from) {
+    public static byte[] part(ByteBuffer from) {
         int length = from.getInt();
         if (length < 0) {
             return null;

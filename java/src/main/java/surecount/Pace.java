@@ -5,7 +5,7 @@ package surecount;
  *
  * <p>A checkpoint waits for the end of a bundle. If a user's function is very slow, a bundle is a single batch.
  */
-final class Pace {
+public final class Pace {
 
     /** The longest time of a bundle, unless a single batch takes longer. */
     static final long MAX_BUNDLE_NS = 1_000_000_000;
@@ -15,7 +15,7 @@ final class Pace {
     private long startNs;
 
     /** Notes that a batch was sent to Python. */
-    void sent(int length, long nowNs) {
+    public void sent(int length, long nowNs) {
         if (bytes == 0) {
             startNs = nowNs;
         }
@@ -23,12 +23,12 @@ final class Pace {
     }
 
     /** Returns whether the bundle should end now. */
-    boolean isEnough() {
+    public boolean isEnough() {
         return bytes * nsPerByte >= MAX_BUNDLE_NS;
     }
 
     /** Notes that Python has answered all batches. */
-    void ended(long nowNs) {
+    public void ended(long nowNs) {
         if (bytes > 0) {
             nsPerByte = (double) (nowNs - startNs) / bytes;
             bytes = 0;

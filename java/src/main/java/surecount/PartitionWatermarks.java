@@ -25,9 +25,9 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  *       event time ({@link Clock}), so that the last windows close. It never passes the clock.
  * </ul>
  */
-final class PartitionWatermarks {
+public final class PartitionWatermarks {
 
-    static final long NONE = Long.MIN_VALUE;
+    public static final long NONE = Long.MIN_VALUE;
 
     /**
      * How the clock advances the watermark: after {@code afterMs} of silence, and {@code behindMs} behind the event
@@ -124,7 +124,7 @@ final class PartitionWatermarks {
      * Notes the event times of records: the one for the partition's watermark, and the newest. Either may be NONE. The
      * last record has waited {@code waitedMs} since its arrival, for the end of its batch and for Python.
      */
-    void observe(TopicPartition partition, long timeMs, long newestMs, long nowMs, long waitedMs) {
+    public void observe(TopicPartition partition, long timeMs, long newestMs, long nowMs, long waitedMs) {
         // However long it has waited, a partition that shows an event time must wake, to count with its own watermark.
         long silentMs = Math.min(waitedMs, idleAfterMs / 2);
         this.nowMs = nowMs;
@@ -162,7 +162,7 @@ final class PartitionWatermarks {
     }
 
     /** Notes that time has passed, and returns how much counts. {@code isFetching}: Kafka answered meanwhile. */
-    long tick(long nowMs, boolean isFetching) {
+    public long tick(long nowMs, boolean isFetching) {
         long between = tickedMs == NONE ? 0 : Math.max(0, Math.min(nowMs - tickedMs, LONGEST_TICK_MS));
         this.nowMs = nowMs;
         tickedMs = nowMs;
@@ -206,7 +206,7 @@ final class PartitionWatermarks {
     }
 
     /** Returns whether the subtask is silent: it has no partitions, or all are silent. */
-    boolean isSilent() {
+    public boolean isSilent() {
         if (isEmpty()) {
             return idleAfterMs > 0 && silence.ms >= Math.min(idleAfterMs, unassignedMs);
         }

@@ -21,7 +21,7 @@ import org.slf4j.LoggerFactory;
  *
  * <p>The subtasks exchange their proposals through the JobManager. That call blocks, so it has a thread of its own.
  */
-final class Peers implements AutoCloseable {
+public final class Peers implements AutoCloseable {
 
     private static final Logger LOG = LoggerFactory.getLogger(Peers.class);
 
@@ -46,7 +46,7 @@ final class Peers implements AutoCloseable {
     }
 
     /** Starts to call the JobManager, unless there is only one subtask. */
-    void start() {
+    public void start() {
         if (parallelism > 1) {
             thread = Executors.newSingleThreadScheduledExecutor(task -> {
                 Thread daemon = new Thread(task, "Watermarks of " + source + "-" + subtask);

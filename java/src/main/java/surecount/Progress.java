@@ -23,10 +23,10 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  * <p>The source notes each record batch that it emits. {@link Decoded} notes how many have come back from Python, which
  * keeps their order. Both are chained in one task, and find this object by its thread.
  */
-final class Progress {
+public final class Progress {
 
     /** Asks for the end offsets of partitions, and returns at once. */
-    interface Ends extends Function<Collection<TopicPartition>, Map<TopicPartition, CompletableFuture<Long>>> {}
+    public interface Ends extends Function<Collection<TopicPartition>, Map<TopicPartition, CompletableFuture<Long>>> {}
 
     private record Emitted(TopicPartition partition, long next, long atMs) {}
 
@@ -49,13 +49,13 @@ final class Progress {
     }
 
     /** Creates the object of the calling task. */
-    static Progress begin(Ends ends) {
+    public static Progress begin(Ends ends) {
         OF_TASK.set(new Progress(ends));
         return OF_TASK.get();
     }
 
     /** Returns the object of the calling task. Throws IllegalStateException if the task has no source. */
-    static Progress ofTask() {
+    public static Progress ofTask() {
         Progress progress = OF_TASK.get();
         if (progress == null) {
             throw new IllegalStateException(
@@ -80,22 +80,22 @@ final class Progress {
         return answers;
     }
 
-    Map<TopicPartition, CompletableFuture<Long>> ends(Collection<TopicPartition> partitions) {
+    public Map<TopicPartition, CompletableFuture<Long>> ends(Collection<TopicPartition> partitions) {
         return ends.apply(partitions);
     }
 
     /** Notes the offset at which the consumer starts. Only this method may be called by the consumer's thread. */
-    void startsAt(TopicPartition partition, long offset) {
+    public void startsAt(TopicPartition partition, long offset) {
         decoded.merge(partition, offset, Math::max);
     }
 
     /** Notes an emitted record batch. {@code next} is the offset after it, or -1 for an announcement. */
-    void emitted(TopicPartition partition, long next) {
+    public void emitted(TopicPartition partition, long next) {
         inFlight.add(new Emitted(partition, next, countedMs));
     }
 
     /** Notes that the oldest {@code count} record batches in flight are decoded. */
-    void decoded(int count) {
+    public void decoded(int count) {
         for (int i = 0; i < count; i++) {
             Emitted emitted = inFlight.remove();
             decoded.merge(emitted.partition(), emitted.next(), Math::max);
@@ -104,17 +104,17 @@ final class Progress {
     }
 
     /** Notes that time has passed, as {@link PartitionWatermarks#tick} has counted it. */
-    void pass(long ms) {
+    public void pass(long ms) {
         countedMs += ms;
     }
 
     /** Returns how long ago the source emitted the last decoded record batch of a partition. */
-    long sinceArrivalMs(TopicPartition partition) {
+    public long sinceArrivalMs(TopicPartition partition) {
         return countedMs - arrivedMs.getOrDefault(partition, countedMs);
     }
 
     /** Unless this holds when a bounded input has no more records, it ends only at {@link #end}. */
-    void endOnlyIf(BooleanSupplier mayEnd) {
+    public void endOnlyIf(BooleanSupplier mayEnd) {
         this.mayEnd = mayEnd;
     }
 
@@ -127,26 +127,26 @@ final class Progress {
         return ended;
     }
 
-    boolean hasDecodedAll() {
+    public boolean hasDecodedAll() {
         return inFlight.isEmpty();
     }
 
     /** Returns whether the input has no more records, and all are decoded. */
-    boolean waitsToEnd() {
+    public boolean waitsToEnd() {
         return isExhausted && hasDecodedAll();
     }
 
-    void end() {
+    public void end() {
         ended.complete(null);
     }
 
     /** Returns whether everything before {@code offset} is decoded. */
-    boolean hasReached(TopicPartition partition, long offset) {
+    public boolean hasReached(TopicPartition partition, long offset) {
         return decoded.getOrDefault(partition, -1L) >= offset;
     }
 
     /** Returns whether the subtask was given a partition, also if its announcement is still in flight. */
-    boolean hasPartitions() {
+    public boolean hasPartitions() {
         return !inFlight.isEmpty() || !decoded.isEmpty();
     }
 }

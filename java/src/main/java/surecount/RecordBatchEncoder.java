@@ -11,7 +11,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.internals.Re
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampType;
 
 /** Encodes consecutive records of a partition as a record batch ({@link RecordBatchLayout}). Its buffers are reused. */
-final class RecordBatchEncoder {
+public final class RecordBatchEncoder {
 
     private final RecordScanner scanner;
     private final boolean sendsScannedValues;
@@ -34,7 +34,7 @@ final class RecordBatchEncoder {
      * Without a {@code scanner}, records have no tokens. Python gets the values that have tokens only with {@code
      * sendsScannedValues}, and never those of more than {@code maxValueBytes}.
      */
-    RecordBatchEncoder(RecordScanner scanner, boolean sendsScannedValues, int maxValueBytes) {
+    public RecordBatchEncoder(RecordScanner scanner, boolean sendsScannedValues, int maxValueBytes) {
         this.scanner = scanner;
         this.sendsScannedValues = sendsScannedValues;
         this.maxValueBytes = maxValueBytes;
@@ -44,12 +44,12 @@ final class RecordBatchEncoder {
      * Returns records as a single one with the offset of the last. With {@code renamesHeaders}, {@link
      * ReservedHeaders} renames their headers.
      */
-    ConsumerRecord<byte[], byte[]> encode(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
+    public ConsumerRecord<byte[], byte[]> encode(List<ConsumerRecord<byte[], byte[]>> records, boolean renamesHeaders) {
         return encode(records, renamesHeaders, null, records.get(records.size() - 1));
     }
 
     /** Returns a record batch of one record, whose key and headers Python does not get. */
-    ConsumerRecord<byte[], byte[]> encode(Withheld withheld) {
+    public ConsumerRecord<byte[], byte[]> encode(Withheld withheld) {
         return encode(List.of(withheld.remainder()), false, withheld, withheld.whole());
     }
 
@@ -64,11 +64,11 @@ final class RecordBatchEncoder {
     }
 
     /** A record batch as a Kafka record. {@code last} is null if it has no records. */
-    static final class Encoded extends ConsumerRecord<byte[], byte[]> {
+    public static final class Encoded extends ConsumerRecord<byte[], byte[]> {
 
-        final LastRecord last;
+        public final LastRecord last;
 
-        Encoded(TopicPartition partition, long offset, byte[] recordBatch, LastRecord last) {
+        public Encoded(TopicPartition partition, long offset, byte[] recordBatch, LastRecord last) {
             super(
                     partition.topic(),
                     partition.partition(),

@@ -31,26 +31,26 @@ import java.nio.ByteOrder;
  *   <li>What stays in the JVM: all values if part 2 lacks any, then a very large key and headers ({@link Withheld}).
  * </ol>
  */
-final class RecordBatchLayout {
+public final class RecordBatchLayout {
 
-    static final int VERSION = 7;
+    public static final int VERSION = 7;
 
     /** "SCPK". */
     static final int MAGIC = 0x4B504353;
 
-    static final int TOPIC_AT = 8;
+    public static final int TOPIC_AT = 8;
     static final int PARTITION_AT = 12;
     static final int RECORDS_AT = 16;
     static final int LENGTHS_AT = 20;
     static final int PARTS = 8;
     static final int HEAD_BYTES = LENGTHS_AT + PARTS * Integer.BYTES;
-    static final int ENTRY_BYTES = 32;
-    static final int HEADER_ENTRY_BYTES = 8;
+    public static final int ENTRY_BYTES = 32;
+    public static final int HEADER_ENTRY_BYTES = 8;
 
     private RecordBatchLayout() {}
 
     /** Returns a record batch without records, which announces that the partition is read. */
-    static byte[] announcement(int topic, int partition) {
+    public static byte[] announcement(int topic, int partition) {
         ByteBuffer recordBatch = buffer(HEAD_BYTES);
         recordBatch.putInt(MAGIC).putInt(VERSION).putInt(topic).putInt(partition);
         return recordBatch.array();
@@ -71,7 +71,7 @@ final class RecordBatchLayout {
     }
 
     /** Returns why bytes are not a valid record batch, or null if they are. */
-    static String fault(byte[] bytes) {
+    public static String fault(byte[] bytes) {
         if (bytes == null || bytes.length < HEAD_BYTES || view(bytes).getInt(0) != MAGIC) {
             return "expected record batches, but got raw records: the consumer lacks the interceptor "
                     + RecordBatchingInterceptor.class.getName();
@@ -80,11 +80,11 @@ final class RecordBatchLayout {
         return layout == VERSION ? null : "expected record batches of layout " + VERSION + ", but got layout " + layout;
     }
 
-    static ByteBuffer view(byte[] recordBatch) {
+    public static ByteBuffer view(byte[] recordBatch) {
         return ByteBuffer.wrap(recordBatch).order(ByteOrder.LITTLE_ENDIAN);
     }
 
-    static ByteBuffer buffer(int size) {
+    public static ByteBuffer buffer(int size) {
         return ByteBuffer.allocate(size).order(ByteOrder.LITTLE_ENDIAN);
     }
 }

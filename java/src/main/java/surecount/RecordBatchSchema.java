@@ -23,7 +23,7 @@ public final class RecordBatchSchema implements KafkaRecordDeserializationSchema
     }
 
     /** If the source {@code findsTopics} by a pattern, all others get their number from {@link FoundTopics}. */
-    RecordBatchSchema(List<String> topics, boolean findsTopics) {
+    public RecordBatchSchema(List<String> topics, boolean findsTopics) {
         this.topics = new ArrayList<>(topics);
         this.findsTopics = findsTopics;
     }
@@ -56,7 +56,7 @@ public final class RecordBatchSchema implements KafkaRecordDeserializationSchema
     }
 
     /** Returns the record batch that announces a partition. */
-    byte[] announcement(String topic, int partition) {
+    public byte[] announcement(String topic, int partition) {
         return RecordBatchLayout.announcement(number(topic), partition);
     }
 

@@ -32,7 +32,7 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     static final String LAYOUT_CONFIG = "surecount.record.batch.layout";
 
     /** The maximum number of records in a record batch. */
-    static final String RECORDS_CONFIG = "surecount.record.batch.records";
+    public static final String RECORDS_CONFIG = "surecount.record.batch.records";
 
     /** The paths that the pipeline reads in JSON values, for {@link UsedPaths#parse}. Without it, nothing is scanned. */
     static final String PATHS_CONFIG = "surecount.record.batch.paths";
@@ -89,7 +89,7 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     }
 
     /** Returns the encoder for a consumer's properties. */
-    static RecordBatchEncoder encoder(Map<String, ?> configs) {
+    public static RecordBatchEncoder encoder(Map<String, ?> configs) {
         boolean sendsValues = "true".equals(configs.get(VALUES_CONFIG));
         return new RecordBatchEncoder(scanner(configs), sendsValues, limit(configs, MOST_CONFIG));
     }

@@ -3,7 +3,7 @@ package surecount;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 
 /** Finds the tokens of the fields that a pipeline uses in a record. {@link JsonScanner} describes tokens. */
-interface RecordScanner {
+public interface RecordScanner {
 
     /** Appends the tokens of a record, whose value may be null. Returns false if it is {@link JsonScanner#UNREAD}. */
     boolean scan(byte[] value, Header[] headers, Bytes entries, Bytes texts);

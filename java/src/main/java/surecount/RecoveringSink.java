@@ -23,7 +23,7 @@ import org.apache.flink.streaming.api.lineage.LineageVertex;
 import org.apache.flink.streaming.api.lineage.LineageVertexProvider;
 
 /** An exactly-once Kafka sink with a {@link GuardedWriter} and a {@link RecoveringCommitter}. */
-final class RecoveringSink
+public final class RecoveringSink
         implements Sink<byte[][]>,
                 SupportsWriterState<byte[][], WriterState>,
                 SupportsCommitter<KafkaCommittable>,
@@ -36,7 +36,7 @@ final class RecoveringSink
     private final Properties properties;
 
     /** {@code properties} are those of the sink's producers. */
-    RecoveringSink(KafkaSink<byte[][]> sink, Properties properties) {
+    public RecoveringSink(KafkaSink<byte[][]> sink, Properties properties) {
         this.sink = sink;
         this.properties = properties;
     }

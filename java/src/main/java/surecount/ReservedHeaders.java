@@ -6,14 +6,14 @@ package surecount;
  * <p>{@code surecount.x} becomes {@code producer.surecount.x}, and that becomes {@code producer.producer.surecount.x}.
  * So names stay distinct, and {@code surecount/model/headers.py} can restore them.
  */
-final class ReservedHeaders {
+public final class ReservedHeaders {
 
     private static final String PREFIX = "producer.";
-    static final String RESERVED = "surecount.";
+    public static final String RESERVED = "surecount.";
 
     private ReservedHeaders() {}
 
-    static String name(String name) {
+    public static String name(String name) {
         return isReserved(name) ? PREFIX + name : name;
     }
 

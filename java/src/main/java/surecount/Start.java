@@ -10,33 +10,33 @@ import org.apache.flink.runtime.execution.SuppressRestartsException;
  * <p>Sources and sinks put its id into their state. So they can tell the snapshot that the job was started from, to
  * which {@code --accept} applies, from the job's own checkpoints.
  */
-final class Start {
+public final class Start {
 
-    static final String ID_CONFIG = "surecount.start";
+    public static final String ID_CONFIG = "surecount.start";
 
     /** The property with the codes of {@code --accept}, separated by commas. */
-    static final String ACCEPTED_CONFIG = "surecount.accepted";
+    public static final String ACCEPTED_CONFIG = "surecount.accepted";
 
     private final String id;
     private final List<String> accepted;
 
     /** Takes the properties of a source or a sink. */
-    Start(Map<?, ?> properties) {
+    public Start(Map<?, ?> properties) {
         id = properties.get(ID_CONFIG) instanceof String text ? text : "";
         accepted = properties.get(ACCEPTED_CONFIG) instanceof String codes ? List.of(codes.split(",")) : List.of();
     }
 
-    String id() {
+    public String id() {
         return id;
     }
 
     /** Returns whether a code overrides a refusal of state that the start with the id {@code writer} has written. */
-    boolean accepts(String code, String writer) {
+    public boolean accepts(String code, String writer) {
         return accepted.contains(code) && !id.equals(writer);
     }
 
     /** Returns an error that ends the job. A restart would only fail again. */
-    static RuntimeException refusal(String message) {
+    public static RuntimeException refusal(String message) {
         return new SuppressRestartsException(new IllegalStateException(message));
     }
 }

@@ -21,7 +21,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 
 /** A topic as the brokers store it, with aborted records and transaction markers. */
-final class StoredTopic implements AutoCloseable {
+public final class StoredTopic implements AutoCloseable {
 
     private static final int FETCH_BYTES = 1 << 20;
 
@@ -32,33 +32,33 @@ final class StoredTopic implements AutoCloseable {
     private BatchFetcher fetcher;
 
     /** Gets each batch, and returns whether it wants more. */
-    interface BatchVisitor {
+    public interface BatchVisitor {
         boolean visit(RecordBatch batch) throws IOException;
     }
 
     /** {@code properties} are those with which the admin client connects. */
-    StoredTopic(Admin admin, Properties properties, String name) {
+    public StoredTopic(Admin admin, Properties properties, String name) {
         this.admin = admin;
         this.properties = properties;
         this.name = name;
     }
 
-    String name() {
+    public String name() {
         return name;
     }
 
     /** Returns the first offset of each partition. A missing topic has no partitions. */
-    Map<Integer, Long> firsts() throws IOException {
+    public Map<Integer, Long> firsts() throws IOException {
         return answer(ask(OffsetSpec.earliest()), "the offsets of " + name);
     }
 
     /** Returns the offset after the last record of each partition, be it committed or not. */
-    Map<Integer, Long> ends() throws IOException {
+    public Map<Integer, Long> ends() throws IOException {
         return answer(askForEnds(), "the offsets of " + name);
     }
 
     /** Like {@link #ends}, without waiting. */
-    CompletableFuture<Map<Integer, Long>> askForEnds() {
+    public CompletableFuture<Map<Integer, Long>> askForEnds() {
         return ask(OffsetSpec.latest());
     }
 
@@ -89,7 +89,7 @@ final class StoredTopic implements AutoCloseable {
     }
 
     /** Visits the batches that have an offset from {@code from} to before {@code until}, in their order. */
-    void read(int partition, long from, long until, BatchVisitor visitor) throws IOException {
+    public void read(int partition, long from, long until, BatchVisitor visitor) throws IOException {
         long next = from;
         while (next < until) {
             long asked = next;
@@ -116,7 +116,7 @@ final class StoredTopic implements AutoCloseable {
     }
 
     /** Returns what a batch holds. Null for a marker that compaction has emptied. */
-    static Outcome.Content contentOf(RecordBatch batch) {
+    public static Outcome.Content contentOf(RecordBatch batch) {
         if (!batch.isControlBatch()) {
             return Outcome.Content.RECORDS;
         }
@@ -133,7 +133,7 @@ final class StoredTopic implements AutoCloseable {
     }
 
     /** Waits for an answer of the brokers. Throws IOException, after which Flink restarts the job and asks again. */
-    static <T> T answer(Future<T> asked, String what) throws IOException {
+    public static <T> T answer(Future<T> asked, String what) throws IOException {
         try {
             return asked.get();
         } catch (ExecutionException e) {

@@ -24,7 +24,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  * <p>So the watermark never passes a record that was in Kafka when the watermark was proposed, unless its own partition
  * has come further. It never decreases.
  */
-final class SubtaskWatermark {
+public final class SubtaskWatermark {
 
     /** The time between two checks while all partitions are silent. */
     static final long SILENT_MS = 1_000;
@@ -53,7 +53,7 @@ final class SubtaskWatermark {
             Map<TopicPartition, CompletableFuture<Long>> ends) {}
 
     /** A step of more than {@code jumpMs} is a jump. */
-    SubtaskWatermark(PartitionWatermarks partitions, Progress progress, Peers peers, long jumpMs) {
+    public SubtaskWatermark(PartitionWatermarks partitions, Progress progress, Peers peers, long jumpMs) {
         this.partitions = partitions;
         this.progress = progress;
         this.peers = peers;
@@ -61,7 +61,7 @@ final class SubtaskWatermark {
     }
 
     /** Starts or continues a check. Call it every {@link Decoded#TICK_MS}. */
-    void tick() {
+    public void tick() {
         ticks++;
         finishCheck();
         boolean isSilent = partitions.isSilent();
@@ -78,7 +78,7 @@ final class SubtaskWatermark {
     }
 
     /** Returns the present watermark. Call it after each batch, so that it sees every partition that wakes. */
-    long current() {
+    public long current() {
         finishCheck();
         watermark = Math.max(watermark, partitions.isEmpty() ? NONE : partitions.lowestWithout(Set.of()));
         return watermark;

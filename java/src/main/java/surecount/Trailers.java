@@ -14,18 +14,18 @@ import java.io.IOException;
  * <p>The connector ignores bytes after its own. So earlier releases restore such a snapshot, and drop the facts, which
  * they could not keep up to date.
  */
-final class Trailers {
+public final class Trailers {
 
     private static final int VERSION = 1;
 
     private Trailers() {}
 
-    interface Facts {
+    public interface Facts {
         void write(DataOutput out) throws IOException;
     }
 
     /** Returns the connector's bytes, followed by the facts. */
-    static byte[] append(byte[] ofConnector, Facts facts) throws IOException {
+    public static byte[] append(byte[] ofConnector, Facts facts) throws IOException {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         bytes.write(ofConnector);
         bytes.write(VERSION);
@@ -34,7 +34,7 @@ final class Trailers {
     }
 
     /** Returns the facts that follow the connector's bytes, or null for the state of a release up to 0.5.0. */
-    static DataInput of(byte[] state, byte[] ofConnector) {
+    public static DataInput of(byte[] state, byte[] ofConnector) {
         if (state.length <= ofConnector.length) {
             return null;
         }

@@ -11,11 +11,11 @@ import org.apache.flink.metrics.MetricGroup;
  * so the Python worker keeps a file meanwhile ({@code surecount/engine/decoding/patience.py}). It has two lines: since
  * when, in ms since 1970, and why.
  */
-final class WaitNote {
+public final class WaitNote {
 
     private final Path file;
 
-    WaitNote(String name, TaskInfo task, MetricGroup metrics) {
+    public WaitNote(String name, TaskInfo task, MetricGroup metrics) {
         String folder = System.getenv().getOrDefault("TMPDIR", "");
         file = Path.of(
                 folder.isEmpty() ? "/tmp" : folder,
@@ -38,7 +38,7 @@ final class WaitNote {
     }
 
     /** Removes the file of a worker that was ended while it waited. */
-    void close() {
+    public void close() {
         file.toFile().delete();
     }
 }

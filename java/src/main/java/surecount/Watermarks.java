@@ -51,23 +51,23 @@ public final class Watermarks implements Serializable {
         return buckets;
     }
 
-    PartitionWatermarks start() {
+    public PartitionWatermarks start() {
         return new PartitionWatermarks(behindMs, idleAfterMs, aheadMs, clock);
     }
 
     /** Returns the other subtasks of the source. If no partition can become silent, none needs to know of them. */
-    Peers peers(Environment task) {
+    public Peers peers(Environment task) {
         int parallelism = idleAfterMs == 0 ? 1 : task.getTaskInfo().getNumberOfParallelSubtasks();
         int subtask = task.getTaskInfo().getIndexOfThisSubtask();
         return new Peers(task.getGlobalAggregateManager(), clientIdPrefix, subtask, parallelism);
     }
 
-    long idleAfterMs() {
+    public long idleAfterMs() {
         return idleAfterMs;
     }
 
     /** Returns the client id that Flink's Kafka source gives the consumer of a subtask. */
-    String clientId(int subtask) {
+    public String clientId(int subtask) {
         return clientIdPrefix + "-" + subtask;
     }
 }

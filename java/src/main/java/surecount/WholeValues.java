@@ -15,7 +15,7 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask;
  * <p>{@link Batcher} and {@link Decoded} share an instance, since they are chained and run in the same task. Only the
  * task's thread uses it.
  */
-final class WholeValues {
+public final class WholeValues {
 
     private static final Map<StreamTask<?, ?>, WholeValues> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
 
@@ -25,23 +25,23 @@ final class WholeValues {
 
     WholeValues() {}
 
-    static WholeValues of(StreamTask<?, ?> task) {
+    public static WholeValues of(StreamTask<?, ?> task) {
         return OF_TASKS.computeIfAbsent(task, any -> new WholeValues());
     }
 
     /** Keeps the record batches of a batch. Batch numbers increase. */
-    void put(int batch, byte[][] recordBatches) {
+    public void put(int batch, byte[][] recordBatches) {
         batches.add(new Batch(batch, recordBatches));
     }
 
     /** Returns a value, given its position among the whole values of its record batch. */
-    byte[] value(int batch, int recordBatch, int start, int size) {
+    public byte[] value(int batch, int recordBatch, int start, int size) {
         byte[] of = recordBatch(batch, recordBatch);
         int first = wholes(of) + start;
         return Arrays.copyOfRange(of, first, first + size);
     }
 
-    byte[] recordBatch(int batch, int recordBatch) {
+    public byte[] recordBatch(int batch, int recordBatch) {
         for (Batch found : batches) {
             if (found.number == batch) {
                 return found.recordBatches[recordBatch];
@@ -52,7 +52,7 @@ final class WholeValues {
     }
 
     /** Returns the record batch that ends with these bytes, or null. */
-    byte[] endingWith(byte[] end) {
+    public byte[] endingWith(byte[] end) {
         for (Batch batch : batches) {
             for (byte[] of : batch.recordBatches) {
                 if (Arrays.equals(of, of.length - end.length, of.length, end, 0, end.length)) {
@@ -64,7 +64,7 @@ final class WholeValues {
     }
 
     /** Returns the position of the whole values in a record batch. */
-    static int wholes(byte[] recordBatch) {
+    public static int wholes(byte[] recordBatch) {
         int at = RecordBatchLayout.HEAD_BYTES;
         for (int part = 0; part < RecordBatchLayout.PARTS - 1; part++) {
             at += RecordBatchLayout.view(recordBatch).getInt(RecordBatchLayout.LENGTHS_AT + Integer.BYTES * part);
@@ -73,7 +73,7 @@ final class WholeValues {
     }
 
     /** Drops a batch and all earlier ones. Batch numbers may overflow. */
-    void drop(int batch) {
+    public void drop(int batch) {
         while (!batches.isEmpty() && batches.peek().number - batch <= 0) {
             batches.remove();
         }

@@ -21,9 +21,9 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.internals.Re
  * <p>They wait at the end of the record batch: the key, then names and values of headers, each after its length (int32,
  * -1 for null); then the receipt. A receipt is their total length (int32) and a random id, which no producer can guess.
  */
-final class Withheld {
+public final class Withheld {
 
-    static final String HEADER = "surecount.withheld";
+    public static final String HEADER = "surecount.withheld";
 
     private static final byte[] HEADER_NAME = HEADER.getBytes(UTF_8);
     private static final int RECEIPT_BYTES = Integer.BYTES + 2 * Long.BYTES;
@@ -34,7 +34,7 @@ final class Withheld {
     private final ConsumerRecord<byte[], byte[]> remainder;
 
     /** With {@code renamesHeaders}, all headers are the producer's, and {@link ReservedHeaders} renames them. */
-    Withheld(ConsumerRecord<byte[], byte[]> record, boolean renamesHeaders) {
+    public Withheld(ConsumerRecord<byte[], byte[]> record, boolean renamesHeaders) {
         whole = record;
         List<Header> own = new ArrayList<>();
         parts.add(record.key());
@@ -100,7 +100,7 @@ final class Withheld {
      *
      * <p>{@code find} returns the record batch that ends with a receipt, or null.
      */
-    static byte[][] restore(byte[][] reject, UnaryOperator<byte[]> find) {
+    public static byte[][] restore(byte[][] reject, UnaryOperator<byte[]> find) {
         int first = Outgoing.HEADERS;
         boolean hasReceipt = reject.length > first && Arrays.equals(reject[first], HEADER_NAME);
         byte[] receipt = hasReceipt ? reject[first + 1] : null;

@@ -51,12 +51,12 @@ public final class Written implements KafkaRecordSerializationSchema<byte[][]>, 
         this.maxBytes = maxBytes;
     }
 
-    String topic() {
+    public String topic() {
         return topic;
     }
 
     /** Writes all records to the partition with this number, unless that is null. Returns this. */
-    Written toPartition(String number) {
+    public Written toPartition(String number) {
         partition = number == null ? null : Integer.valueOf(number);
         return this;
     }

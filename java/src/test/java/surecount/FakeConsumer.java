@@ -8,13 +8,13 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.metrics.Metrics;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.Time;
 
 /** Provides {@link Fetches} with the metrics of a Kafka consumer. */
-final class FakeConsumer implements AutoCloseable {
+public final class FakeConsumer implements AutoCloseable {
 
-    double answers;
+    public double answers;
 
     private final Metrics metrics;
 
-    FakeConsumer(String clientId) {
+    public FakeConsumer(String clientId) {
         metrics = new Metrics(new MetricConfig(), List.of(new Fetches()), Time.SYSTEM);
         String group = "consumer-fetch-manager-metrics";
         Map<String, String> client = Map.of("client-id", clientId);

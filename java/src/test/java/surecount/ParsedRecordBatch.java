@@ -5,12 +5,12 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** A simple reader of record batches. */
-record ParsedRecordBatch(int topic, int partition, List<ParsedRecordBatch.One> records, int wholeBytes) {
+public record ParsedRecordBatch(int topic, int partition, List<ParsedRecordBatch.One> records, int wholeBytes) {
 
     /** Headers are names and values, alternating. {@code whole} is the original value. */
-    record One(long offset, long ms, String key, String value, String whole, int size, List<String> headers) {}
+    public record One(long offset, long ms, String key, String value, String whole, int size, List<String> headers) {}
 
-    static ParsedRecordBatch of(byte[] recordBatch) {
+    public static ParsedRecordBatch of(byte[] recordBatch) {
         ByteBuffer head = RecordBatchLayout.view(recordBatch);
         if (head.getInt() != RecordBatchLayout.MAGIC || head.getInt() != RecordBatchLayout.VERSION) {
             throw new AssertionError("no record batch");

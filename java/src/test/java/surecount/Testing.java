@@ -16,20 +16,20 @@ import org.apache.flink.streaming.util.OneInputStreamOperatorTestHarness;
 import org.apache.flink.util.OutputTag;
 
 /** Helpers for several tests. Bytes are compared as text. */
-final class Testing {
+public final class Testing {
 
     private Testing() {}
 
-    static byte[] utf8(String text) {
+    public static byte[] utf8(String text) {
         return text == null ? null : text.getBytes(UTF_8);
     }
 
-    static String text(byte[] bytes) {
+    public static String text(byte[] bytes) {
         return bytes == null ? null : new String(bytes, UTF_8);
     }
 
     /** Returns the timestamp of an outgoing record, then its other parts as text. */
-    static List<Object> shown(byte[][] outgoing) {
+    public static List<Object> shown(byte[][] outgoing) {
         List<Object> shown = new ArrayList<>();
         shown.add(outgoing[0] == null ? null : RecordBatchLayout.view(outgoing[0]).getLong());
         for (int i = 1; i < outgoing.length; i++) {
@@ -42,7 +42,7 @@ final class Testing {
      * Encodes numbers as little-endian bytes: 4 for an Integer, 8 for a Long. Texts and arrays are appended as they
      * are.
      */
-    static byte[] bytes(Object... parts) {
+    public static byte[] bytes(Object... parts) {
         ByteBuffer to = RecordBatchLayout.buffer(1 << 16);
         for (Object part : parts) {
             if (part instanceof Integer number) {
@@ -59,7 +59,7 @@ final class Testing {
     }
 
     /** Returns a Kafka record. Headers are names and values, alternating. */
-    static ConsumerRecord<byte[], byte[]> record(
+    public static ConsumerRecord<byte[], byte[]> record(
             String topic, int partition, long offset, long ms, byte[] key, byte[] value, Object... headers) {
         RecordHeaders of = new RecordHeaders();
         for (int i = 0; i < headers.length; i += 2) {
@@ -79,12 +79,12 @@ final class Testing {
                 Optional.empty());
     }
 
-    static ConsumerRecord<byte[], byte[]> record(long offset, byte[] value) {
+    public static ConsumerRecord<byte[], byte[]> record(long offset, byte[] value) {
         return record("events", 0, offset, 0, null, value);
     }
 
     /** Returns a record batch of records with these values. */
-    static byte[] recordBatch(RecordBatchEncoder encoder, byte[]... values) {
+    public static byte[] recordBatch(RecordBatchEncoder encoder, byte[]... values) {
         List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
         for (byte[] value : values) {
             records.add(record(records.size(), value));
@@ -93,7 +93,7 @@ final class Testing {
     }
 
     /** Returns distinct values. The first is empty, the second null. */
-    static byte[][] values(int count, int size, Random random) {
+    public static byte[][] values(int count, int size, Random random) {
         byte[][] values = new byte[count][];
         for (int i = 0; i < count; i++) {
             values[i] = i == 1 ? null : new byte[i == 0 ? 0 : size];
@@ -104,12 +104,12 @@ final class Testing {
         return values;
     }
 
-    interface Body<I, O> {
+    public interface Body<I, O> {
         void run(OneInputStreamOperatorTestHarness<I, O> harness) throws Exception;
     }
 
     /** Opens an operator, runs the body, and closes it. */
-    static <I, O> void with(OneInputStreamOperator<I, O> operator, Body<I, O> body) throws Exception {
+    public static <I, O> void with(OneInputStreamOperator<I, O> operator, Body<I, O> body) throws Exception {
         OneInputStreamOperatorTestHarness<I, O> harness = new OneInputStreamOperatorTestHarness<>(operator);
         try {
             harness.setProcessingTime(0);
@@ -121,7 +121,7 @@ final class Testing {
     }
 
     /** Returns the output of an operator since the last call. Records are replaced by their content. */
-    static List<Object> sent(OneInputStreamOperatorTestHarness<?, ?> harness) {
+    public static List<Object> sent(OneInputStreamOperatorTestHarness<?, ?> harness) {
         List<Object> sent = new ArrayList<>();
         for (Object one : harness.getOutput()) {
             sent.add(one instanceof StreamRecord<?> record ? record.getValue() : one);
@@ -130,7 +130,7 @@ final class Testing {
         return sent;
     }
 
-    static List<List<Object>> side(OneInputStreamOperatorTestHarness<?, ?> harness, OutputTag<byte[][]> tag) {
+    public static List<List<Object>> side(OneInputStreamOperatorTestHarness<?, ?> harness, OutputTag<byte[][]> tag) {
         var queue = harness.getSideOutput(tag);
         return queue == null ? List.of() : queue.stream().map(one -> shown(one.getValue())).toList();
     }
