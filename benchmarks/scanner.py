@@ -1,6 +1,6 @@
 """Have records scanned and encoded by the jobs' own Java code, without Kafka and Flink.
 
-``java/src/test/java/surecount/BatchServer.java`` answers. A request is one byte, the consumer's properties, the number
+``BatchServer.java`` in ``java/src/test`` answers. A request is one byte, the consumer's properties, the number
 of rounds, and the records. The answer is the CPU time of the fastest round in ns, and the batch. Numbers are
 big-endian; lists and bytes come after their length, -1 for null.
 """
@@ -36,7 +36,7 @@ class Scanner:
 
     def __init__(self) -> None:
         class_path = ":".join(map(str, [CLASSES, *jars()]))
-        command = ["java", "-XX:+UseSerialGC", "-cp", class_path, "surecount.BatchServer"]
+        command = ["java", "-XX:+UseSerialGC", "-cp", class_path, "surecount.source.BatchServer"]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def __enter__(self) -> Self:

@@ -78,14 +78,18 @@ def read_batches(
     # Somebody waits for the end of a bounded job, and for a replay or a void.
     if not arguments.bounded and [*topics] != [pipeline.topics.replay]:
         checkpoint_ms = environment.get_checkpoint_config().get_checkpoint_interval()
-        gather = gather.scheduled(java.BatchSchedule(*schedule.of_job(pipeline, job, batch_time_ms, checkpoint_ms)))
+        gather = gather.scheduled(
+            java.batches.BatchSchedule(*schedule.of_job(pipeline, job, batch_time_ms, checkpoint_ms))
+        )
     batches = java_of(source).transform("batches", BYTES.get_java_type_info(), gather)
     return DataStream(batches).uid(f"{uid}_batches")
 
 
 def batcher(pipeline: Pipeline, batch_time_ms: int) -> Any:
     """Return the Java operator that gathers record batches into batches for Python."""
-    return get_gateway().jvm.surecount.Batcher(pipeline.performance.batch_records, _MAX_BATCH_BYTES, batch_time_ms)
+    return get_gateway().jvm.surecount.batches.Batcher(
+        pipeline.performance.batch_records, _MAX_BATCH_BYTES, batch_time_ms
+    )
 
 
 def record_batch_properties(
@@ -94,8 +98,8 @@ def record_batch_properties(
     """Return the properties of a consumer that puts consecutive records of a partition into record batches."""
     properties = consumer_properties(pipeline, job, arguments) | {
         "client.id.prefix": client_id(job, uid),
-        "metric.reporters": "surecount.Fetches",
-        "interceptor.classes": "surecount.RecordBatchingInterceptor",
+        "metric.reporters": "surecount.source.Fetches",
+        "interceptor.classes": "surecount.source.RecordBatchingInterceptor",
         # In polls. ReadAhead.java limits the bytes of their record batches.
         "source.reader.element.queue.capacity": "1000",
         "surecount.record.batch.layout": str(record_batches.LAYOUT),
@@ -180,7 +184,7 @@ def watermarks(
     idle_after = 0 if bounded else pipeline.source.idle_after
     clock = (idle_clock.after_ms, idle_clock.behind_ms) if idle_clock else (0, 0)
     name = client_id(job, uid)
-    return get_gateway().jvm.surecount.Watermarks(behind_ms, idle_after, _MAX_CLOCK_SKEW_MS, *clock, name)
+    return get_gateway().jvm.surecount.watermarks.Watermarks(behind_ms, idle_after, _MAX_CLOCK_SKEW_MS, *clock, name)
 
 
 def event_times(pipeline: Pipeline, *, bounded: bool) -> OfRecords:
@@ -206,16 +210,16 @@ def decode_batches(
     rows = bundled(batches, function, DECODED).name(uid).uid(uid)
     java = get_gateway().jvm.surecount
     routed = java_of(rows).transform(
-        "watermarks", DECODED.get_java_type_info(), java.Decoded([*topics], watermarks).reporting(note_name)
+        "watermarks", DECODED.get_java_type_info(), java.watermarks.Decoded([*topics], watermarks).reporting(note_name)
     )
     routed.uid(f"{uid}_watermarks")
-    return Decoded(DataStream(routed), routed.getSideOutput(java.Outgoing.REJECTS))
+    return Decoded(DataStream(routed), routed.getSideOutput(java.outputs.Outgoing.REJECTS))
 
 
 def split_blocks(blocks: DataStream, function: Any, name: str) -> Any:
     """Split blocks into records with a Java function. Returns a Java stream for :func:`sink`, with side outputs."""
     java = get_gateway().jvm.surecount
-    return java_of(blocks).transform(name, java.Outgoing.TYPE, java.WatchingProcess(function)).uid(name)
+    return java_of(blocks).transform(name, java.outputs.Outgoing.TYPE, java.workers.WatchingProcess(function)).uid(name)
 
 
 def read_pathway(environment: StreamExecutionEnvironment, pipeline: Pipeline, job: Job, arguments: Namespace) -> Any:

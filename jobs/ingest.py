@@ -72,14 +72,14 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
     deduplicate.checking(job_rules(pipeline, job, arguments))
     accepted = [decoded.accepted, replayed.accepted]
     admitted = Shuffle.of(pipeline).process(accepted, deduplicate, ADMITTED, "deduplicate", {})
-    clean = split_blocks(admitted, java.Copies(), "copies")
-    too_old = clean.getSideOutput(java.Outgoing.REJECTS)
+    clean = split_blocks(admitted, java.ids.Copies(), "copies")
+    too_old = clean.getSideOutput(java.outputs.Outgoing.REJECTS)
     rejects = java_of(DataStream(decoded.rejects).union(DataStream(replayed.rejects), DataStream(too_old)))
 
     sink(rejects, pipeline, job, "rejects", topics.rejects, "16_sink", arguments)
     sink(clean, pipeline, job, "clean", topics.clean, "20_sink", arguments)
     if topics.duplicates is not None:
-        duplicates = clean.getSideOutput(java.Outgoing.DUPLICATES)
+        duplicates = clean.getSideOutput(java.outputs.Outgoing.DUPLICATES)
         sink(duplicates, pipeline, job, "duplicate", topics.duplicates, "24_sink", arguments)
 
 

@@ -63,13 +63,13 @@ class Shuffle:
         jvm = get_gateway().jvm
         key_type = Types.ROW([Types.INT()]).get_java_type_info()
         pieces = inputs[0].union(*inputs[1:]) if len(inputs) > 1 else inputs[0]
-        placed = jvm.surecount.Placement([*self.keys], self.is_even)
-        gatherer = jvm.surecount.PieceGatherer(placed, self.gather_ms).closingAt(self.closing_ms)
+        placed = jvm.surecount.buckets.Placement([*self.keys], self.is_even)
+        gatherer = jvm.surecount.buckets.PieceGatherer(placed, self.gather_ms).closingAt(self.closing_ms)
         if closing is not None:
             gatherer = gatherer.ofWindows(closing)
 
         # 1. Shuffle. PyFlink's key_by would add a Python operator, and send all data to Python and back.
-        shuffled = jvm.surecount.Shuffles.by(java_of(pieces), placed, key_type)
+        shuffled = jvm.surecount.buckets.Shuffles.by(java_of(pieces), placed, key_type)
 
         # 2. Gather. This is the first operator of its task, so its maximum parallelism is the number of key groups.
         name = f"{uid}_gather"
@@ -77,6 +77,6 @@ class Shuffle:
         stream = DataStream(gathered).uid(name).set_max_parallelism(self.key_groups)
 
         # 3. Call the function in the same task.
-        keyed = jvm.surecount.Shuffles.inPlace(gathered, java_class(jvm, "KeyByKeySelector")(), key_type)
+        keyed = jvm.surecount.buckets.Shuffles.inPlace(gathered, java_class(jvm, "KeyByKeySelector")(), key_type)
         processed = bundled(KeyedStream(keyed, BYTES, stream), function, output, settings)
         return processed.name(uid).uid(uid).set_max_parallelism(self.key_groups)

@@ -100,7 +100,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
 
     # Merge the partials of each key and window. At the end, write their totals, and a receipt with their number.
     totals = shuffle.process(streams, AddUp(spec, task.mark, keys), MERGED, "add_up", bundle(pipeline, spec.buckets))
-    results = split_blocks(totals, java.Results(), "unpack")
+    results = split_blocks(totals, java.outputs.Results(), "unpack")
     properties = producer_properties(pipeline, largest_record(pipeline, topics.rejects) or LARGEST_RECORD)
     properties["max.request.size"] = str(LARGEST_RECORD)
     results.sinkTo(java.Recounts.sink(properties, task.scratch)).name("totals").uid("totals")
@@ -131,7 +131,7 @@ def decode(batches: DataStream, function: DecodeAndSelect, pipeline: Pipeline, n
     """Decode batches. The only watermark is that of the end of the input."""
     java, row = get_gateway().jvm.surecount, DECODED.get_java_type_info()
     rows = bundled(batches, function, DECODED, bundle(pipeline, 1)).name("decode").uid(f"{name}_decode")
-    routed = java_of(rows).transform("route", row, java.Decoded([name], None)).uid(f"{name}_route")
+    routed = java_of(rows).transform("route", row, java.watermarks.Decoded([name], None)).uid(f"{name}_route")
     return DataStream(routed.transform("active", row, java.Recounts.NeverIdle()).uid(f"{name}_active"))
 
 

@@ -87,7 +87,7 @@ def _run(
 def keep_rocksdb_logs_in_place(j_environment: Any) -> None:
     """See RocksDbLogs.java. A job has only one factory of options, so that of the user goes first."""
     if not Configuration(j_configuration=j_environment.getConfiguration()).contains_key(_OPTIONS_FACTORY):
-        j_environment.configure(java_of(_configuration({_OPTIONS_FACTORY: "surecount.RocksDbLogs"})))
+        j_environment.configure(java_of(_configuration({_OPTIONS_FACTORY: "surecount.buckets.RocksDbLogs"})))
 
 
 def pipeline_to_run(arguments: argparse.Namespace) -> Pipeline:

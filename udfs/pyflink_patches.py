@@ -71,7 +71,7 @@ def _process(
         return stream.process(function, output)
     jvm, is_keyed = get_gateway().jvm, isinstance(stream, KeyedStream)
     theirs = java_class(jvm, "ExternalPythonKeyedProcessOperator" if is_keyed else "ExternalPythonProcessOperator")
-    ending = jvm.surecount.BundledPieces if is_keyed else jvm.surecount.BundledBatches
+    ending = jvm.surecount.workers.BundledPieces if is_keyed else jvm.surecount.workers.BundledBatches
     operator = ending if ends_bundles else theirs
     kind = load("UserDefinedDataStreamFunction.KEYED_PROCESS" if is_keyed else "UserDefinedDataStreamFunction.PROCESS")
     j_function = load("_create_j_data_stream_python_function_info")(function, kind)

@@ -70,12 +70,12 @@ class Counted:
 
         ``{"aggregate":"n","key":{"customer":"ada"},"start":"2026-01-31T23:59:00Z","end":"2026-02-01T00:00:00Z","count":3,"sum":{"amount":42}}``
         """
-        return self._texts(self._results, get_gateway().jvm.surecount.Texts.OfResults(), "results")
+        return self._texts(self._results, get_gateway().jvm.surecount.outputs.Texts.OfResults(), "results")
 
     @cached_property
     def corrections(self) -> DataStream:
         """What came after its window had closed, like a result with ``late_by_ms``. Add it to that window's result."""
-        return self._texts(self._corrections, get_gateway().jvm.surecount.Texts.OfResults(), "corrections")
+        return self._texts(self._corrections, get_gateway().jvm.surecount.outputs.Texts.OfResults(), "corrections")
 
     @cached_property
     def rejects(self) -> DataStream:
@@ -84,7 +84,9 @@ class Counted:
         A record that is not UTF-8 is in ``value_base64`` instead. After :func:`read`, a reject also has ``topic``,
         ``partition`` and ``offset``.
         """
-        return self._texts(self._rejects, get_gateway().jvm.surecount.Texts.OfRejects(self._is_of_kafka), "rejects")
+        return self._texts(
+            self._rejects, get_gateway().jvm.surecount.outputs.Texts.OfRejects(self._is_of_kafka), "rejects"
+        )
 
     def _texts(self, records: Any, function: Any, name: str) -> DataStream:
         return self._part.named(DataStream(records.map(function, Types.STRING().get_java_type_info())), f"{name}_json")
@@ -190,14 +192,14 @@ def aggregate(
     marks = watermarks_of(part).tellingNewestTo(spec.buckets)
     closing = part.uid("closing")
     if isinstance(records, Records):
-        router = java.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
+        router = java.watermarks.Decoded([*job.inputs], marks).reporting(note_name).limitedBy(closing)
     else:
-        router = java.StreamDecoded(None if stream_watermarks else marks, closing, spec.buckets)
+        router = java.watermarks.StreamDecoded(None if stream_watermarks else marks, closing, spec.buckets)
     if settings.is_inline:
         router = router.sendingIds(inline.pieces(settings))
     routed = java_of(rows).transform("watermarks", DECODED.get_java_type_info(), router)
     accepted = part.chained(rows, DataStream(routed), "decode_watermarks").name(part.uid("watermarks"))
-    rejects, dropped = routed.getSideOutput(java.Outgoing.REJECTS), None
+    rejects, dropped = routed.getSideOutput(java.outputs.Outgoing.REJECTS), None
 
     # With inline deduplication, the accepted records are not combined yet. Drop the copies among them first.
     if settings.is_inline:
@@ -214,11 +216,13 @@ def aggregate(
     merged = Shuffle.of(settings).process([accepted], windows, MERGED, part.uid("windows"), of_windows, closing=closing)
 
     # Tell the watermarks how far they may jump, so that checkpoints complete while many windows close.
-    reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.ClosingReporter(closing))
+    reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.watermarks.ClosingReporter(closing))
 
     # Python sends results and corrections in blocks. Split them into records in the JVM.
-    results = split_blocks(part.chained(merged, DataStream(reported), "closing"), java.Results(), part.uid("unpack"))
-    corrections = results.getSideOutput(java.Outgoing.CORRECTIONS)
+    results = split_blocks(
+        part.chained(merged, DataStream(reported), "closing"), java.outputs.Results(), part.uid("unpack")
+    )
+    corrections = results.getSideOutput(java.outputs.Outgoing.CORRECTIONS)
     return Counted(part, results, corrections, rejects, isinstance(records, Records), dropped)
 
 
@@ -245,7 +249,7 @@ def write(counted: Counted) -> None:
         listed = inline.list_dropped(part, counted._dropped)
         sink(listed, pipeline, job, "dropped", pipeline.dropped_topic, part.uid("dropped_sink"), part.arguments)
     if pipeline.has_running:
-        running = counted._results.getSideOutput(get_gateway().jvm.surecount.Outgoing.RUNNING)
+        running = counted._results.getSideOutput(get_gateway().jvm.surecount.outputs.Outgoing.RUNNING)
         sink(running, pipeline, job, "running", pipeline.running_topic, part.uid("running_sink"), part.arguments)
 
 

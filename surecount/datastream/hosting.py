@@ -28,7 +28,7 @@ from surecount.model.config.units import format_size
 
 _PYTHON = Path(sys.executable)
 _CLASSES = {
-    OURS: "surecount/Batcher.class",
+    OURS: "surecount/Connectors.class",
     CONNECTOR: "org/apache/flink/kafka/shaded/org/apache/kafka/clients/consumer/ConsumerRecord.class",
     ZSTD: "com/github/luben/zstd/Zstd.class",
 }
@@ -49,7 +49,7 @@ def add_jars(j_environment: Any) -> None:
         if not is_users and uri not in added and java.ClassLoader.getSystemResource(name) is None:
             _python_side(j_environment).add_jars(uri)
     try:
-        java.Thread.currentThread().getContextClassLoader().loadClass("surecount.StreamRecords")
+        java.Thread.currentThread().getContextClassLoader().loadClass("surecount.batches.StreamRecords")
     except Py4JJavaError as error:
         raise SurecountError(
             "Flink has the jar of another version of surecount", f"replace it by {FLINK_JARS / SURECOUNT_JAR}"

@@ -37,7 +37,7 @@ def decoding(part: Part, spec: Spec) -> DecodeById:
 def pieces(pipeline: Pipeline, *, are_replayed: bool = False) -> Any:
     """Return the Java object that completes the pieces of a source."""
     kept_ms = pipeline.source.remember or pipeline.source.horizon
-    return get_gateway().jvm.surecount.IdPieces(pipeline.state.buckets, kept_ms, are_replayed)
+    return get_gateway().jvm.surecount.ids.IdPieces(pipeline.state.buckets, kept_ms, are_replayed)
 
 
 def deduplicate(
@@ -52,25 +52,29 @@ def deduplicate(
     inputs, rejected = [accepted], [DataStream(rejects)]
     if replayed is not None:
         decode = DecodeReplayedById(job.name, spec, replay, pipeline.generation)
-        router = java.Decoded([replay], None).reporting(decode.note_waiting())
+        router = java.watermarks.Decoded([replay], None).reporting(decode.note_waiting())
         rows = bundled(replayed, decode, DECODED, bundle["decode_replayed"].settings)
         part.chained(replayed, rows, "decode_replayed")
         routed = java_of(rows).transform("watermarks", row, router.sendingIds(pieces(pipeline, are_replayed=True)))
         inputs.append(part.chained(rows, DataStream(routed), "decode_replayed_watermarks"))
-        rejected.append(DataStream(routed.getSideOutput(java.Outgoing.REJECTS)))
+        rejected.append(DataStream(routed.getSideOutput(java.outputs.Outgoing.REJECTS)))
 
     pathways = {topic: pathway.name for topic, pathway in pipeline.ingested_topics.items()} | {replay: REPLAY}
     function = DeduplicateAndCombine(job.name, spec, pipeline.source.remember, pathways)
     function.knowing(known_void_ids(part.arguments), pipeline.state.buckets)
     settings = bundle["deduplicate"].settings | bucket_state.SETTINGS
     rows = Shuffle.of(pipeline).process(inputs, function, DECODED, part.uid("deduplicate"), settings, of_ids=True)
-    routed = java_of(rows).transform("deduplicated", row, java.WatchingProcess(java.Deduplicated()))
+    routed = java_of(rows).transform("deduplicated", row, java.workers.WatchingProcess(java.ids.Deduplicated()))
     partials = part.chained(rows, DataStream(routed), "deduplicated")
-    all_rejects = java_of(DataStream(routed.getSideOutput(java.Outgoing.REJECTS)).union(*rejected))
-    return partials, all_rejects, None if replayed is None else routed.getSideOutput(java.Deduplicated.DROPPED)
+    all_rejects = java_of(DataStream(routed.getSideOutput(java.outputs.Outgoing.REJECTS)).union(*rejected))
+    return partials, all_rejects, None if replayed is None else routed.getSideOutput(java.ids.Deduplicated.DROPPED)
 
 
 def list_dropped(part: Part, offsets: Any) -> Any:
     """Gather the offsets of each checkpoint in the first subtask, and return the records of the list."""
     java, uid = get_gateway().jvm.surecount, part.uid("list_dropped")
-    return getattr(offsets, "global")().transform(uid, java.Outgoing.TYPE, java.DroppedList(uuid4().hex)).uid(uid)
+    return (
+        getattr(offsets, "global")()
+        .transform(uid, java.outputs.Outgoing.TYPE, java.ids.DroppedList(uuid4().hex))
+        .uid(uid)
+    )

@@ -43,7 +43,7 @@ def gather(
     part = Part.of(elements.getExecutionEnvironment(), _with_topic(pipeline), uid)
     settings, job, java = part.pipeline, part.pipeline.aggregate_job, get_gateway().jvm.surecount
     _check_needs_no_kafka(settings)
-    if not java.StreamRecords.takes(elements.getType()):
+    if not java.batches.StreamRecords.takes(elements.getType()):
         raise SurecountError(
             f"aggregate() cannot read elements of the type {elements.getType().toString()}",
             "map them to rows, tuples, dicts, or JSON as strings or bytes",
@@ -54,12 +54,12 @@ def gather(
         return part.chained(upstream, DataStream(downstream), name)
 
     if elements.getType().equals(Types.PICKLED_BYTE_ARRAY().get_java_type_info()):
-        blocks = then(stream, java.Pickles(), "pickles")
+        blocks = then(stream, java.batches.Pickles(), "pickles")
         unpickled = part.chained(blocks, configured(blocks, Unpickle(), BYTES, _OF_PICKLES.settings), "unpickle")
-        stream = then(unpickled, java.Pickles.Split(), "unpickled")
+        stream = then(unpickled, java.batches.Pickles.Split(), "unpickled")
     properties = record_batch_properties(settings, job, job.inputs, part.arguments, uid=SOURCE, projected=True)
     of_batches = {name: value for name, value in properties.items() if name.startswith("surecount.record.batch.")}
-    record_batches = then(stream, java.StreamRecords(java_of(stream).getType(), of_batches), "records")
+    record_batches = then(stream, java.batches.StreamRecords(java_of(stream).getType(), of_batches), "records")
     operator = batcher(settings, settings.performance.batch_time)
     batches = then(record_batches, operator.withWatermarks() if with_watermarks else operator, "batches")
     # A task of its own: the user's operators do not wait for decoding, and a task keeps the values of one pipeline.

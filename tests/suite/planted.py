@@ -47,7 +47,7 @@ FAULTS = {
     ),
     "sink-uncommitted": Fault(
         "a sink takes the open transaction of its snapshot for committed",
-        f"{_JAVA}/RecoveringCommitter.java",
+        f"{_JAVA}/sink/RecoveringCommitter.java",
         "case COMMIT -> commitOrFail(request)",
         "case COMMIT -> finish(request)",
         _TRANSACTIONS,
@@ -63,7 +63,7 @@ FAULTS = {
     ),
     "source-recreated": Fault(
         "the source takes the records of a topic that was created again for those that it has read",
-        f"{_JAVA}/LastRecord.java",
+        f"{_JAVA}/source/LastRecord.java",
         "if (record.offset() == offset) {",
         "if (record.offset() == -1) {",
         "life/test_topic_ids.py::test_a_running_job_skips_no_records",
@@ -71,7 +71,7 @@ FAULTS = {
     ),
     "restore-placement": Fault(
         "a job restores a savepoint of another placement, and finds none of its state",
-        f"{_JAVA}/Placement.java",
+        f"{_JAVA}/buckets/Placement.java",
         "context.isRestored() && wasEven != isEven",
         "context.isRestored() && !wasEven && isEven",
         "life/test_placement.py::test_the_job_fails_once_and_names_the_placement_of_its_savepoint[even-hashed]",

@@ -32,7 +32,7 @@ def main() -> None:
                 "features": _features(admin),
                 "hidden": _hidden(admin, request["about"]),
                 "outcomes": [
-                    (committable, jvm.surecount.Outcomes(admin, properties, topic).of(*committable).name())
+                    (committable, jvm.surecount.sink.Outcomes(admin, properties, topic).of(*committable).name())
                     for committable, topic in request["written"]
                 ],
             }

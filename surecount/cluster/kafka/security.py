@@ -21,7 +21,7 @@ from surecount.errors import SurecountError
 from surecount.model.config import Kafka, Pipeline, Security
 
 # Kafka's client insists on the name of a login module. SaslLogin.java loads none.
-_JAAS = "surecount.SaslLogin required;"
+_JAAS = "surecount.security.SaslLogin required;"
 TOKEN_COMMAND = "sasl.oauthbearer.config"
 """The property that librdkafka keeps for a callback. It has ``token_command`` and ``extensions`` as a JSON object."""
 _CONVERT = "the Java client takes PKCS#8 without a passphrase: openssl pkcs8 -topk8 -nocrypt -in {} -out NEW_FILE"
@@ -45,11 +45,11 @@ def for_java(kafka: Kafka) -> dict[str, str]:
         found |= {
             "sasl.mechanism": security.mechanism or "",
             "sasl.jaas.config": _JAAS,
-            "sasl.login.class": "surecount.SaslLogin",
-            "sasl.client.callback.handler.class": f"surecount.{handler}",
+            "sasl.login.class": "surecount.security.SaslLogin",
+            "sasl.client.callback.handler.class": f"surecount.security.{handler}",
         }
     if security.ca_file or security.cert_file:
-        found["ssl.engine.factory.class"] = "surecount.PemFiles"
+        found["ssl.engine.factory.class"] = "surecount.security.PemFiles"
     references = security.model_dump(exclude={"protocol", "mechanism"}, exclude_none=True)
     if security.extensions:
         references["extensions"] = _extensions(security)

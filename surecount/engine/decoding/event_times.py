@@ -45,7 +45,7 @@ class RecordBatchTimes:
         np.maximum.at(self.newest, record_batch, other.newest)
 
     def encode(self, batch: Batch) -> bytes:
-        """Encode the latest times of each partition, as ``java/src/main/java/surecount/Decoded.java`` reads them."""
+        """Encode the latest times of each partition, as ``Decoded.java`` reads them."""
         partitions, entry = np.unique(np.stack([batch.source, batch.partition]), axis=1, return_inverse=True)
         entries = np.full(partitions.shape[1], 0, _ENTRY)
         entries["source"], entries["partition"] = partitions

@@ -1,6 +1,6 @@
 """Encode rejected records for the Java sink, with headers that say where they come from and why they were rejected.
 
-``java/src/main/java/surecount/Outgoing.java`` reads these blocks.
+``java/src/main/java/surecount/outputs/Outgoing.java`` reads these blocks.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Encode clean records and duplicates for the Java sink, in blocks of columns.
 
-``java/src/main/java/surecount/Copies.java`` reads these blocks.
+``java/src/main/java/surecount/ids/Copies.java`` reads these blocks.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A token has a kind and a text: a number as it was written, a string without quotes and escapes. Each record has one for
 each *node*: the value itself, and each object, array and member on the way to a used field.
-``java/src/main/java/surecount/JsonScanner.java`` writes them.
+``java/src/main/java/surecount/json/JsonScanner.java`` writes them.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ import javax.security.auth.callback.Callback;
 import javax.security.auth.callback.NameCallback;
 import javax.security.auth.callback.PasswordCallback;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.Admin;
-import surecount.SaslCredentials;
+import surecount.security.SaslCredentials;
 
 /**
  * Creates a Kafka client for each line of standard input, and prints the user name and password that it logs in with, or

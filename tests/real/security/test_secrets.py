@@ -95,10 +95,10 @@ EXPECTED_FILES = {
     r"^savepoints/savepoint-.*_metadata": b"",
     r"^checkpoints/.*_metadata": b"",
     r"^zookeeper": b"",
-    r"^logs/taskmanager-.*log": b"class = class surecount.SaslCredentials",
+    r"^logs/taskmanager-.*log": b"class = class surecount.security.SaslCredentials",
     r"^logs/jobmanager-.*log": b"DEBUG",
     r"^logs/.*client.*log": b"DEBUG",
-    r"^logs/.*python.*log": b"class = class surecount.SaslCredentials",
+    r"^logs/.*python.*log": b"class = class surecount.security.SaslCredentials",
 }
 """Patterns for files of the stack that the search must include, each with text that is in one of them."""
 

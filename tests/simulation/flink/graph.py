@@ -31,29 +31,35 @@ from tests.simulation.flink.sources import Collection, RangeSource, TopicSource
 from tests.simulation.flink.subtasks import joined
 
 _JAVA = SimpleNamespace(
-    Batcher=Batcher,
-    BatchSchedule=lambda *_: None,
-    ClosingReporter=ClosingReporter,
     Connectors=SimpleNamespace(source=TopicSource, sink=TransactionalSink),
-    Copies=lambda: blocks.copies,
-    Decoded=Decoded,
-    Deduplicated=inline.Deduplicated,
-    DroppedList=inline.DroppedList,
-    IdPieces=inline.IdPieces,
-    Outgoing=SimpleNamespace(
-        TYPE=None,
-        REJECTS=blocks.REJECTS,
-        CORRECTIONS=blocks.CORRECTIONS,
-        DUPLICATES=blocks.DUPLICATES,
-        RUNNING=blocks.RUNNING,
-    ),
-    PieceGatherer=PieceGatherer,
-    Placement=Placement,
     Recounts=SimpleNamespace(source=RangeSource, sink=PlainSink, NeverIdle=NeverIdle),
-    Results=lambda: blocks.results,
-    Shuffles=SimpleNamespace(by=lambda stream, *_: stream, inPlace=lambda stream, *_: replace(stream, is_keyed=True)),
-    WatchingProcess=SplitBlocks,
-    Watermarks=Watermarks,
+    batches=SimpleNamespace(Batcher=Batcher, BatchSchedule=lambda *_: None),
+    buckets=SimpleNamespace(
+        PieceGatherer=PieceGatherer,
+        Placement=Placement,
+        Shuffles=SimpleNamespace(
+            by=lambda stream, *_: stream,
+            inPlace=lambda stream, *_: replace(stream, is_keyed=True),
+        ),
+    ),
+    ids=SimpleNamespace(
+        Copies=lambda: blocks.copies,
+        Deduplicated=inline.Deduplicated,
+        DroppedList=inline.DroppedList,
+        IdPieces=inline.IdPieces,
+    ),
+    outputs=SimpleNamespace(
+        Outgoing=SimpleNamespace(
+            TYPE=None,
+            REJECTS=blocks.REJECTS,
+            CORRECTIONS=blocks.CORRECTIONS,
+            DUPLICATES=blocks.DUPLICATES,
+            RUNNING=blocks.RUNNING,
+        ),
+        Results=lambda: blocks.results,
+    ),
+    watermarks=SimpleNamespace(ClosingReporter=ClosingReporter, Decoded=Decoded, Watermarks=Watermarks),
+    workers=SimpleNamespace(WatchingProcess=SplitBlocks),
 )
 """The twin of each class in the Java package ``surecount`` that the jobs name."""
 

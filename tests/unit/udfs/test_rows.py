@@ -13,9 +13,9 @@ from udfs import rows
 @pytest.mark.parametrize(
     ("java", "expected"),
     [
-        ("Decoded", {"REJECTS": rows.REJECTS, "END": rows.END}),
-        ("Results", {"RESULT": rows.RESULT, "CORRECTION": rows.CORRECTION}),
-        ("Copies", {"CLEAN": rows.CLEAN, "DUPLICATE": rows.DUPLICATE, "REJECTS": rows.TOO_OLD}),
+        ("watermarks/Decoded", {"REJECTS": rows.REJECTS, "END": rows.END}),
+        ("outputs/Results", {"RESULT": rows.RESULT, "CORRECTION": rows.CORRECTION}),
+        ("ids/Copies", {"CLEAN": rows.CLEAN, "DUPLICATE": rows.DUPLICATE, "REJECTS": rows.TOO_OLD}),
     ],
 )
 def test_the_java_class_that_reads_a_row_has_the_same_numbers(java: str, expected: dict[str, int]) -> None:

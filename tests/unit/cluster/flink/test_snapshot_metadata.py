@@ -17,7 +17,7 @@ def test_state_that_flink_has_renamed_is_an_error() -> None:
 
 
 def test_each_operator_state_of_our_jar_is_known() -> None:
-    sources = "".join(path.read_text() for path in Path("java/src/main/java/surecount").glob("*.java"))
+    sources = "".join(path.read_text() for path in Path("java/src/main/java/surecount").rglob("*.java"))
     names = re.findall(r'ListStateDescriptor<>\("(\w+)"', sources)
     assert "limit" in names
     check_state_names(names)

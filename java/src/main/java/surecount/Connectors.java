@@ -13,6 +13,12 @@ import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsIni
 import org.apache.flink.connector.kafka.source.reader.deserializer.KafkaRecordDeserializationSchema;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetResetStrategy;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import surecount.outputs.Written;
+import surecount.sink.RecoveringSink;
+import surecount.source.AnnouncingSource;
+import surecount.source.MatchingTopics;
+import surecount.source.RecordBatchSchema;
+import surecount.source.RelaySchema;
 
 /**
  * Creates sources and sinks in one call each, for Python.

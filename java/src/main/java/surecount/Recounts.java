@@ -17,6 +17,9 @@ import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.types.Row;
+import surecount.outputs.Written;
+import surecount.source.AnnouncingSource;
+import surecount.source.RecordBatchSchema;
 
 /** What the job of a recount needs besides the operators of the other jobs. It takes no checkpoints. */
 public final class Recounts {
@@ -65,7 +68,7 @@ public final class Recounts {
     }
 
     /**
-     * Follows a {@link Decoded} without watermarks, which calls itself idle. The next operator would then take the end
+     * Follows a {@code Decoded} without watermarks, which calls itself idle. The next operator would then take the end
      * of one of its inputs for the end of all.
      */
     public static final class NeverIdle extends AbstractStreamOperator<Row>

@@ -14,6 +14,8 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.streaming.api.lineage.LineageVertexProvider;
 import org.apache.flink.util.InstantiationUtil;
 import org.junit.jupiter.api.Test;
+import surecount.outputs.Outgoing;
+import surecount.source.AnnouncingSource;
 
 class ConnectorsTest {
 

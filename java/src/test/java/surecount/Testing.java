@@ -14,6 +14,8 @@ import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.util.OneInputStreamOperatorTestHarness;
 import org.apache.flink.util.OutputTag;
+import surecount.batches.RecordBatchEncoder;
+import surecount.batches.RecordBatchLayout;
 
 /** Helpers for several tests. Bytes are compared as text. */
 public final class Testing {

@@ -11,7 +11,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.Callback;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.RecordMetadata;
 import surecount.Internals;
-import surecount.ReservedIds;
+import surecount.sink.ReservedIds;
 
 /**
  * The writer of an exactly-once Kafka sink, with {@link ReservedIds} and a borrowed admin client.

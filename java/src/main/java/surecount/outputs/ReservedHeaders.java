@@ -1,0 +1,27 @@
+package surecount.outputs;
+
+/**
+ * Renames a producer's headers whose names begin with {@code surecount.}, which is reserved for surecount's own.
+ *
+ * <p>{@code surecount.x} becomes {@code producer.surecount.x}, and that becomes {@code producer.producer.surecount.x}.
+ * So names stay distinct, and {@code surecount/model/headers.py} can restore them.
+ */
+public final class ReservedHeaders {
+
+    private static final String PREFIX = "producer.";
+    public static final String RESERVED = "surecount.";
+
+    private ReservedHeaders() {}
+
+    public static String name(String name) {
+        return isReserved(name) ? PREFIX + name : name;
+    }
+
+    private static boolean isReserved(String name) {
+        int at = 0;
+        while (name.startsWith(PREFIX, at)) {
+            at += PREFIX.length();
+        }
+        return name.startsWith(RESERVED, at);
+    }
+}
