@@ -144,7 +144,7 @@ public final class Internals {
         return type.cast(Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
-    interface Around {
+    public interface Around {
         Object run(Callable<Object> call) throws Exception;
     }
 

@@ -65,7 +65,7 @@ public final class AnnouncingSource<T>
     private final HashMap<String, String> properties;
 
     /** Creates the record that announces a partition. Null if no announcements are needed. */
-    interface Announcer<T> extends Serializable {
+    public interface Announcer<T> extends Serializable {
         T announcement(String topic, int partition);
     }
 
