@@ -68,8 +68,12 @@ test-all: setup ## all groups of tests, or some: make test-all ARGS="life broker
 test-long: setup ## of those, only the tests that take minutes each: failover, two operators, pathways, tutorials
 	@$(BIN)/python -m pytest tests/real -m long -n 2 --dist loadfile --no-loadscope-reorder --durations 25 $(ARGS)
 
-soak: setup ## hundreds of kills of spools, views and their servers, and network faults; before a release
+soak: export SURECOUNT_SEED := $(or $(SURECOUNT_SEED),$(shell date +%s))
+soak: setup ## new seeds, hundreds of kills of spools, views and their servers, and network faults; before a release
+	@echo "SURECOUNT_SEED=$$SURECOUNT_SEED repeats this run"
 	@$(BIN)/python -m pytest tests/real tests/hosts tests/containers -m soak $(ARGS)
+	$(if $(ARGS),,@$(BIN)/python -m pytest tests/unit tests/real/no_server -q -n auto --hypothesis-seed $$SURECOUNT_SEED)
+	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.histories $$SURECOUNT_SEED-$$((SURECOUNT_SEED + 299)))
 	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices pairs --processes 0)
 
 test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak

@@ -28,7 +28,9 @@ from tests.support.examples import examples
 from tests.support.pipelines import FAILED, Load, Running, keep_forever, running_stack
 
 # No deadline for single examples: their time depends on how busy the machine is.
-settings.register_profile("surecount", deadline=None, max_examples=examples(100))
+# Only a run with a seed of its own, such as the soak, draws new examples.
+_IS_FIXED = "SURECOUNT_SEED" not in os.environ
+settings.register_profile("surecount", deadline=None, max_examples=examples(100), derandomize=_IS_FIXED)
 settings.load_profile("surecount")
 
 

@@ -5,15 +5,26 @@ from __future__ import annotations
 import argparse
 import math
 import signal
+import subprocess
 import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
 
 from tests.suite.commands import not_run
-from tests.suite.groups import CORE, GROUPS, QUICK, ROTATING, TURNS, Group, in_order, turns
+from tests.suite.groups import CORE, GROUPS, QUICK, ROOT, ROTATING, TURNS, Group, in_order, turns
 from tests.suite.runner import FAILED, LEFT_OUT, PASSED, Outcome, run
-from tests.support import seeds
+
+
+def _number_of_commit() -> int:
+    """A number that rises by one with each commit. A clone without its history gets the commit's id."""
+
+    def git(*arguments: str) -> bytes:
+        return subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, check=False).stdout.strip()
+
+    if git("rev-parse", "--is-shallow-repository") == b"false":
+        return int(git("rev-list", "--count", "HEAD"))
+    return int(git("rev-parse", "HEAD") or b"0", 16)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -45,7 +56,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
         type=int,
         nargs="?",
         choices=range(TURNS),
-        const=seeds.number_of_commit() % TURNS,
+        const=_number_of_commit() % TURNS,
         help="run the rotating groups of a turn; default: that of the commit",
     )
     parser.add_argument(

@@ -26,6 +26,7 @@ from surecount.cluster.kafka.transactional_producer import Record, Transactional
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.feed.send.send import Options, send
+from tests.support import seeds
 from tests.support.pipelines import Running
 from tests.support.sends import (
     TIMEOUT_S,
@@ -48,7 +49,7 @@ def run(broker: Stack, tmp_path: Path) -> Running:
 
 
 def test_a_send_that_is_killed_three_times_sends_each_line_once(run: Running, tmp_path: Path) -> None:
-    seed = random.randrange(1 << 32)
+    seed = seeds.SEED
     print(f"seed {seed}")
     chances = random.Random(seed)
     lines = lines_of(range(500_000))

@@ -1,12 +1,11 @@
 """Whatever is killed around a spool, each event that it acknowledged is in Kafka once and in order.
 
-``FAULTS_SEED`` repeats a run. Each run writes a table to chaos-reports.
+``SURECOUNT_SEED`` picks another run. Each run writes a table to chaos-reports.
 """
 
 from __future__ import annotations
 
 import gc
-import os
 import random
 import threading
 import time
@@ -27,6 +26,7 @@ from surecount.cluster.kafka import clients as kafka
 from surecount.cluster.kafka.positioned_producer import PositionedProducer
 from surecount.cluster.local.stack import Stack
 from tests.support import planted_spools as planted
+from tests.support import seeds
 from tests.support.clients import Client, clients, wait_for
 from tests.support.faults import frozen_broker, rounds
 from tests.support.journals import Verdict, judge
@@ -66,8 +66,7 @@ def judged(spools: Spools, senders: list[Client]) -> Verdict:
     ],
 )
 def test_acknowledged_events_are_in_kafka_once(kills: int, outage_s: float, events_per_s: int, spools: Spools) -> None:
-    seed = int(os.environ.get("FAULTS_SEED", time.time_ns() % 1_000_000))
-    print(f"FAULTS_SEED={seed}")
+    seed = seeds.SEED
     chance, life, killed, faults = random.Random(seed), Life(spools), Counter[str](), Counter[str]()
     steps, began = rounds(STEPS, chance), time.monotonic()
     with clients(spools.client, CLIENTS, rate=events_per_s, seed=seed) as senders:

@@ -1,11 +1,10 @@
 """Whatever breaks around two views, both databases end up with what the topics add up to, and no answer is wrong.
 
-``FAULTS_SEED`` repeats a run. Each run writes a table of its faults to chaos-reports.
+``SURECOUNT_SEED`` picks another run. Each run writes a table of its faults to chaos-reports.
 """
 
 from __future__ import annotations
 
-import os
 import random
 import signal
 import threading
@@ -85,8 +84,7 @@ def world(broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ite
     ],
 )
 def test_no_number_is_ever_wrong(count: int, results_per_s: int, world: tuple[World, Pipeline]) -> None:
-    seed = int(os.environ.get("FAULTS_SEED", seeds.of_commit()))
-    print(f"FAULTS_SEED={seed}")
+    seed = seeds.SEED
     broken, pipeline = world
     chance, asked, readable = random.Random(seed), list[Asked](), list[Readable]()
     happened: list[tuple[float, str]] = []

@@ -27,8 +27,8 @@ from surecount.cluster.kafka import clients
 from tests.support.amended_model import BLOCK, HOUR, Model, block_of, differences, iso, ms_of
 from tests.support.commands import COMMAND
 from tests.support.pipelines import Running, changed, life_of, repeated
+from tests.support.seeds import SEED
 
-SEED = int(os.environ.get("SURECOUNT_SEED", "1"))
 PARTITIONS = 2
 LATE_MS = 3 * HOUR
 """The load has records that are so late. The horizon is longer."""

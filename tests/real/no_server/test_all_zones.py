@@ -25,7 +25,7 @@ def check(names):
 
 
 def test_windows_agree_with_zoneinfo_in_a_sample_of_zones_from_1970_to_2040():
-    check([*FIXED, *random.Random(seeds.of_commit()).sample(different_zones(), 4)])
+    check([*FIXED, *random.Random(seeds.SEED).sample(different_zones(), 4)])
 
 
 @pytest.mark.soak

@@ -93,7 +93,7 @@ def test_pages_load_completely_and_fit_phones_and_screens(
     names = sorted(file.parent.relative_to(site).as_posix() for file in pages)
     assert {*WIDE} <= {*names}
     if sample:
-        names = sorted({*WIDE, *random.Random(seeds.of_commit()).sample(names, sample)})
+        names = sorted({*WIDE, *random.Random(seeds.SEED).sample(names, sample)})
     with browser.new_context() as context:
         context.set_default_timeout(TIMEOUT_MS)
         faults = {}

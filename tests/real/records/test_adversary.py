@@ -15,6 +15,7 @@ from surecount._util.waiting import wait_until
 from surecount.audit import audit
 from surecount.audit.books.report import Report
 from surecount.cluster.kafka import clients
+from tests.support import seeds
 from tests.support.pipelines import Running
 from tests.support.records import BAD, FINE
 
@@ -84,7 +85,7 @@ class Adversary:
     """Sends hostile records to a pipeline's source topic, reproducibly by a seed."""
 
     def __init__(self, run: Running) -> None:
-        seed = random.randrange(1 << 32)
+        seed = seeds.SEED
         print(f"seed {seed}")
         self.sent = 0
         self._chance = random.Random(seed)

@@ -15,6 +15,7 @@ from surecount.cluster.local import flink
 from surecount.cluster.local.prerequisites import find_java
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka, Security
+from tests.support import seeds
 
 PROGRAM = Path(__file__).parent / "Credentials.java"
 ODD = [
@@ -73,7 +74,7 @@ def login(**where: str) -> Kafka:
 
 
 def test_both_clients_read_the_same_password_or_refuse_it(create_java_clients: CreateClients, tmp_path: Path) -> None:
-    seed = random.randrange(1 << 32)
+    seed = seeds.SEED
     print(f"seed {seed}")
     chance = random.Random(seed)
     contents = [text.encode() for text in ODD] + [b"\xff", b"\xc0\x80", b"\xed\xa0\x80", b"a\xe2\x82"]

@@ -13,16 +13,11 @@ from multiprocessing import get_context
 from tests.simulation.histories import planted
 from tests.simulation.histories.finders import FINDERS
 from tests.support.environment import LESS_CPU
-from tests.support.seeds import of_commit
 
-FIXED = range(1, 21)
-NEW = 24
+FIXED = range(1, 33)
+FOUND_FAULTS = (73, 169, 308, 1130, 5393, 9255, 9271, 9420, 700183, 1838114419, 2094309997, 2525162096)
+"""Each further seed that has ever found a fault."""
 _SHORTENED = 2
-
-
-def seeds_of_ci() -> list[int]:
-    """The fixed seeds, and new ones from the commit's id."""
-    return [*FIXED, *range(of_commit(), of_commit() + NEW)]
 
 
 def _seeds(text: str) -> range:
@@ -58,7 +53,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     elif options.plant:
         plans = [FINDERS[options.plant]]
     else:  # a finder proves nothing unless it passes without its fault
-        plans = [*map(plan.plan_of, seeds_of_ci()), *FINDERS.values()]
+        plans = [*map(plan.plan_of, [*FIXED, *FOUND_FAULTS]), *FINDERS.values()]
     counts, first_seeds, failed = Counter[str](), dict[str, int](), []
     with ProcessPoolExecutor(min(options.processes, len(plans)), get_context("fork")) as pool:
         outcomes = pool.map(running.simulate, plans)

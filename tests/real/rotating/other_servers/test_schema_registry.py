@@ -308,7 +308,10 @@ def both_audits_balance(shop: Shop, folder: Path) -> None:
 @pytest.mark.parametrize("kind", ["avro", "protobuf"])
 def test_job_and_audit_read_what_confluents_deserializer_reads(registry, kind):
     make_orders = getattr(random_schemas, kind)
-    orders = [one for seed in (1, 2, 3, seeds.of_commit()) for one in make_orders(random.Random(seed), f"{kind}{seed}")]
+    four_seeds = range(seeds.SEED, seeds.SEED + 4)
+    orders = [
+        one for seed in range(seeds.SEED, seeds.SEED + 4) for one in make_orders(random.Random(seed), f"{kind}{seed}")
+    ]
     sums = [{"field": name, "type": "decimal", "scale": 2, "default": 0} for name in "ab"]
     key = ["k", {"kafka": "schema"}]
     pipeline = schemas.pipeline(kind, key=key, sums=sums, event_time="kafka", registry=registry.settings)

@@ -20,6 +20,8 @@ import surecount.batches.RecordBatchLayout;
 /** Helpers for several tests. Bytes are compared as text. */
 public final class Testing {
 
+    public static final long SEED = Long.parseLong(System.getenv().getOrDefault("SURECOUNT_SEED", "1"));
+
     private Testing() {}
 
     public static byte[] utf8(String text) {

@@ -83,7 +83,7 @@ class CopiesTest {
 
     @Test
     void blocksAreSplitIntoCleanRecordsAndDuplicates() throws Exception {
-        long seed = new Random().nextLong();
+        long seed = Testing.SEED;
         Random random = new Random(seed);
         Testing.with(new ProcessOperator<>(new Copies()), harness -> {
             List<List<Object>> clean = new ArrayList<>();

@@ -19,6 +19,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.AbstractReco
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.CompressionType;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 import org.junit.jupiter.api.Test;
+import surecount.Testing;
 
 class WrittenTest {
 
@@ -115,7 +116,7 @@ class WrittenTest {
 
     @Test
     void everyRecordIsReducedToTheMaximumSize() {
-        long seed = new Random().nextLong();
+        long seed = Testing.SEED;
         Random random = new Random(seed);
         int most = 4000;
         Written written = new Written("rejects", most);

@@ -130,7 +130,7 @@ class RecordBatchingInterceptorTest {
 
     @Test
     void recordBatchesContainAllRecordsUnchanged() {
-        long seed = new Random().nextLong();
+        long seed = Testing.SEED;
         Random random = new Random(seed);
         RecordBatchingInterceptor interceptor = interceptor();
         for (int poll = 0; poll < 200; poll++) {

@@ -13,6 +13,7 @@ import java.util.Set;
 import java.util.function.Predicate;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.junit.jupiter.api.Test;
+import surecount.Testing;
 import surecount.watermarks.PartitionWatermarks.Clock;
 
 class PartitionWatermarksTest {
@@ -272,7 +273,7 @@ class PartitionWatermarksTest {
 
     @Test
     void theWatermarkIsEqualToThatOfASimpleModel() {
-        long seed = new Random().nextLong();
+        long seed = Testing.SEED;
         Random random = new Random(seed);
         for (int round = 0; round < 100; round++) {
             long behind = random.nextInt(3) * 1_000L;
