@@ -11,7 +11,6 @@ from contextlib import suppress
 from pathlib import Path
 
 from surecount._util.temporary import Folder
-from surecount.cluster.flink import keystores
 from surecount.cluster.flink.client import check_client_tls, client_environment, client_settings
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.flink.rest import Flink
@@ -40,6 +39,8 @@ def environment(url: str) -> dict[str, str]:
     layout.conf.mkdir()
     layout.logs.mkdir()
     if url.startswith("https:") and not any(str(settings.get(key)).lower() == "true" for key in _TLS):
+        from surecount.cluster.flink import keystores  # cryptography takes long to import
+
         settings |= keystores.write(RestTls.from_environment(), layout.conf)
     lines = (f"{json.dumps(key)}: {json.dumps(value, ensure_ascii=False)}\n" for key, value in settings.items())
     (layout.conf / "config.yaml").write_text("".join(lines), encoding="utf-8")
