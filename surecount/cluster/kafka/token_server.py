@@ -10,12 +10,10 @@ import json
 import ssl
 from base64 import b64encode, urlsafe_b64decode
 from dataclasses import dataclass
-from http.client import HTTPException
 from typing import Any
-from urllib import request
-from urllib.error import URLError
 from urllib.parse import quote_plus, urlencode
 
+from surecount._util import http_client
 from surecount._util.foreign_text import visible
 from surecount.cluster.kafka.security import for_librdkafka, password
 from surecount.model.config import Kafka
@@ -47,14 +45,13 @@ def token_problem(kafka: Kafka) -> Problem | None:
     config, server = for_librdkafka(kafka), f"the token server at {security.token_url}"
     try:
         status, answer = _post(config)
-    except (OSError, HTTPException) as error:
-        cause = error.reason if isinstance(error, URLError) else error
-        if isinstance(cause, ssl.SSLCertVerificationError):
-            return Problem(
-                f"{server} is not trusted: {cause.verify_message.rstrip('.')}",
-                "kafka.security.token_ca_file must hold the certificate of the authority that signed the server's",
-            )
-        why = getattr(cause, "strerror", None) or type(cause).__name__
+    except ssl.SSLCertVerificationError as error:
+        return Problem(
+            f"{server} is not trusted: {error.verify_message.rstrip('.')}",
+            "kafka.security.token_ca_file must hold the certificate of the authority that signed the server's",
+        )
+    except OSError as error:
+        why = error.strerror or type(error).__name__
         return Problem(f"{server} does not answer: {why}", _MAKE_REACHABLE, may_pass=True)
     if status == 200:
         if _has_claims(answer.get("access_token")):
@@ -81,19 +78,17 @@ def token_problem(kafka: Kafka) -> Problem | None:
 
 
 def _post(config: dict[str, str]) -> tuple[int, dict[str, Any]]:
-    """The status and the JSON object of the answer. Redirects are not followed: they would pass the secret on."""
+    """The status and the JSON object of the answer."""
     client = f"{config[f'{_OF_CLIENT}client.id']}:{config[f'{_OF_CLIENT}client.secret']}"
     headers = {"Authorization": f"Basic {b64encode(client.encode()).decode()}", "Accept": "application/json"}
+    headers["Content-Type"] = "application/x-www-form-urlencoded"
     form = {"grant_type": "client_credentials"}
     if scope := config.get(f"{_OF_CLIENT}scope"):
         form["scope"] = scope
     tls = ssl.create_default_context(cafile=config.get("https.ca.location"))
-    opener = request.OpenerDirector()
-    for handler in (request.ProxyHandler(), request.HTTPHandler(), request.HTTPSHandler(context=tls)):
-        opener.add_handler(handler)
-    asked = request.Request(config[f"{_OF_CLIENT}token.endpoint.url"], urlencode(form).encode(), headers)
-    with opener.open(asked, timeout=_TIMEOUT_S) as answer:
-        return answer.status, _object(answer.read(_MAX_ANSWER_BYTES))
+    url = config[f"{_OF_CLIENT}token.endpoint.url"]
+    status, body = http_client.exchange(url, headers, urlencode(form).encode(), tls, _TIMEOUT_S, _MAX_ANSWER_BYTES)
+    return status, _object(body)
 
 
 def _has_claims(token: object) -> bool:

@@ -6,12 +6,9 @@ import json
 import ssl
 from base64 import b64encode
 from functools import cached_property
-from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
-from urllib import request
-from urllib.error import URLError
 
-from surecount._util import clock, credentials
+from surecount._util import credentials
 from surecount._util.foreign_text import visible
 from surecount.errors import SurecountError
 from surecount.model.registry.schemas import Registry, UnavailableError
@@ -55,19 +52,17 @@ class Transport:
             answer = self._exchange(url, body, timeout_s)
         except SurecountError as error:  # a file or a variable of the settings
             raise UnavailableError(error.message, error.hint) from None
-        except (OSError, HTTPException, ValueError) as error:  # ValueError: the name of a host or a proxy
-            cause = error.reason if isinstance(error, URLError) else error
-            if isinstance(cause, TimeoutError):
-                self._timeout_s = min(2 * timeout_s, _MAX_TIMEOUT_S)
-                raise UnavailableError(f"{self.name} does not answer within {timeout_s:g} s", _MAKE_REACHABLE) from None
-            self.__dict__.pop("_opener", None)  # read the certificates again
-            if isinstance(cause, ssl.SSLCertVerificationError):
+        except TimeoutError:
+            self._timeout_s = min(2 * timeout_s, _MAX_TIMEOUT_S)
+            raise UnavailableError(f"{self.name} does not answer within {timeout_s:g} s", _MAKE_REACHABLE) from None
+        except OSError as error:
+            self.__dict__.pop("_context", None)  # read the certificates again
+            if isinstance(error, ssl.SSLCertVerificationError):
                 raise UnavailableError(
-                    f"{self.name} is not trusted: {cause.verify_message.rstrip('.')}",
+                    f"{self.name} is not trusted: {error.verify_message.rstrip('.')}",
                     f"{_TABLE}.ca_file must hold the certificate of the authority that signed the registry's",
                 ) from None
-            why = getattr(cause, "strerror", None) or type(cause).__name__
-            raise UnavailableError(f"{self.name} does not answer: {why}", _MAKE_REACHABLE) from None
+            raise UnavailableError(f"{self.name} does not answer: {error.strerror}", _MAKE_REACHABLE) from None
         if answer.status == 401:
             raise self.unexpected(answer)
         return answer
@@ -88,6 +83,8 @@ class Transport:
         )
 
     def _exchange(self, url: str, body: Any, timeout_s: float) -> Answer:
+        from surecount._util import http_client  # a worker without a registry need not import requests
+
         registry, headers = self._registry, {"Accept": f"{_MEDIA_TYPE}, application/json"}
         hidden = []
         if registry.username:  # read each time, so that a new password needs no restart
@@ -99,25 +96,17 @@ class Transport:
             headers["Authorization"], hidden = f"Bearer {token}", [token]
         if body is not None:
             headers["Content-Type"] = _MEDIA_TYPE
-        asked = request.Request(url, None if body is None else json.dumps(body).encode(), headers)
-        deadline = clock.monotonic() + timeout_s
-        with self._opener.open(asked, timeout=timeout_s) as response:
-            answer = Answer(response.status, _json(_body(response, deadline)))
+        content = None if body is None else json.dumps(body).encode()
+        status, received = http_client.exchange(url, headers, content, self._context, timeout_s, _MAX_ANSWER_BYTES)
+        answer = Answer(status, _json(received))
         if answer.error_code:  # a server may repeat what it was sent
             for text in hidden:
                 answer.content["message"] = str(answer.content.get("message", "")).replace(text, "***")
         return answer
 
     @cached_property
-    def _opener(self) -> request.OpenerDirector:
-        """Follows no redirect, which would pass the password on."""
-        opener = request.OpenerDirector()
-        opener.add_handler(request.ProxyHandler())
-        opener.add_handler(request.HTTPHandler())
-        opener.add_handler(request.UnknownHandler())  # raises for a proxy of another protocol
-        if self._registry.url.startswith("https:"):
-            opener.add_handler(request.HTTPSHandler(context=_tls(self._registry)))
-        return opener
+    def _context(self) -> ssl.SSLContext | None:
+        return _tls(self._registry) if self._registry.url.startswith("https:") else None
 
 
 def _tls(registry: Registry) -> ssl.SSLContext:
@@ -134,18 +123,6 @@ def _tls(registry: Registry) -> ssl.SSLContext:
                 "they must hold a certificate and its key in PEM format, not encrypted",
             ) from error
     return context
-
-
-def _body(response: HTTPResponse, deadline: float) -> bytes:
-    """Read a body; nothing if it is too large. A socket's timeout alone would not end an answer that trickles."""
-    body = bytearray()
-    while chunk := response.read1(1 << 16):
-        body += chunk
-        if len(body) > _MAX_ANSWER_BYTES:
-            return b""
-        if clock.monotonic() > deadline:
-            raise TimeoutError
-    return bytes(body)
 
 
 def _json(body: bytes) -> Any:
