@@ -50,10 +50,10 @@ class Listener:
         return f"http{'s' if self.tls else ''}://{host}:{name[1]}"
 
 
-def listen(host: str, port: int, tls: ssl.SSLContext | None = None) -> Listener:
-    """Listen at a TCP address. Raises OSError."""
+def listen(host: str, port: int, tls: ssl.SSLContext | None = None, *, with_ipv4: bool = False) -> Listener:
+    """Listen at a TCP address. ``with_ipv4`` lets clients of IPv4 reach the address ``::``. Raises OSError."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    found = socket.create_server((host, port), family=family, backlog=1_024)
+    found = socket.create_server((host, port), family=family, backlog=1_024, dualstack_ipv6=with_ipv4)
     # Connections inherit it. Otherwise the second part of an answer waits 40 ms for the client to confirm the first.
     found.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return Listener(found, tls)

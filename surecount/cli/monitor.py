@@ -10,7 +10,9 @@ from typing import Annotated
 import typer
 from prometheus_client import generate_latest
 
+from surecount._util import clock, http_server
 from surecount._util.garbage import sparing_modules
+from surecount._util.hosts import is_this_machine
 from surecount.cli.backup import folder_at
 from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, err, listen_address, out, parsed_option
@@ -22,10 +24,11 @@ from surecount.model import config
 from surecount.model.config import parse_duration
 from surecount.operate.monitor import writing
 from surecount.operate.monitor.ending import end_at_once_on_signals
-from surecount.operate.monitor.exporter import Exporter, Server, Watch
+from surecount.operate.monitor.exporter import Exporter, Watch, application
 from surecount.operate.monitor.rules import RUNBOOKS
 
 _LEAST_MS = 1_000
+_MOST_CONNECTIONS = 64
 
 
 def monitor(
@@ -64,7 +67,8 @@ def monitor(
             out.print(f"wrote {file}", highlight=False, soft_wrap=True)
         return
     end_at_once_on_signals()
-    address, every_s = listen_address(listen), _seconds(every)
+    host, port = listen_address(listen)
+    every_s = _seconds(every)
     names = _names(pipelines)
     folder = None if backups is None else folder_at(backups)
     watches = [
@@ -80,16 +84,16 @@ def monitor(
         typer.echo(generate_latest(exporter), nl=False)
         return
     try:
-        server = Server(address, exporter)
+        listener = http_server.listen(host, port, with_ipv4=host == "::")
     except OSError as error:
-        holder = owner_of_port(address[1])
+        holder = owner_of_port(port)
         by = f", by {holder}" if holder else ""
         raise SurecountError(f"--listen {listen}: {error.strerror}{by}", "choose another address") from error
-    with sparing_modules(), keeping(), server, exporter:
-        host, port = server.server_address[:2]
-        shown = f"[{host!s}]" if ":" in str(host) else str(host)
-        out.print(f"metrics of {', '.join(names)} at http://{shown}:{port}/metrics", soft_wrap=True)
-        server.serve_forever()
+    app = application(exporter, is_local=is_this_machine(host))
+    with sparing_modules(), keeping(), http_server.Server(app, [listener], _MOST_CONNECTIONS), exporter:
+        out.print(f"metrics of {', '.join(names)} at {listener.url}/metrics", soft_wrap=True)
+        while True:  # only a signal ends the monitor, and Python handles it when this thread wakes
+            clock.sleep(1)
 
 
 def _seconds(every: str) -> float:

@@ -7,18 +7,18 @@ it never waits for Kafka or Flink, and does not fail if they are away.
 from __future__ import annotations
 
 import gc
-import socket
-import sys
 import threading
 import traceback
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from http.server import ThreadingHTTPServer
 from pathlib import Path
-from typing import Any, Self
+from typing import Self
 
-from prometheus_client import CollectorRegistry, MetricsHandler
+from prometheus_client import CollectorRegistry, make_asgi_app
 from prometheus_client.core import GaugeMetricFamily
+from starlette.datastructures import Headers
+from starlette.responses import PlainTextResponse
+from starlette.types import ASGIApp, Scope
 
 from surecount._util import clock
 from surecount._util.hosts import is_this_machine
@@ -42,7 +42,6 @@ _JVM_EVERY = 12
 _AFTER_CHANGE = 2
 # The longest that a collection takes: several clusters that do not answer, or a slow JVM.
 _LONGEST_S = 120.0
-_CLIENT_TIMEOUT_S = 10
 
 # A machine with many pipelines must not start a JVM for each of them at once.
 _one_at_a_time = threading.Lock()
@@ -242,45 +241,22 @@ class Exporter:
         return [watch.pipeline.name for watch in self._watches if not watch.is_fresh(self._fresh_s)]
 
 
-class _Handler(MetricsHandler):
-    """Answer ``/metrics`` and ``/healthz``."""
+def application(exporter: Exporter, *, is_local: bool) -> ASGIApp:
+    """Answer ``/metrics`` and ``/healthz``. If ``is_local``, answer only requests that name this machine."""
+    registry = CollectorRegistry()
+    registry.register(exporter)
+    metrics: ASGIApp = make_asgi_app(registry)
 
-    exporter: Exporter
-    is_local: bool
-    timeout = _CLIENT_TIMEOUT_S
+    def answer_to(scope: Scope) -> ASGIApp:
+        if is_local and not is_this_machine(Headers(scope=scope).get("host", "localhost")):
+            refusal = "the Host is not this machine; use localhost, or --listen at another address\n"
+            return PlainTextResponse(refusal, 403)
+        if scope["path"] == "/metrics":
+            return metrics
+        if scope["path"] != "/healthz":
+            return PlainTextResponse("see /metrics and /healthz\n", 404)
+        if stuck := exporter.stuck:
+            return PlainTextResponse(f"no collection of {', '.join(stuck)}\n", 503)
+        return PlainTextResponse("ok\n")
 
-    def do_GET(self) -> None:  # noqa: N802
-        """Answer a request. At a loopback address, only one that names this machine."""
-        if self.is_local and not is_this_machine(self.headers.get("Host", "localhost")):
-            self._answer(403, "the Host is not this machine; use localhost, or --listen at another address")
-            return
-        match self.path.partition("?")[0]:
-            case "/metrics":
-                super().do_GET()
-            case "/healthz":
-                stuck = self.exporter.stuck
-                self._answer(503 if stuck else 200, f"no collection of {', '.join(stuck)}" if stuck else "ok")
-            case _:
-                self._answer(404, "see /metrics and /healthz")
-
-    def _answer(self, status: int, text: str) -> None:
-        self.send_response(status)
-        self.send_header("Content-Type", "text/plain; charset=utf-8")
-        self.end_headers()
-        self.wfile.write(f"{text}\n".encode())
-
-
-class Server(ThreadingHTTPServer):
-    """Serve an exporter over HTTP. Raises OSError if the address cannot be used."""
-
-    def __init__(self, address: tuple[str, int], exporter: Exporter) -> None:
-        self.address_family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
-        registry = CollectorRegistry()
-        registry.register(exporter)
-        given = {"registry": registry, "exporter": exporter, "is_local": is_this_machine(address[0])}
-        super().__init__(address, type("Handler", (_Handler,), given))
-
-    def handle_error(self, request: Any, client_address: Any) -> None:
-        """Print an error, unless the client has gone."""
-        if not isinstance(sys.exception(), ConnectionError):
-            super().handle_error(request, client_address)
+    return lambda scope, receive, send: answer_to(scope)(scope, receive, send)

@@ -21,6 +21,7 @@ import pytest
 import requests
 from typer.testing import CliRunner
 
+from surecount._util.http_server import Server, listen
 from surecount._util.waiting import wait_until
 from surecount.cli.main import app
 from surecount.cluster.flink.rest import Flink
@@ -28,7 +29,7 @@ from surecount.errors import SurecountError
 from surecount.operate.doctor.facts import Away, Broken
 from surecount.operate.monitor import exporter
 from surecount.operate.monitor.catalog import CHECK_STATE, CLUSTER_UP, COLLECTED
-from surecount.operate.monitor.exporter import COSTLY_EVERY, Exporter, Server, Watch
+from surecount.operate.monitor.exporter import COSTLY_EVERY, Exporter, Watch, application
 from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import FACTS, NOW
 
@@ -188,14 +189,9 @@ def test_an_error_does_not_end_the_collection(watch: Watch, clusters: Clusters, 
 @contextmanager
 def served(*watches: Watch) -> Iterator[str]:
     """Serve an exporter, and yield its URL."""
-    with Exporter(watches, 0.01) as metrics, Server(("127.0.0.1", 0), metrics) as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{server.server_address[1]}"
-        finally:
-            server.shutdown()
-            thread.join(10)
+    listener = listen("127.0.0.1", 0)
+    with Exporter(watches, 0.01) as metrics, Server(application(metrics, is_local=True), [listener], 8):
+        yield listener.url
 
 
 def get(url: str) -> tuple[int, str]:
@@ -268,8 +264,8 @@ def test_invalid_arguments_are_refused(
     monkeypatch.setattr("surecount.cli.monitor.end_at_once_on_signals", lambda: None)
     write(tmp_path)
     (tmp_path / "again.toml").write_text((tmp_path / "shop.toml").read_text())
-    with Server(("127.0.0.1", 0), Exporter([], 1)) as other:
-        used = [argument.replace("USED", str(other.server_address[1])) for argument in arguments]
+    with listen("127.0.0.1", 0).socket as other:
+        used = [argument.replace("USED", str(other.getsockname()[1])) for argument in arguments]
         done = CliRunner().invoke(app, ["monitor", *used, "--flink", NOWHERE])
     assert isinstance(done.exception, SurecountError)
     assert message in str(done.exception)
@@ -289,6 +285,7 @@ def test_sigterm_ends_the_monitor_at_once_while_it_waits_for_clusters(tmp_path: 
             found = re.fullmatch(r"metrics of shop, till at (http://127\.0\.0\.1:\d+/metrics)\n", line)
             assert found, line
             assert 'surecount_collected_timestamp_seconds{pipeline="till"} 0.0' in get(found[1])[1]
+            assert requests.get(found[1], headers={"Host": "shop.example"}, timeout=10).status_code == 403
             began = time.monotonic()
             monitor.terminate()
             assert monitor.wait(30) == 128 + signal.SIGTERM
