@@ -58,7 +58,7 @@ def test_a_body_that_arrives_with_the_end_of_its_head_does_not_count_as_head() -
     with Server(no_content, [listener], 8), socket.create_connection(listener.socket.getsockname(), 30) as client:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
         # The answer to the first request shows that the server has read the beginning of the second.
-        client.sendall(b"GET / HTTP/1.1\r\n\r\nPOST / HTTP/1.1\r\n")
+        client.sendall(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\nPOST / HTTP/1.1\r\nhost: localhost\r\n")
         assert client.recv(1_000).startswith(b"HTTP/1.1 204")
         client.sendall(b"content-length: %d\r\n\r\n%s" % (len(body), body))
         assert client.recv(1_000).startswith(b"HTTP/1.1 204")
@@ -73,7 +73,7 @@ def test_a_connection_ends_if_it_is_idle_after_a_body_that_came_after_the_answer
 
     listener = listen("127.0.0.1", 0)
     with Server(at_once, [listener], 8), socket.create_connection(listener.socket.getsockname(), 10) as client:
-        client.sendall(b"POST / HTTP/1.1\r\ncontent-length: 1\r\n\r\n")
+        client.sendall(b"POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\n")
         assert client.recv(1_000).startswith(b"HTTP/1.1 204")
         monkeypatch.setattr(http_server, "REQUEST_S", 0.05)
         client.sendall(b"x")

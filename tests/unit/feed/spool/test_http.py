@@ -147,7 +147,8 @@ def test_a_client_that_goes_away_leaves_nothing(serve: Serve) -> None:
 
 
 @pytest.mark.parametrize(
-    "begun", [b"", b"POST /events HTTP/1.1\r\nho", b"POST /events HTTP/1.1\r\ncontent-length: 9\r\n\r\nx"]
+    "begun",
+    [b"", b"POST /events HTTP/1.1\r\nho", b"POST /events HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nx"],
 )
 def test_a_slow_client_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch, begun: bytes) -> None:
     monkeypatch.setattr(http_server, "REQUEST_S", 0.3)
