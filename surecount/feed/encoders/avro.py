@@ -1,26 +1,20 @@
-"""The types of an Avro schema, and JSON values in Avro's binary encoding."""
+"""The types of an Avro schema, and the conversion of JSON values to them. fastavro writes the bytes."""
 
 from __future__ import annotations
 
+import io
 import json
-import struct
 from base64 import b64encode
 from collections.abc import Collection
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+import fastavro
+
 from surecount.engine.decoding.encodings.avro_schema import CONNECT_TIMES
 from surecount.feed.encoders.types import INT32, INT64, NO_DEFAULT, NS, Kind, Member, Parts, Type, declared
-from surecount.feed.encoders.values import (
-    Leaves,
-    MisfitError,
-    Nanoseconds,
-    items_of,
-    members_of,
-    twos_complement,
-    zigzag,
-)
+from surecount.feed.encoders.values import Leaves, MisfitError, Nanoseconds, items_of, members_of, twos_complement
 from surecount.model.registry.schemas import InvalidSchemaError, Schema
 
 _PLAIN: dict[str, Kind] = {"null": "null", "boolean": "bool", "string": "string"}
@@ -35,6 +29,8 @@ _NATURAL: dict[type, tuple[Kind, ...]] = {
     dict: ("record", "map"),
 }
 """The branches of a union that are tried first for a JSON value."""
+_WRITTEN_AS = {"bool": "boolean", "int": "long", "time": "long", "enum": "long", "decimal": "bytes"}
+_KEY = Type("string")
 _BLANKS: dict[str, Any] = {"null": None, "bool": False, "string": "", "array": [], "map": {}, "record": {}}
 
 
@@ -137,76 +133,97 @@ class AvroWriter:
     def __init__(self, schema: Schema, leaves: Leaves, *, fills: bool = False) -> None:
         self.type = type_of(schema)
         self._leaves, self._fills = leaves, fills
+        self._layout = fastavro.parse_schema(_record("root", {"value": _layout(self.type, set())}))
 
     def __call__(self, document: object) -> bytes:
         """Raises MisfitError."""
-        return self._write(self.type, document, ())
+        written = io.BytesIO()
+        fastavro.schemaless_writer(written, self._layout, {"value": self._convert(self.type, document, ())})
+        return written.getvalue()
 
-    def _write(self, type_: Type, value: Any, path: Parts) -> bytes:
+    def _convert(self, type_: Type, value: Any, path: Parts) -> Any:
+        """Convert a JSON value to what fastavro takes for the :func:`_layout` of its type."""
         match type_.kind:
             case "record":
                 given = members_of(type_, value, path)
-                return b"".join([self._field(member, given, (*path, name)) for name, member in type_.members.items()])
+                return {name: self._field(member, given, (*path, name)) for name, member in type_.members.items()}
             case "array":
                 items = enumerate(items_of(value, path))
-                return _block([self._item(type_.inner[0], item, (*path, number)) for number, item in items])
+                return [self._item(type_.inner[0], item, (*path, number)) for number, item in items]
             case "map":
-                members, key = members_of(type_, value, path).items(), Type("string")
-                return _block([
-                    self._write(key, name, path) + self._write(type_.inner[0], member, (*path, name))
-                    for name, member in members
-                ])  # fmt: skip
+                return {
+                    self._leaves(_KEY, name, path): self._convert(type_.inner[0], member, (*path, name))
+                    for name, member in members_of(type_, value, path).items()
+                }
             case "union":
                 return self._union(type_, value, path)
-        return _leaf(type_, self._leaves(type_, value, path))
+            case "enum":
+                return type_.symbols.index(self._leaves(type_, value, path))
+            case "decimal":
+                unscaled, _ = self._leaves(type_, value, path)
+                return twos_complement(unscaled, type_.size)
+        return self._leaves(type_, value, path)
 
-    def _item(self, type_: Type, item: Any, path: Parts) -> bytes:
-        return self._write(type_, _blank(type_) if item is None and self._fills else item, path)
+    def _item(self, type_: Type, item: Any, path: Parts) -> Any:
+        return self._convert(type_, _blank(type_) if item is None and self._fills else item, path)
 
-    def _field(self, member: Member, given: Any, path: Parts) -> bytes:
+    def _field(self, member: Member, given: Any, path: Parts) -> Any:
         type_ = member.type
         if path[-1] in given:
-            return self._write(type_, given[path[-1]], path)
+            return self._convert(type_, given[path[-1]], path)
         if self._fills:  # a default in the place of null would change the expected results
-            return self._write(type_, _blank(type_), path)
+            return self._convert(type_, _blank(type_), path)
         if member.default is not NO_DEFAULT:
-            return self._write(type_, _of_default(type_, member.default), path)
+            return self._convert(type_, _of_default(type_, member.default), path)
         if type_.kind != "null" and not declared(type_).is_optional:
             raise MisfitError(path, "is missing, and the schema has no default for it")
-        return self._write(type_, None, path)
+        return self._convert(type_, None, path)
 
-    def _union(self, union: Type, value: Any, path: Parts) -> bytes:
+    def _union(self, union: Type, value: Any, path: Parts) -> tuple[str, Any]:
         natural, errors = _NATURAL.get(type(value), ()), []
         for index, branch in sorted(enumerate(union.inner), key=lambda pair: pair[1].kind not in natural):
             if branch.kind != "null" or value is None:
                 try:
-                    return zigzag(index) + self._write(branch, value, path)
+                    return _name(union, index), {"value": self._convert(branch, value, path)}
                 except MisfitError as error:
                     errors.append(error)
         raise errors[0] if errors else MisfitError(path, "must be null")
 
 
-def _block(entries: list[bytes]) -> bytes:
-    return zigzag(len(entries)) + b"".join(entries) + b"\0" if entries else b"\0"
+def _layout(type_: Type, defined: set[Type]) -> Any:
+    """A schema for fastavro with the same bytes as a type, but without its names, defaults and logical types.
 
-
-def _leaf(type_: Type, value: Any) -> bytes:
+    fastavro refuses schemas that registries accept, such as one with a default of the wrong type.
+    """
+    if type_ in defined:
+        return _name(type_)
     match type_.kind:
-        case "null":
-            return b""
-        case "bool":
-            return bytes([value])
-        case "int" | "time":
-            return zigzag(value)
-        case "enum":
-            return zigzag(type_.symbols.index(value))
+        case "record":
+            defined.add(type_)
+            fields = {name: _layout(member.type, defined) for name, member in type_.members.items()}
+            return _record(_name(type_), fields)
+        case "array":
+            return {"type": "array", "items": _layout(type_.inner[0], defined)}
+        case "map":
+            return {"type": "map", "values": _layout(type_.inner[0], defined)}
+        case "union":
+            # fastavro is told a branch by its name. A record gives it one, and adds no bytes.
+            branches = enumerate(type_.inner)
+            return [_record(_name(type_, index), {"value": _layout(branch, defined)}) for index, branch in branches]
         case "float":
-            return struct.pack("<f" if type_.size == 4 else "<d", value)
-        case "string":
-            value = value.encode()
-        case "decimal":
-            value = twos_complement(value[0], type_.size)
-    return bytes(value) if type_.size is not None else zigzag(len(value)) + bytes(value)
+            return "float" if type_.size == 4 else "double"
+    if type_.size is not None:
+        defined.add(type_)
+        return {"type": "fixed", "name": _name(type_), "size": type_.size}
+    return _WRITTEN_AS.get(type_.kind, type_.kind)
+
+
+def _record(name: str, fields: dict[str, Any]) -> dict[str, Any]:
+    return {"type": "record", "name": name, "fields": [{"name": key, "type": type_} for key, type_ in fields.items()]}
+
+
+def _name(type_: Type, branch: int = 0) -> str:
+    return f"type_{id(type_)}_{branch}"
 
 
 def _of_default(type_: Type, default: Any) -> Any:

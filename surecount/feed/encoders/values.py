@@ -222,7 +222,7 @@ def twos_complement(number: int, size: int | None = None) -> bytes:
 
 
 def zigzag(number: int) -> bytes:
-    """A signed number as Avro and message indexes write it."""
+    """A signed number as message indexes write it."""
     rest, written = (number << 1) ^ (number >> 63), bytearray()
     while rest > 0x7F:
         written.append(rest & 0x7F | 0x80)
