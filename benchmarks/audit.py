@@ -14,9 +14,9 @@ from typing import NamedTuple
 from benchmarks.events import Events, fill
 from benchmarks.stage import PARTITIONS, Stage, stage
 from benchmarks.tables import MarkdownTable
-from surecount.audit import audit
 from surecount.audit.count.state import Store
 from surecount.audit.follow.follow import Follower, Progress
+from surecount.audit.run import audit
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import find_cut

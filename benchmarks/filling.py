@@ -20,8 +20,9 @@ from benchmarks.tables import MarkdownTable
 from surecount._util.garbage import rare_garbage_collection
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 from surecount.cli.console import err, out
 from surecount.model import config
 from surecount.model.config import Pipeline

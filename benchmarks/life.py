@@ -7,7 +7,7 @@ from pathlib import Path
 
 from benchmarks.gaps import PIPELINE, TIMEOUT_S, Gaps, print_tables, under_load
 from benchmarks.stage import stage
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.history.ledger import history

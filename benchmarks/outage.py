@@ -16,7 +16,8 @@ from confluent_kafka import Consumer, TopicPartition
 from benchmarks.stage import PARTITIONS, Stage, feeding, kafka_only, stage
 from benchmarks.tables import MarkdownTable
 from surecount._util.waiting import WaitTimeoutError, wait_until
-from surecount.audit import Report, audit
+from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cli.console import err, out
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import clients, topics

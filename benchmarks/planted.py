@@ -12,7 +12,7 @@ from pathlib import Path
 
 from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
-from surecount.cluster.flink.code import package, zip_code
+from surecount.cluster.flink.code import package_for, zip_code
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.operate.chaos.request import Listener, Request
@@ -98,7 +98,7 @@ def code(planted: Planted | None, file: Path) -> bytes | None:
         return None
     with tempfile.TemporaryDirectory(prefix="surecount-planted-") as folder:
         shipped = Path(folder)
-        package(shipped, file, None)
+        package_for(shipped, file, config.load(file))
         text = (shipped / planted.file).read_text(encoding="utf-8")
         if text.count(planted.right) != 1:
             raise SurecountError(f"{planted.file} does not contain exactly once: {planted.right}")

@@ -14,7 +14,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from benchmarks.stage import PARTITIONS, TOTALS, Stage, stage
 from benchmarks.tables import MarkdownTable
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.feed.generator.generate import generate

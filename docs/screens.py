@@ -16,8 +16,10 @@ from typing import Any
 from rich.console import Group, RenderableType
 
 from surecount import testing
-from surecount.audit import Amount, Books, Difference, Report
+from surecount.audit.books.differences import Amount, Difference
+from surecount.audit.books.report import Books, Report
 from surecount.cli import doctor, plan, rejects, snapshots, status, watch
+from surecount.cli.closed_windows import ClosedWindows
 from surecount.cli.console import SafeConsole
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.kafka import security
@@ -100,7 +102,7 @@ def _check() -> RenderableType:
 
 
 def _watch() -> RenderableType:
-    closed = watch.ClosedWindows()
+    closed = ClosedWindows()
     for minute in range(4, 0, -1):
         records = 60_000 + 317 * minute
         for aggregate, keys in (("per_customer", 1_000), ("per_country", 12)):

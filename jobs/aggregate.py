@@ -26,7 +26,7 @@ from argparse import Namespace
 from pyflink.datastream import StreamExecutionEnvironment
 
 from surecount import datastream
-from surecount.datastream.parts import bundles as bundles  # a released name
+from surecount.datastream.parts import bundles
 from surecount.jobs.submission import run
 from surecount.model.config import Pipeline
 

@@ -16,22 +16,17 @@ from pyflink.datastream import DataStream, ProcessFunction, StreamExecutionEnvir
 from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
-from surecount import _released
 from surecount._util.private_parts import java_of
 from surecount.cluster.kafka.security import for_java
 from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.fields import record_batches, tokens
 from surecount.jobs import schedule
-from surecount.jobs.sinks import producer_properties as producer_properties  # a released name
-from surecount.jobs.sinks import sink as sink  # a released name
 from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.retired import retired
 from surecount.udfs.decode import Decode
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
-
-__getattr__ = _released.names(jobs_connectors="key_by_bucket")
 
 _RELAY_TIMEOUT_MS = 600_000
 """How long a relay waits for its cluster when it looks for new partitions. Then the job restarts."""

@@ -20,8 +20,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
 from surecount.engine.decoding.arrivals import sources
-from surecount.jobs.connectors import decode_batches, read_batches, split_blocks, watermarks
-from surecount.jobs.connectors import event_times as event_times  # a released name
+from surecount.jobs.connectors import decode_batches, event_times, read_batches, split_blocks, watermarks
 from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, sink
 from surecount.jobs.submission import Bundle, job_rules, known_void_ids, run

@@ -18,6 +18,7 @@ from surecount._util.private_parts import java_class, java_of
 from surecount.engine.state import placement
 from surecount.jobs.schedule import closing_ms
 from surecount.model.config import Pipeline
+from surecount.model.spec import EVEN, HASHED
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
 
@@ -39,10 +40,10 @@ class Shuffle:
     def of(cls, pipeline: Pipeline) -> Shuffle:
         """Return the shuffle of a job with state. Unless surecount has submitted it, its placement may be unset."""
         state = pipeline.state
-        chosen = state.placement or placement.HASHED
+        chosen = state.placement or HASHED
         keys = placement.keys(chosen, state.buckets, state.max_parallelism)
         gather_ms = pipeline.performance.bundle_time
-        return cls(keys, chosen == placement.EVEN, state.max_parallelism, gather_ms, closing_ms(pipeline))
+        return cls(keys, chosen == EVEN, state.max_parallelism, gather_ms, closing_ms(pipeline))
 
     def process(
         self,

@@ -33,7 +33,7 @@ from surecount.jobs.keyed import Shuffle
 from surecount.jobs.sinks import largest_record, producer_properties
 from surecount.jobs.submission import Bundle, run
 from surecount.model.config import LARGEST_RECORD, Pipeline
-from surecount.model.spec import SourceTopic
+from surecount.model.spec import EVEN, SourceTopic
 from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.recount import AddUp, DecodeAndSelect, DecodeReplayedAndSelect, KeepOneCopy
 from surecount.udfs.rows import BYTES, DECODED, MERGED
@@ -90,7 +90,7 @@ def build(environment: StreamExecutionEnvironment, pipeline: Pipeline, arguments
 
     # The job has no snapshot whose placement it would have to keep. Its last bucket is that of the tallies.
     key_groups = pipeline.state.max_parallelism
-    keys = (*placement.keys(placement.EVEN, spec.buckets, key_groups), _TALLY_KEY)
+    keys = (*placement.keys(EVEN, spec.buckets, key_groups), _TALLY_KEY)
     shuffle = Shuffle(keys, is_even=True, key_groups=key_groups, gather_ms=_BATCH_TIME_MS)
 
     # Keep the records in temporary files, by hash of their id. At the end, combine one copy of each into partials.

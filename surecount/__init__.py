@@ -6,7 +6,6 @@ Workers import this package, so all that needs other libraries is imported when 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from surecount import _released, released_names
 from surecount.engine.batchwise import batchwise as batchwise
 from surecount.errors import Retry as Retry
 from surecount.errors import SurecountError as SurecountError
@@ -14,9 +13,6 @@ from surecount.pipelines import Pipeline as Pipeline
 from surecount.settings import *  # noqa: F403  # generated: a type for each table of a pipeline
 
 __version__ = "0.6.0"
-
-_released.install()
-released_names.install()
 
 if TYPE_CHECKING:
     from surecount.answers.view.answers import Answer as Answer
@@ -45,4 +41,6 @@ else:  # with this in sight, a type checker would accept any name
         for module, names in _LATER.items():
             if name in names:
                 return getattr(import_module(f"{__name__}.{module}"), name)
-        return _released.submodule(__name__, name)
+        if name in ("datastream", "testing"):
+            return import_module(f"{__name__}.{name}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

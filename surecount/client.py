@@ -20,7 +20,7 @@ from surecount.errors import SurecountError
 
 if TYPE_CHECKING:
     from surecount.answers.view.answers import Answer
-    from surecount.audit import Report
+    from surecount.audit.books.report import Report
     from surecount.feed.send.send import Summary
     from surecount.history.periods.statement import Checked
     from surecount.model import config
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from surecount.operate.lifecycle.control import Control
     from surecount.operate.lifecycle.life import Submitted
     from surecount.operate.lifecycle.upgrade_plan import Plan
-    from surecount.operate.rebuild.switching import Rebuilt
+    from surecount.operate.rebuild.outcome import Rebuilt
     from surecount.pipelines import Pipeline
 
 _log = logging.getLogger("surecount")
@@ -175,7 +175,7 @@ class Client:
         ``report.views`` has ``is_unknown``. With ``fresh``, stored subtotals are ignored.
         """
         from surecount.answers.view.contents import databases_of
-        from surecount.audit import audit
+        from surecount.audit.run import audit
         from surecount.history.cuts.checkpointed_output import CheckpointedOutput
         from surecount.history.periods.bounds import optional_range
         from surecount.operate.lifecycle.clusters import cluster_and_history

@@ -10,7 +10,6 @@ import pyarrow as pa
 from pyflink.common import Row
 from pyflink.datastream import ProcessFunction, RuntimeContext
 
-from surecount.engine.batchwise import batchwise as batchwise  # users' modules import it from here
 from surecount.engine.decoding import event_times, flows, rejected
 from surecount.engine.decoding.arrivals import REPLAY, Arrived, ReadTopics, arrive, arrive_again, read_topics
 from surecount.engine.decoding.batches import BatchDecoder

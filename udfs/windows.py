@@ -9,7 +9,6 @@ from typing import Any
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext, TimeDomain
 
-from surecount import _released
 from surecount.engine.decoding import flows
 from surecount.engine.windowing import result_blocks
 from surecount.engine.windowing.aggregate_changes import NO_CHANGES, AggregateChanges
@@ -21,8 +20,6 @@ from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
 from surecount.udfs.rows import CORRECTION, LIMIT, RESULT, RUNNING
 from surecount.udfs.worker import names_limit
-
-__getattr__ = _released.names(window_settings="flink_settings")
 
 _LAST_WATERMARK = (1 << 63) - 1
 """The watermark that Flink sends at the end of a bounded input."""

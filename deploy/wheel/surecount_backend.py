@@ -8,24 +8,19 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from base64 import urlsafe_b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import chdir, contextmanager
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
-from zipfile import ZipFile, ZipInfo
 
 import jar_licenses
 import jars
-import stubs
 from setuptools import build_meta
 
 Settings = Mapping[str, Any] | None
 
 _PACKAGED = ("pyproject.toml", "README.md", "LICENSE", "NOTICE", "surecount")
 """A copy of ``surecount`` has the files of ``jobs`` and ``udfs`` in place of its links to them."""
-_HOOK = "surecount.pth"
 _BUNDLED = ("flink-conf", "examples")
 _FOR_BUILDING = ("java", "deploy/wheel", "jobs", "udfs")
 _LEFT_OUT = shutil.ignore_patterns("__pycache__", ".*", "target")
@@ -48,9 +43,8 @@ def build_wheel(wheel_directory: str, config_settings: Settings = None, metadata
         _copy(_BUNDLED, bundle)
         jars.build(bundle)
         jar_licenses.declare(bundle, tree / "NOTICE")
-        stubs.write(tree)
         # Without the prepared metadata: its NOTICE does not list the jars.
-        return _with_hook(target, build_meta.build_wheel(str(target), config_settings))
+        return build_meta.build_wheel(str(target), config_settings)
 
 
 def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
@@ -67,23 +61,7 @@ def build_editable(
     """Install the checkout itself. `make setup` passes ``jars=skip``, and builds them itself."""
     if (config_settings or {}).get("jars") != "skip":
         jars.build_in_place()
-    wheel = build_meta.build_editable(wheel_directory, config_settings, metadata_directory)
-    return _with_hook(Path(wheel_directory), wheel)
-
-
-def _with_hook(folder: Path, wheel: str) -> str:
-    """Add ``surecount.pth`` to a wheel, and return its name. Setuptools has no setting for such a file."""
-    hook = Path(__file__).with_name(_HOOK).read_bytes()
-    digest = urlsafe_b64encode(sha256(hook).digest()).rstrip(b"=").decode()
-    with ZipFile(folder / wheel) as archive:
-        entries = [(entry, archive.read(entry)) for entry in archive.infolist()]
-    with ZipFile(folder / wheel, "w") as archive:
-        for entry, content in entries:
-            if entry.filename.endswith(".dist-info/RECORD"):
-                archive.writestr(ZipInfo(_HOOK, entry.date_time), hook)
-                content = f"{_HOOK},sha256={digest},{len(hook)}\n".encode() + content
-            archive.writestr(entry, content)
-    return wheel
+    return build_meta.build_editable(wheel_directory, config_settings, metadata_directory)
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
 
-from surecount.released_names import PACKAGES
+from surecount._util.shared_names import PACKAGES
 
 _DIGITS = 32
 _EMPTY = sha256(b"").hexdigest()[:_DIGITS]

@@ -14,8 +14,9 @@ import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from types import ModuleType
 
-from surecount import released_names
+from surecount._util import shared_names
 from surecount._util.places import PACKAGE
 
 _NOT_DATA = (".py", ".pyc", ".pyi", ".typed", ".md")
@@ -25,7 +26,7 @@ def root_of(folder: Path, module: str) -> Path | None:
     """The folder from which ``module`` is imported, unless it is installed. ``folder`` has the pipeline file."""
     top = module.partition(".")[0]
     for root in () if top == "surecount" else _roots(folder):
-        if _has(root, module) and not released_names.is_ours(root / top):
+        if _has(root, module) and not shared_names.is_ours(root / top):
             is_installed = root != folder and (_is_installed(root) or any(root.glob("*.dist-info")))
             return None if is_installed else root
     return None
@@ -71,20 +72,35 @@ def add_to_path(folder: Path) -> None:
         if str(Path.cwd()) not in sys.path:
             sys.path.append(str(Path.cwd()))
     importlib.invalidate_caches()
-    for package in released_names.PACKAGES:
-        if root_of(folder, package):
-            released_names.forget(package)
 
 
 def make_importable(folder: Path, module: str) -> None:
     """Let Python find ``module`` where :func:`root_of` does. This may run the user's code, which may raise anything."""
     add_to_path(folder)
     top, root = module.partition(".")[0], root_of(folder, module)
-    if root is None or top not in released_names.PACKAGES or not (root / top).is_dir():
+    if root is None or top not in shared_names.PACKAGES or not (root / top).is_dir():
         return
     # Many projects have packages of these names, and one process may load the pipelines of several.
-    package = importlib.import_module(top)
+    package = shared_names.package(top)
     package.__path__ = [*dict.fromkeys([str(root / top), *getattr(package, "__path__", ())])]
+
+
+def load(module: str) -> ModuleType:
+    """Import the module of a user's function. This runs the user's code, which may raise anything.
+
+    The module may lie in our own ``udfs``: ``surecount new`` writes it there in a checkout, and so may an image.
+    A worker then gets it as a part of the package ``surecount``.
+    """
+    top = module.partition(".")[0]
+    try:
+        return importlib.import_module(module)
+    except ModuleNotFoundError as error:
+        is_missing = f"{module}.".startswith(f"{error.name}.")
+        if not (is_missing and top in shared_names.PACKAGES and file_of(PACKAGE, module)):
+            raise
+    package = shared_names.package(top)
+    package.__path__ = [*getattr(package, "__path__", ()), str(PACKAGE / top)]
+    return importlib.import_module(module)
 
 
 def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
@@ -101,7 +117,7 @@ def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
             continue
         done.add(top)
         # A copy without its data or compiled parts would hide the complete package, which the workers may have.
-        if root != folder and top not in released_names.PACKAGES and _has_data(root / top):
+        if root != folder and top not in shared_names.PACKAGES and _has_data(root / top):
             continue
         found = in_folder(root, top)
         files |= found

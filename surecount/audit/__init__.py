@@ -14,44 +14,4 @@ balance. Read run.py first, then attempt.py. Each of its packages imports only t
     count       the count of the aggregate job, against its outputs
     tasks       the heavy work of that count, for other processes or for Flink
     follow      the continuous audit
-
-The names below are imported when they are first used.
 """
-
-from importlib import import_module
-from typing import TYPE_CHECKING
-
-from surecount import _released
-
-__all__ = [
-    "Amount",
-    "Books",
-    "ConfigVersion",
-    "Difference",
-    "Flow",
-    "IngestBooks",
-    "LostAtStart",
-    "Moment",
-    "Past",
-    "Report",
-    "audit",
-]
-
-if TYPE_CHECKING:
-    from surecount.audit.books.differences import Amount, Difference
-    from surecount.audit.books.report import Books, Flow, IngestBooks, Report
-    from surecount.audit.run import audit
-    from surecount.history.versions import ConfigVersion, LostAtStart, Moment, Past
-else:  # with this in sight, a type checker would accept any name
-    _LATER = {
-        "audit.books.differences": ("Amount", "Difference"),
-        "audit.books.report": ("Books", "Flow", "IngestBooks", "Report"),
-        "audit.run": ("audit",),
-        "history.versions": ("ConfigVersion", "LostAtStart", "Moment", "Past"),
-    }
-
-    def __getattr__(name):
-        for module, names in _LATER.items():
-            if name in names:
-                return getattr(import_module(f"surecount.{module}"), name)
-        return _released.submodule(__name__, name)

@@ -31,9 +31,9 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.tasks.planner import Planner, is_worth_tasks
 from surecount.audit.tasks.scratch import scratch_store
 from surecount.audit.tasks.work import Runner
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage, relay_stage

@@ -11,16 +11,16 @@ from typing import Annotated, NoReturn
 
 import typer
 
-from surecount import audit as auditing
 from surecount._util.garbage import make_no_more_heaps, sparing_modules
 from surecount._util.wording import plural
+from surecount.audit import run as auditing
+from surecount.audit.books.report import Report
 from surecount.audit.count.share import Share
 from surecount.audit.count.state import Store
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.audit.proofs.view.tables import Open
 from surecount.audit.tasks.work import Runner
 from surecount.cli.audit_runner import Parallelism, runner_for
-from surecount.cli.clusters import flink_url
 from surecount.cli.console import (
     AsJson,
     Directory,
@@ -46,7 +46,7 @@ from surecount.history.periods import bounds
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
-from surecount.operate.lifecycle.clusters import cluster_and_history
+from surecount.operate.lifecycle.clusters import cluster_and_history, flink_url
 
 
 def audit(
@@ -265,7 +265,7 @@ def run_audit(
     fresh: bool = False,
     runner: Runner | None = None,
     flink: Flink | None = None,
-) -> auditing.Report:
+) -> Report:
     """Run an audit with a progress bar."""
     with progress("records", None) as bar:
         return auditing.audit(

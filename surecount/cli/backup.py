@@ -10,17 +10,17 @@ import typer
 
 from surecount._util import clock
 from surecount._util.wording import plural
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept, print_note
 from surecount.cluster.flink.accepted import ACCEPTABLE
+from surecount.cluster.flink.steps import noted
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.model import config
 from surecount.model.config import Job
 from surecount.operate.lifecycle import backup as backups
+from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control
-from surecount.operate.lifecycle.life import noted
 from surecount.operate.lifecycle.recover import Recovery, bring_files
 
 BackupFolder = Annotated[str, typer.Argument(metavar="BACKUP", help="Use this backup folder, a path or URI.")]

@@ -10,8 +10,9 @@ from typing import Any
 
 from surecount._util.foreign_text import visible
 from surecount._util.wording import amount
+from surecount.answers.view.adjusted import total_of
 from surecount.answers.view.records import Total, UnreadableError, read
-from surecount.answers.view.totals import measures_of, total_of
+from surecount.answers.view.totals import measures_of
 from surecount.model.config.zones import zone_info
 from surecount.model.spec import TRAITS, Aggregate, Measure
 

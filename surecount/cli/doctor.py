@@ -9,8 +9,7 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount import _released
-from surecount.cli.clusters import find_cluster
+from surecount.answers.view import places
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
@@ -19,9 +18,7 @@ from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.operate.doctor import Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
-
-__getattr__ = _released.names(cli_doctor="print_notes")
-from surecount.answers.view import places
+from surecount.operate.lifecycle.clusters import find_cluster
 
 _LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}

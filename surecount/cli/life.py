@@ -10,18 +10,14 @@ from typing import Annotated
 
 import typer
 
-from surecount import _released
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.model import config
 from surecount.model.config import Job, Pipeline
-from surecount.operate.lifecycle.control import Control
-from surecount.operate.lifecycle.control import chosen_jobs as chosen_jobs  # a released name
+from surecount.operate.lifecycle.clusters import find_cluster
+from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.restore import LATEST
-
-__getattr__ = _released.names(cli_life="prepare")
 
 OnlyJob = Annotated[str | None, typer.Option("--job", help="Choose one job of the pipeline; default: all jobs.")]
 From = Annotated[str, typer.Option("--from", metavar="latest|PATH", help="Restore this savepoint or checkpoint.")]

@@ -14,7 +14,6 @@ from surecount._util import clock, http_server
 from surecount._util.garbage import sparing_modules
 from surecount._util.hosts import is_this_machine
 from surecount.cli.backup import folder_at
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, err, listen_address, out, parsed_option
 from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.processes import owner_of_port
@@ -22,6 +21,7 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config import parse_duration
+from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.monitor import writing
 from surecount.operate.monitor.ending import end_at_once_on_signals
 from surecount.operate.monitor.exporter import Exporter, Watch, application

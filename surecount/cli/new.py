@@ -18,6 +18,7 @@ from surecount.cli import file_options as files
 from surecount.cli import templates
 from surecount.cli.console import Directory, Trimmed, err, out, table
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
+from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample as samples
 from surecount.feed.draft import text
@@ -27,7 +28,6 @@ from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.model.config import Kafka
 from surecount.model.config.schemas import Registry
-from surecount.operate.lifecycle import trial
 from surecount.operate.lifecycle.rejected import TRIED, tried
 
 
@@ -183,7 +183,7 @@ def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes
     stamps: Iterable[int | None] = sample.timestamps_ms or repeat(None)
     headers: Iterable[Any] = [tuple(one.headers.items()) for one in sample.envelopes[:TRIED]] or repeat(())
     first = zip(sample.records[:TRIED], stamps, headers, strict=False)
-    rejected = tried(pipeline, [trial.Sample(value, ms, headers=its) for value, ms, its in first])
+    rejected = tried(pipeline, [RawRecord(value, ms, headers=its) for value, ms, its in first])
     if rejected.count:
         out.print(str(rejected), style="yellow", soft_wrap=True)
     return content

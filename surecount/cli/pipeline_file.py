@@ -7,15 +7,12 @@ from typing import Annotated
 
 import typer
 
-from surecount import _released
 from surecount.cli import plan
 from surecount.cli.console import AsJson, out, print_json
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.kafka import security
 from surecount.errors import SurecountError
 from surecount.model import config
-
-__getattr__ = _released.names(cli_pipeline_file="new")
 
 
 def check(

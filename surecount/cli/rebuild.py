@@ -13,7 +13,6 @@ from rich.status import Status
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.cli.clocks import Clocks
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
@@ -21,11 +20,13 @@ from surecount.history.journal.entries import Kept, Restated
 from surecount.history.periods.rows import numbers_of
 from surecount.model import config
 from surecount.operate.doctor.formatting import first_few, rough_duration
+from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.rebuild import causes, switching
 from surecount.operate.rebuild.differences import CLOSED, Difference
 from surecount.operate.rebuild.observer import Observer
+from surecount.operate.rebuild.outcome import Rebuilt
 from surecount.operate.rebuild.plan import Plan
-from surecount.operate.rebuild.switching import Options, Rebuilt
+from surecount.operate.rebuild.switching import Options
 
 _ADD_YES = "add --yes, or --dry-run"
 

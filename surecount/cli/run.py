@@ -16,7 +16,7 @@ from surecount._util.wording import plural
 from surecount.answers.view import queries
 from surecount.answers.view.answers import notes_of
 from surecount.answers.view.sheets import cells_of, columns_of, is_text, table_of
-from surecount.audit import Report
+from surecount.audit.books.report import Report
 from surecount.cli import file_options as files
 from surecount.cli import schema_options as schemas
 from surecount.cli.audit import run_audit
@@ -30,6 +30,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.line_records import key_of, value_of
 from surecount.cluster.local.stack import Stack
+from surecount.engine.decoding.samples import Sample
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, encoder_of
 from surecount.feed.send.encoding import check_fit
@@ -42,7 +43,6 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle import batch, rejected
 from surecount.operate.lifecycle.submit import submit
-from surecount.operate.lifecycle.trial import Sample
 
 Results = dict[str, list[dict[str, Any]]]
 

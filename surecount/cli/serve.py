@@ -13,7 +13,6 @@ import typer
 
 from surecount._util import http_server
 from surecount.cli.audit_runner import Parallelism
-from surecount.cli.clusters import flink_url
 from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.local.parts import keep_running
@@ -21,9 +20,10 @@ from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
+from surecount.operate.lifecycle.clusters import flink_url
 
 _PARTS = ("view", "audit", "monitor")
-# -P: a folder `udfs` in the working directory must not hide surecount's.
+# -P: no module in the working directory may hide one that surecount imports.
 _SURECOUNT = (sys.executable, "-P", "-u", "-m", "surecount.cli.main")
 
 

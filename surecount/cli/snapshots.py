@@ -9,7 +9,6 @@ import typer
 from rich.text import Text
 
 from surecount.cli.clocks import IN_UTC, Clocks
-from surecount.cli.clusters import flink_url
 from surecount.cli.console import (
     AsJson,
     Directory,
@@ -20,10 +19,12 @@ from surecount.cli.console import (
     print_json,
     with_rest_tls,
 )
-from surecount.cli.life import OnlyJob, chosen_jobs, opened
+from surecount.cli.life import OnlyJob, opened
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
+from surecount.operate.lifecycle.clusters import flink_url
+from surecount.operate.lifecycle.control import chosen_jobs
 from surecount.operate.lifecycle.life import Listed
 from surecount.operate.lifecycle.prune import find
 

@@ -7,16 +7,16 @@ from typing import Annotated
 
 import typer
 
-from surecount.cli.clusters import find_cluster, flink_url
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress, table
-from surecount.cli.life import Accept, chosen_jobs, print_note
+from surecount.cli.life import Accept, print_note
 from surecount.cluster.flink import bounded as bounded_runs
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import patterns, topics
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.model import config
 from surecount.model.config import Job
-from surecount.operate.lifecycle.control import Control
+from surecount.operate.lifecycle.clusters import find_cluster, flink_url
+from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.life import Submitted
 from surecount.operate.lifecycle.restore import LATEST
 

@@ -8,14 +8,14 @@ from typing import Annotated
 
 import typer
 
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
-from surecount.cli.life import Accept, OnlyJob, chosen_jobs, print_note
+from surecount.cli.life import Accept, OnlyJob, print_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config import Job, parse_duration
-from surecount.operate.lifecycle.control import Control
+from surecount.operate.lifecycle.clusters import find_cluster
+from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.upgrade import as_json, default_within_s, refused
 from surecount.operate.lifecycle.upgrade_plan import Plan, recount_command
 

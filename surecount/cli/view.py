@@ -16,7 +16,6 @@ from surecount.answers.view import places
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.fill import check_rebuild, fill_once, rebuild
 from surecount.answers.view.stores import Filling, Member, members
-from surecount.cli.clusters import find_cluster
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
 from surecount.cli.generations import each_generation, followed
@@ -32,7 +31,7 @@ from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.operate.lifecycle.clusters import flink_url
+from surecount.operate.lifecycle.clusters import find_cluster, flink_url
 
 _GONE = "records_gone"
 _MOST_CONNECTIONS = 64

@@ -17,8 +17,7 @@ from rich.text import Text
 
 from surecount._util import clock
 from surecount._util.wording import plural
-from surecount.cli.closed_windows import ClosedWindows as ClosedWindows
-from surecount.cli.clusters import flink_url
+from surecount.cli.closed_windows import ClosedWindows
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, out, table
 from surecount.cli.generations import followed
 from surecount.cluster.flink import metrics
@@ -33,6 +32,7 @@ from surecount.history.journal.marks import entry_of
 from surecount.model import config
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.describe import window_text
+from surecount.operate.lifecycle.clusters import flink_url
 
 _SHOWN_WINDOWS = 8
 # Several subtasks commit the results of one window within about this time.

@@ -13,7 +13,7 @@ from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders, lineage
 from surecount.errors import SurecountError
 from surecount.history.evidence.input import remembered
-from surecount.history.evidence.input.gaps import Gap as Gap  # a released name
+from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.rules import Rules, latest_event_ms
 from surecount.history.journal.entries import Span
 from surecount.model.config import Job, Pipeline

@@ -173,9 +173,6 @@ class Condition:
     absent: bool = False
 
 
-Check = Condition
-
-
 @dataclass(frozen=True)
 class ZoneRules:
     """The TZif file of a zone in one ``version`` of tzdata. It applies from ``since_ms`` on; None means always."""

@@ -14,7 +14,8 @@ import numpy as np
 from confluent_kafka import KafkaError, Message
 
 from surecount._util.wording import plural
-from surecount.audit import Report, audit
+from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cluster.flink.bounded import wait_for_end
 from surecount.cluster.flink.code import check_decode, users_files
 from surecount.cluster.flink.rest import Flink

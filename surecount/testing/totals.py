@@ -6,8 +6,9 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
+from surecount.answers.view.adjusted import total_of
 from surecount.answers.view.records import Total, read
-from surecount.answers.view.totals import measures_of, total_of
+from surecount.answers.view.totals import measures_of
 from surecount.model.spec import Spec
 
 

@@ -9,9 +9,10 @@ from contextlib import closing
 from typing import Any
 
 from surecount._util.waiting import wait_until
-from surecount.audit import Difference, audit
+from surecount.audit.books.differences import Difference
 from surecount.audit.count.state import Store
 from surecount.audit.follow.follow import Follower, Progress
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, topics
 from surecount.history.cuts.consistent_cut import find_cut
 from surecount.history.cuts.stages import aggregate_stage

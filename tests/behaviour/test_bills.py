@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cli.run import left_out
 from surecount.cluster.kafka import topics
 from tests.simulation.histories.rules import ms_of

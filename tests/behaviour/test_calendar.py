@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 
+from surecount._util.clock import now_ms
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink import zone_rules
-from surecount.cluster.flink.run_ledger import now_ms
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.history.ledger import history

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
-from surecount.audit import Flow
+from surecount.audit.books.report import Flow
 from surecount.audit.count.whole import WholeCount
 from surecount.engine.dedup import id_outcomes, id_pieces
 from surecount.engine.dedup.id_log import PagedIdLog

@@ -22,7 +22,7 @@ from surecount.model.config.stored import config_of
 from surecount.operate.amend import recount_plan
 from surecount.operate.amend.recount import Observer
 from surecount.operate.amend.recount_range import ranges
-from surecount.operate.amend.recount_rejects import check_failures, replayed_originals
+from surecount.operate.amend.recount_rejects import replayed_originals
 from tests.simulation.pipelines import Simulated
 from tests.support.past_days import DAY, HOUR, WAIT_S, added, bounds, day, outputs, wait_for
 from tests.support.pipelines import changed, life_of
@@ -66,11 +66,6 @@ def test_what_the_rejects_tell(simulate):
     run.produce(topic, b"another value", headers={"surecount.replayed": "0@2"})
     raw = {(topic, 0): (0, run.read(topic)[-1].offset() + 1)}
     assert [origin.offset for origin in replayed_originals(pipeline, raw, no_progress)] == [0, 1]
-
-    assert "1 decode_failed" in check_failures(pipeline, raw, {"decode_failed": 1}, no_progress, is_lowered=True)
-    assert check_failures(pipeline, raw, {"not_json": 9}, no_progress, is_lowered=True) is None
-    with pytest.raises(SurecountError, match="would take the others out"):
-        check_failures(pipeline, raw, {"decode_failed": 2}, no_progress, is_lowered=True)
 
     run.delete_before(pipeline.topics.rejects, 3)
     assert [origin.offset for origin in replayed_originals(pipeline, raw, no_progress)] == [0, 1]

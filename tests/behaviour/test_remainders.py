@@ -4,7 +4,7 @@ import json
 
 from surecount import testing
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.history.ledger import history
 from tests.support.measures_model import merged
 from tests.support.pipelines import life_of

@@ -10,7 +10,7 @@ from confluent_kafka import TopicPartition
 from typer.testing import CliRunner
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cli.rejects import app
 from surecount.cluster.kafka import clients
 from surecount.feed.rejects.duplicates import IN_CLEAN, IN_REPLAY, REPEATED

@@ -6,7 +6,8 @@ import pytest
 
 from surecount._util import clock
 from surecount._util.waiting import wait_until
-from surecount.audit import Report, audit
+from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cluster.kafka.reader import DeletedError, TopicReader
 from surecount.history.ledger import history
 from tests.simulation.pipelines import Simulated

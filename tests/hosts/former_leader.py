@@ -9,7 +9,7 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.positioned_producer import PositionedProducer
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.history.log import KafkaLog
 from surecount.model.config import Kafka
 from surecount.operate.doctor import replicas

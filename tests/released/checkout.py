@@ -22,7 +22,7 @@ _COMMAND_S = 400
 
 @dataclass(frozen=True)
 class Release:
-    """A released version, with the lists and samples that its commit wrote."""
+    """A released version, with the samples that its commit wrote."""
 
     version: str
     commit: str
@@ -47,8 +47,6 @@ RELEASES = (
     Release("0.5.0", "1eef47c4"),
 )
 FIRST = RELEASES[0]
-WITH_PYTHON_NAMES = RELEASES[:4]
-"""The releases whose Python names and modules are listed. No later one is added."""
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.run_ledger import LEDGER
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.admin import Admin

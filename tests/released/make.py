@@ -1,4 +1,4 @@
-"""Write the lists and samples of a release: ``python -m tests.released.make VERSION FOLDER [PART …]``."""
+"""Write the samples of a release: ``python -m tests.released.make VERSION FOLDER [PART …]``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.released.events import SCENARIOS, Scenario
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
 
-PARTS = ("interface", "first-formats", "rebuilt", "evidence", "samples")
+PARTS = ("first-formats", "rebuilt", "evidence", "samples")
 
 
 def main() -> None:
@@ -29,8 +29,6 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="surecount-") as name:
         work = Path(name)
         checkout = extracted(release.commit, work)
-        if "interface" in parts:
-            (target / release.version / "interface.json").write_text(checkout.script("interface"))
         if "first-formats" in parts and release is FIRST:
             extracted(FIRST_FORMATS, work).script("first_formats", target / FIRST_FORMATS)
         if "rebuilt" in parts and Scenario(release).has_subtotals:

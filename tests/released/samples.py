@@ -15,9 +15,8 @@ from surecount.cluster.flink.run_ledger import LEDGER
 from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.history.stores import SUBTOTALS
-from tests.released import fields
 from tests.released.events import FILE, Scenario
-from tests.released.scenario import WITHOUT_CLUSTER, Shop, copy_checkpoints, run_release
+from tests.released.scenario import Shop, copy_checkpoints, run_release
 from tests.support.pipelines import read_committed
 
 # Bytes are written as Latin-1, which has a character for each of them, and keeps JSON readable.
@@ -29,9 +28,6 @@ def run_and_keep(shop: Shop, target: Path) -> None:
     target.mkdir(parents=True, exist_ok=True)
     run_release(shop, lambda running: _keep_of_cluster(running, target))
     folder, stack = shop.folder, shop.stack.directory
-    for command, arguments in WITHOUT_CLUSTER.items():
-        shop.ask(command, *arguments)
-    _write(target / "outputs.json", fields.listed(shop.printed))
     for name in ("backup", "spool"):
         shutil.copytree(folder / name, target / name, ignore=shutil.ignore_patterns("lock"))
     shutil.copytree(stack / "audit", target / "audit", ignore=shutil.ignore_patterns("*.lock", "*.new"))

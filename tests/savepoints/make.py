@@ -9,12 +9,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 from confluent_kafka import Producer
-from surecount.kafka import clients, topics
-from surecount.local.stack import Stack
-from surecount.ops.life import Life
-from surecount.waiting import wait_until
 
-from surecount import config
+from surecount._util.waiting import wait_until
+from surecount.cluster.kafka import clients, topics
+from surecount.cluster.local.stack import Stack
+from surecount.model import config
+from surecount.operate.lifecycle.life import Life
 from tests.savepoints import records
 from tests.support.pipelines import Running, read_committed
 

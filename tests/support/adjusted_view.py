@@ -13,8 +13,9 @@ from typing import Any
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
+from surecount.answers.view.positions import Position, Positions
 from surecount.answers.view.records import Batch
-from surecount.answers.view.store import Position, Positions, Store
+from surecount.answers.view.store import Store
 from surecount.audit.books.report import Report
 from surecount.audit.proofs.view.tables import TableAudit
 from surecount.cluster.kafka.partition import TopicPartition

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import combinations
 from xml.etree import ElementTree
 
-from surecount.audit import Books, Report
+from surecount.audit.books.report import Books, Report
 from surecount.operate.chaos.seen import Account, TimelineEvent, Verdict
 from surecount.operate.chaos.svg import text_width
 from surecount.operate.chaos.timeline import WIDTH, timeline

@@ -16,9 +16,10 @@ from surecount._util.http_server import Server, listen
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import _sample, shapes
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch
 from surecount.answers.view.server import application
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 from surecount.feed.rejects.reading import Reject
 from surecount.model import config
 from surecount.model.config import Pipeline

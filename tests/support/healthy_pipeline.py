@@ -9,13 +9,15 @@ from typing import Any
 
 from surecount import __version__
 from surecount.answers.view.reports import Report
-from surecount.cluster.flink.run_ledger import Lost, Run, config_of
+from surecount.cluster.flink.job_jars import SURECOUNT_JAR
+from surecount.cluster.flink.run_ledger import Lost, Run
 from surecount.cluster.flink.transactions import Transaction
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.spool_positions import SpoolPosition
-from surecount.cluster.kafka.topic_rules import Topic
 from surecount.cluster.local.job_settings import conf
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.facts import (
     Facts,
@@ -33,7 +35,6 @@ from surecount.operate.doctor.facts import (
     Versions,
 )
 from surecount.operate.doctor.findings import Row, examine
-from surecount.operate.doctor.flink_rules import SURECOUNT_JAR
 
 NOW = 1_800_000_000_000
 INTERNAL = ("__transaction_state", "__consumer_offsets")

@@ -28,7 +28,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.steps import Step
 from surecount.cluster.kafka import topics
 from surecount.cluster.local.flink import quickly_compiled

@@ -27,7 +27,7 @@ from surecount.history.periods.shapes import shape_of
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import Pipeline, parse
 from surecount.model.config.stored import config_of
-from surecount.operate.amend.adjustments import Adjustments, difference
+from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.totals import Cell
 from tests.support.audited_logs import LoggedJob
 from tests.support.metered_topics import FIELDS, Measures, Record
@@ -232,7 +232,7 @@ class JournaledJob(LoggedJob):
         for window in windows:
             new, was = self._total(self._counting(window)), old.get(window)
             if not (was and was.total.members() == new.members()):
-                adjustments.add(cell_of(window), difference(new, was.added if was else Total(0, 0, {})), total=new)
+                adjustments.add(cell_of(window), new.minus(was.added if was else Total(0, 0, {})), total=new)
 
     def void(self, *ids: str, marks: bool = True) -> None:
         """Void events, settle windows, and take out slipped copies. A wrong void ``marks`` nothing as unsettled."""
@@ -257,7 +257,7 @@ class JournaledJob(LoggedJob):
     def _adjust_to_void(self, window: Window, taken: Sequence[Sent], adjustments: Adjustments, *, marks: bool) -> None:
         both = self._counting(window)
         before, rest = self._total(both), self._total([one for one in both if one not in taken])
-        change = difference(self._total([]), self._total([one for one in both if one in taken]))
+        change = self._total([]).minus(self._total([one for one in both if one in taken]))
         if window[0] < self.closed_until:
             adjustments.add(cell_of(window), change, total=rest)
         else:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from surecount.cluster.flink.code import PROJECT
-from surecount.released_names import PACKAGES
+from surecount._util.places import PROJECT
+from surecount._util.shared_names import PACKAGES
+from surecount.cluster.flink.code import package_for
+from surecount.model import config
 
 DECODE = "udfs.decode:decode"
 """Reads ``ts,customer,amount``."""
@@ -22,6 +24,14 @@ def decode(value):
     ts, customer, amount = value.decode().split(",")
     return {"ts": int(ts), "customer": customer, "amount": int(amount)}
 """
+
+
+def package(target: Path, pipeline_file: Path, decode: str | None) -> None:
+    """Write the code that a job ships for a pipeline with this decode function. The file need not exist."""
+    source = {"topics": ["in"], "decode": decode}
+    aggregate = {"name": "n", "key": ["customer"], "window": "1 s"}
+    pipeline = config.parse({"name": "own", "source": source, "aggregate": [aggregate]}, str(pipeline_file))
+    package_for(target, pipeline_file, pipeline)
 
 
 def write_packages(folder: Path) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import read_running
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 
 AS_OF = "2026-01-06T09:00:00.000Z"
 PARTITION = ("shop.running", 0)

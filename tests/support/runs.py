@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from surecount.cluster.flink.run_ledger import Run, config_of, hash_of
+from surecount.cluster.flink.run_ledger import Run, hash_of
 from surecount.model import config
+from surecount.model.config.stored import config_of
 
 PIPELINE = config.parse(
     {

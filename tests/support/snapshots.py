@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from surecount.cluster.flink.run_ledger import Run, config_of
+from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 
 CONTENT: dict[str, Any] = {
     "name": "shop",

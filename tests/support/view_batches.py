@@ -9,8 +9,9 @@ from typing import Any
 from sqlalchemy import select
 
 from surecount.answers.view.database import Database
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch, Shape
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 
 RESULTS, CORRECTIONS = ("shop.results", 0), ("shop.corrections", 0)
 

@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine import window_log
 from surecount.engine.decoding.decode import Batch, Columns, Decoder
 from surecount.engine.state import page_tree
 from surecount.engine.state.store import Store
@@ -19,6 +18,9 @@ from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.engine.windowing.window_pages import WindowFormat
 from surecount.engine.windowing.window_state import NO_WATERMARK
 from surecount.model.spec import MAX_EVENT_TIME_MS, Spec
+from tests.support.old_code import combine as old_combine
+from tests.support.old_code import result_blocks as old_blocks
+from tests.support.old_code import window_log
 
 
 def shrink_pages(monkeypatch, full=1500):
@@ -136,7 +138,7 @@ class WindowsOperator:
 
 
 class ReleasedOperator(WindowsOperator):
-    """The same with the window logs of 0.2.0, through their released names."""
+    """The same with the window logs of 0.2.0."""
 
     def succeeded(self, *upgraded):
         """Return an operator that has restored this one's state, maybe with another spec."""
@@ -153,8 +155,8 @@ class ReleasedOperator(WindowsOperator):
         self._timers = [set(log.open_timers()) for log in self._logs]
 
     def _append(self, columns):
-        for bucket, data in combine.by_bucket(combine.combine(columns, self._runs[-1])).items():
-            appended = self._logs[bucket].append(combine.unpack(bucket, data), self.watermark)
+        for bucket, data in old_combine.by_bucket(old_combine.combine(columns, self._runs[-1])).items():
+            appended = self._logs[bucket].append(old_combine.unpack(bucket, data), self.watermark)
             self._timers[bucket] |= set(appended.timers)
             self._write_merged(appended.late)
 
@@ -165,4 +167,4 @@ class ReleasedOperator(WindowsOperator):
                 self._write_merged(log.close(time))
 
     def _write_merged(self, windows):
-        self._write(record for one in windows for block in result_blocks.encode(one) for record in block.records())
+        self._write(record for one in windows for block in old_blocks.encode(one) for record in block.records())

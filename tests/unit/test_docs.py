@@ -60,12 +60,6 @@ def test_pages_that_the_source_names_exist() -> None:
         assert not anchor or anchor in anchors(PROJECT / path), f"{path}#{anchor}"
 
 
-def test_each_redirect_leads_from_a_former_page_to_a_present_one() -> None:
-    for former, present in SITE["plugins"]["redirects"]["redirect_maps"].items():
-        assert not (PROJECT / "docs" / former).exists()
-        assert (PROJECT / "docs" / present).exists()
-
-
 def test_the_reference_pages_are_up_to_date() -> None:
     """`python -m docs.generate` writes them."""
     made = generate.pages()
@@ -118,7 +112,7 @@ def test_the_table_of_stored_formats_has_each_module_with_a_version() -> None:
     with_version = {
         ".".join(file.relative_to(package).with_suffix("").parts)
         for file in package.rglob("*.py")
-        if "_released" not in file.parts and _VERSION.search(file.read_text(encoding="utf-8"))
+        if _VERSION.search(file.read_text(encoding="utf-8"))
     }
     assert "history.journal.entries" in with_version
     assert with_version <= {stored.module for stored in stored_formats.FORMATS}

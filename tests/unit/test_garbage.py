@@ -43,7 +43,7 @@ def test_memory_between_blocks_in_use_goes_back_to_the_system() -> None:
 
 _THREADS = """
 import threading, psutil
-from surecount import garbage
+from surecount._util import garbage
 
 def fetch():
     blocks = [b"x" * (100_000 + number) for number in range(200)]

@@ -1,6 +1,6 @@
 """Few files know the measures by name. All others ask a measure's traits, or its class.
 
-A file of the package (Python, Java, the page's JavaScript; without ``_released/``) names a measure if its code has:
+A file of the package (Python, Java, the page's JavaScript) names a measure if its code has:
 
 - the name of a kind, or of one of its members, as a string;
 - ``avg``, ``latest`` or ``distinct`` as an attribute (``min``, ``max`` and ``sum`` are also those of numpy);
@@ -98,7 +98,7 @@ def in_java_or_script(text):
 
 def naming(root=ROOT):
     """Return the files that name a measure, each with the words by which it does."""
-    paths = [path for folder in FOLDERS for path in (root / folder).rglob("*.*") if "_released" not in path.parts]
+    paths = [path for folder in FOLDERS for path in (root / folder).rglob("*.*")]
     texts = {
         str(path.relative_to(root)): path.read_text()
         for path in paths

@@ -12,6 +12,7 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount.audit.records.rules import Envelope
 from surecount.engine.decoding.decode import Batch, Decoder
+from surecount.engine.decoding.samples import Sample
 from surecount.engine.fields.record_batches import read_batch, read_records
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample, text
@@ -22,7 +23,6 @@ from surecount.model.registry import protoc
 from surecount.model.registry.schemas import Schema
 from surecount.operate.doctor.schema_rules import ask_misfits
 from surecount.operate.lifecycle import rejected
-from surecount.operate.lifecycle.trial import Sample
 from tests.support.both_readers import read
 from tests.support.decoded import accepted_alone
 from tests.support.known_schemas import REGISTRY, know

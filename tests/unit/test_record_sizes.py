@@ -14,13 +14,13 @@ from surecount import testing
 from surecount.audit.outputs.rejects import content_under
 from surecount.audit.records.sizes import usable
 from surecount.audit.records.truth import Truth
-from surecount.cluster.flink.run_ledger import config_of
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.engine.decoding.sizes import room, room_of_results
 from surecount.feed.rejects.targets import LeftOutError, check_fits
 from surecount.history.ledger import versions
 from surecount.model import config
+from surecount.model.config.stored import config_of
 from tests.support.healthy_pipeline import RUN
 
 LIMIT = 128 << 10

@@ -11,12 +11,13 @@ from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.truth import Truth
 from surecount.cluster.local import secure
+from surecount.engine.decoding.samples import Sample
 from surecount.feed.draft import sample
 from surecount.model.config.schemas import Registry as Settings
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import HEADER, KEY_HEADER, Registry, UnavailableError
 from surecount.operate.doctor.schema_rules import ask_misfits
-from surecount.operate.lifecycle.trial import Sample, rejects_of
+from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry

@@ -7,11 +7,12 @@ import pytest
 from google.protobuf import json_format, message_factory, struct_pb2, timestamp_pb2
 
 from surecount.audit.records.schema_formats import shown_documents
+from surecount.engine.decoding.samples import Sample
 from surecount.feed.encoders.encoder import encoder_of
 from surecount.feed.encoders.protobuf import Messages
 from surecount.feed.encoders.values import MisfitError
 from surecount.model.registry.schemas import Schema
-from surecount.operate.lifecycle.trial import Sample, rejects_of
+from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read
 from tests.support.known_schemas import know
 from tests.support.small_registry import framed

@@ -34,7 +34,7 @@ def counts_without_agreement(source):
 
 
 def test_each_count_before_a_noun_is_written_by_plural():
-    sources = {file: file.read_text() for file in ROOT.rglob("*.py") if "_released" not in file.parts}
+    sources = {file: file.read_text() for file in ROOT.rglob("*.py")}
     with_counts = {file: source for file, source in sources.items() if ":,}" in source or "{len(" in source}
     assert len(with_counts) > 50
     wrong = [f"{file}:{place}" for file, source in with_counts.items() for place in counts_without_agreement(source)]
@@ -43,7 +43,7 @@ def test_each_count_before_a_noun_is_written_by_plural():
 
 def test_no_message_makes_its_own_plural():
     sources = {file.relative_to(ROOT).as_posix(): file.read_text() for file in ROOT.rglob("*.py")}
-    by_hand = {name for name, source in sources.items() if _BY_HAND.search(source) and "_released" not in name}
+    by_hand = {name for name, source in sources.items() if _BY_HAND.search(source)}
     # These write a setting's value, a list of ids and a unit, and no count.
     assert by_hand <= {"model/config/windows.py", "feed/draft/schemas.py", "feed/encoders/values.py"}
 

@@ -12,7 +12,7 @@ from uuid import uuid4
 from benchmarks.drills.scene import Scene
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import metrics
-from surecount.cluster.flink.code import package
+from surecount.cluster.flink.code import package_for
 from surecount.cluster.flink.launch import launch
 from surecount.operate.chaos.inject import missing
 
@@ -58,7 +58,7 @@ def submitted_twice(scene: Scene) -> Iterator[None]:
     known = scene.life(SINKS).ledger(pipeline.aggregate_job).runs()[-1]
     second = replace(known, job_id=uuid4().hex, snapshot=None)
     with TemporaryDirectory(prefix="surecount-drill-") as folder:
-        package(Path(folder) / "code", file, pipeline.source.decode)
+        package_for(Path(folder) / "code", file, pipeline)
         launch(pipeline, scene.flink, scene.environment, pipeline.aggregate_job, second, Path(folder), moved=False)
     yield
     scene.flink.cancel(second.job_id)

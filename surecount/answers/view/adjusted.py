@@ -9,7 +9,6 @@ from typing import Any
 
 import orjson
 
-from surecount import _released
 from surecount.answers.view.records import Adjustment, Total, Window
 from surecount.answers.view.tables import lite_number
 from surecount.history.outputs import merging
@@ -17,7 +16,6 @@ from surecount.history.outputs.measures import ROLES
 
 Output = tuple[int, int, Window]
 """A result, correction or adjustment, after its partition and offset."""
-__getattr__ = _released.names(view_merging="Correction plus")
 
 
 def total_of(window: Window) -> Total:

@@ -9,8 +9,9 @@ from surecount._util.waiting import WaitTimeoutError
 from surecount.answers.view.database import TooLongError, UnavailableError
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.records import is_cut, shown_key
-from surecount.cluster.kafka.admin import MissingError, NoBrokerError
+from surecount.cluster.kafka.admin import MissingError
 from surecount.cluster.kafka.reader import NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.outputs.values import ms_of
 from surecount.model.config import Pipeline

@@ -10,7 +10,6 @@ from sqlalchemy import ColumnElement, case, func, literal, literal_column, type_
 from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.sql.functions import FunctionElement
 
-from surecount import _released
 from surecount.answers.view.spans import Run
 from surecount.answers.view.tables import COLUMN_TYPES, POSTGRES, Exact, Moment
 from surecount.history.outputs.roles import Pair, Role, sum_sql
@@ -34,7 +33,6 @@ _REACHES = (
     "{0} >= {1}",
 )
 """In SQLite, the exact comparison calls Python. A rough one spares most rows that."""
-__getattr__ = _released.names(view_merging="merged_pair")
 
 
 def merged_rows(

@@ -36,11 +36,11 @@ from surecount.answers.view.tables import moment_of
 from surecount.answers.view.waiting_results import WaitingResults
 from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.admin import Admin, MissingError, NoBrokerError
+from surecount.cluster.kafka.admin import Admin, MissingError
 from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.cluster.kafka.reader import Ranges, offset_of, open_consumer, partition_of
-from surecount.cluster.kafka.refusals import LoginError, check_allowed
+from surecount.cluster.kafka.refusals import LoginError, NoBrokerError, check_allowed
 from surecount.cluster.kafka.renewal import Renewal
 from surecount.cluster.kafka.rights import Right
 from surecount.errors import SurecountError

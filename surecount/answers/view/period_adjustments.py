@@ -20,6 +20,7 @@ from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.period_answers import Adjustments, as_of
 from surecount.answers.view.period_corrections import cause_of, from_kafka, has_deleted_ones, has_read, with_id
 from surecount.answers.view.period_store import key_of, read_for
+from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.snapshots import Answer, Range
 from surecount.answers.view.spans import local_time
@@ -178,7 +179,7 @@ def _listed(output: Row, times: Mapping[str, str]) -> Row:
 def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listing) -> tuple[_Listing, str | None]:
     """Read the deleted offsets from the database that has most of them. Says why it does not have all."""
     best, problems = empty, []
-    for store, setting in period_source.stores_of(pipeline).items():
+    for store, setting in stores_of(pipeline).items():
         listing = _Listing(empty.query, empty.after)
         try:
             with period_source.opened(pipeline.name, setting) as source:

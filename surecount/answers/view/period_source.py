@@ -12,7 +12,6 @@ from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false
 from surecount.answers.view.database import Database
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.layout import check_version, read_entries
-from surecount.answers.view.places import stores_of as stores_of
 from surecount.answers.view.positions import Position, read_missing, read_positions
 from surecount.answers.view.records import Missing, shown_key
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables

@@ -17,8 +17,8 @@ from surecount.answers.view.period_adjustments import read_adjustments
 from surecount.answers.view.period_answers import PeriodAnswer, as_of
 from surecount.answers.view.period_store import Loaded, lines_of, read_for
 from surecount.answers.view.queries import BadQueryError, Query
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.reader import NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.history.journal.entries import Close, Recount
 from surecount.history.journal.log import Journal
 from surecount.history.journal.parts import read_statement

@@ -33,13 +33,14 @@ from surecount.answers.view.database import Database, RefusedDataError
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.open_rows import OpenRows
 from surecount.answers.view.orphans import delete_orphans
-from surecount.answers.view.positions import Position as Position  # released names
-from surecount.answers.view.positions import Positions as Positions
-from surecount.answers.view.positions import read_clock as read_clock
-from surecount.answers.view.positions import read_missing as read_missing
-from surecount.answers.view.positions import read_positions as read_positions
-from surecount.answers.view.positions import read_progress as read_progress
-from surecount.answers.view.positions import read_running_positions
+from surecount.answers.view.positions import (
+    Position,
+    Positions,
+    read_clock,
+    read_missing,
+    read_positions,
+    read_running_positions,
+)
 from surecount.answers.view.records import (
     Batch,
     Missing,

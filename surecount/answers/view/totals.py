@@ -4,14 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from surecount import _released
-from surecount.answers.view.adjusted import total_of as total_of
 from surecount.answers.view.records import Total
 from surecount.history.outputs.measures import KINDS, LOWER_BOUND, ROLES, UNSETTLED
 from surecount.history.outputs.values import number
 from surecount.model.spec import Aggregate
-
-__getattr__ = _released.names(view_merging="merged_outputs")
 
 
 def measures_of(aggregate: Aggregate, total: Total) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from surecount._util.wording import plural
 from surecount.audit.books.differences import Amount, Difference, Differences
 from surecount.audit.books.report import Books, Span
 from surecount.audit.count.output_columns import Outputs
-from surecount.audit.count.residual_table import Account, Rows, Total, Verdict
+from surecount.audit.count.residual_table import Account, Total, Verdict
 from surecount.audit.measures import measures_of
 from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.outputs.put_right import PutRight, replacing
@@ -22,7 +22,7 @@ from surecount.audit.records import times
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.windows import windows_of
-from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.subtotal import Rows, Subtotal
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.history.deletions.retention import ReadTimeFinder, appended_at, trimmed

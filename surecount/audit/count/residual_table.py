@@ -24,7 +24,7 @@ from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
-from surecount.audit.subtotals.subtotal import Rows as Rows
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.audit.subtotals.times import Times, times_of
 from surecount.history.deletions.retention import Reach
 

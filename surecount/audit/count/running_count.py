@@ -23,7 +23,7 @@ from surecount.audit.count.accounts import Accounts
 from surecount.audit.count.marks import MarkRules
 from surecount.audit.count.open_rejects import OpenRejects
 from surecount.audit.count.output_columns import Outputs, WindowReader
-from surecount.audit.count.residual_table import Forget, ResidualTable, Rows, Verdict
+from surecount.audit.count.residual_table import Forget, ResidualTable, Verdict
 from surecount.audit.count.share import ALL, Selection
 from surecount.audit.count.state import JournalState, State
 from surecount.audit.count.verdicts import unproven_notes, window_differences
@@ -43,7 +43,7 @@ from surecount.audit.records.wide_ints import Ints
 from surecount.audit.records.windows import windows_of
 from surecount.audit.subtotals.collector import Collector
 from surecount.audit.subtotals.count import Detail, Inputs, messages_of, record_id
-from surecount.audit.subtotals.subtotal import Subtotal
+from surecount.audit.subtotals.subtotal import Rows, Subtotal
 from surecount.audit.subtotals.times import Times, united
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
@@ -478,6 +478,3 @@ class RunningCount:
 def identity(plan: AggregatePlan) -> str:
     """A text that is the same for aggregates with the same name, window, keys and first measures."""
     return json.dumps(plan.shape)
-
-
-RunningRecount = RunningCount  # a released name

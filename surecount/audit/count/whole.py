@@ -323,6 +323,3 @@ class WholeCount:
     def _open_topics(self, ranges: Ranges) -> Reader:
         spread = spread_ms(self._pipeline, self._plans)
         return KafkaLog(self._pipeline.kafka, timeout_s=self._timeout_s).reader(ranges, spread)
-
-
-Recount = WholeCount  # a released name

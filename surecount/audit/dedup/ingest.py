@@ -27,17 +27,13 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
-from surecount import _released
 from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, ID, REJECTS, EventJudge
 from surecount.audit.outputs.offsets.matching import U8, U64, Matcher, Mismatch, Positions, among
 from surecount.audit.outputs.offsets.origins import Origins, PathwayPartitions
-from surecount.audit.records.reasons import BEYOND_HORIZON as BEYOND_HORIZON
-from surecount.audit.records.reasons import GIVEN_UP, RECORD_TOO_LARGE
+from surecount.audit.records.reasons import BEYOND_HORIZON, GIVEN_UP, RECORD_TOO_LARGE
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.scratch.spill import Rows, rows_of
-
-__getattr__ = _released.names(audit_ingest="IngestJudge RawRecords")
 
 NO_WATERMARK = -(1 << 63)
 

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from surecount.audit.dedup.arrivals import offsets_of, take_out
-from surecount.audit.dedup.ingest import BEYOND_HORIZON
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.judged import Judged
+from surecount.audit.records.reasons import BEYOND_HORIZON
 from surecount.audit.records.wide_ints import Ints
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition

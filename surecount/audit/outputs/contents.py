@@ -8,12 +8,9 @@ from typing import Any
 
 from confluent_kafka import Message
 
-from surecount import _released
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.sizes import usable
-
-__getattr__ = _released.names(audit_contents="content output_content")
 
 Headers = Mapping[str, str | bytes | None]
 """Headers by name. Of several headers with one name, only the last is kept, as in earlier versions."""

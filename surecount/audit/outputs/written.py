@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from confluent_kafka import Message
 
-from surecount import _released
 from surecount.audit.books.differences import Difference
 from surecount.audit.outputs.results import MalformedError
 from surecount.cluster.kafka.reader import where
-
-__getattr__ = _released.names(audit_written="OutputIntake RawEvents")
 
 
 def malformed(message: Message, error: MalformedError) -> Difference:

@@ -7,15 +7,12 @@ from __future__ import annotations
 
 import numpy as np
 
-from surecount import _released
 from surecount.audit.books.differences import Difference, Differences, Kind
 from surecount.audit.outputs.contents import PREFIX, Headers
 from surecount.audit.outputs.offsets.beginnings import Beginnings
 from surecount.audit.outputs.offsets.matching import Fault, Matcher
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.scratch.spill import Rows
-
-__getattr__ = _released.names(audit_relay="RelayJudge")
 
 _FOUND = 1
 _NO_TIME = "0"

@@ -237,6 +237,3 @@ class SpoolCount:
             deleted=deleted,
             is_silent=spool.spool in self._silent,
         )
-
-
-Recount = SpoolCount  # a released name

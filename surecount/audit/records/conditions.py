@@ -8,14 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from surecount import _released
 from surecount.audit.records import reasons
 from surecount.audit.records.wide_ints import Ints, Mask
 
 if TYPE_CHECKING:
     from surecount.model.spec import Condition
-
-__getattr__ = _released.names(audit_conditions="met")
 
 
 def failure(condition: Condition, value: Any) -> str | None:

@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from surecount.audit.records import reasons
 from surecount.audit.records.conditions import failure
-from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, MIN_KAFKA_MS, EventTimes, is_kafka_time  # noqa: F401
-from surecount.audit.records.reasons import *  # noqa: F403  # programs import these names from here, as those above
+from surecount.audit.records.event_times import EventTimes
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.strict_json import WHITE_SPACE, Object, parse
 from surecount.audit.records.times import NEVER

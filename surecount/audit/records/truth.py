@@ -16,7 +16,7 @@ import pyarrow as pa
 from surecount.audit.records import cloudevents, fast_json, reasons, sizes, stated_scales
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged, Verdict
-from surecount.audit.records.plans import AggregatePlan, Key, plan  # noqa: F401  # programs import them from here
+from surecount.audit.records.plans import plan
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.rules import FILTERED, NO_ENVELOPE, Envelope, Reader
 from surecount.audit.records.schema_formats import DocumentPaths, SchemaFormat, with_decoded_key

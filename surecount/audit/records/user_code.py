@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import importlib
 from collections.abc import Callable
 from threading import current_thread, main_thread
 from typing import Any, TypeVar
 
-from surecount._util import clock
+from surecount._util import clock, user_modules
 from surecount._util.foreign_text import visible
 from surecount.audit.records import reasons
 from surecount.audit.records.reasons import RejectedError
@@ -67,7 +66,7 @@ def load(path: str, setting: str = "source.decode") -> Callable[[Any], object]:
     """Import the function ``module:name`` that a setting names. Raises SurecountError."""
     module_name, _, name = path.partition(":")
     try:
-        function = getattr(importlib.import_module(module_name), name)
+        function = getattr(user_modules.load(module_name), name)
     except (ImportError, AttributeError) as error:
         raise SurecountError(
             f"{setting} = {path!r} cannot be loaded: {error}",

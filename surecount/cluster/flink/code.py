@@ -14,22 +14,17 @@ from collections.abc import Iterable, Mapping
 from importlib import machinery, util
 from pathlib import Path
 
-from surecount import _released, released_names
-from surecount._util import code_digests, user_modules
+from surecount._util import code_digests, shared_names, user_modules
 from surecount._util.code_digests import NO_CODE, Code
-from surecount._util.places import PACKAGE
-from surecount._util.places import PROJECT as PROJECT
+from surecount._util.places import PACKAGE, PROJECT
 from surecount.errors import SurecountError
 from surecount.model import loaded_code
 from surecount.model.config import JobKind, Pipeline
 from surecount.model.spec import Format
 
-__getattr__ = _released.names(flink_code="beside package")
-
 _SHIPPED = (
-    *("__init__.py", "errors.py", "pipelines.py", "released_names.py", "settings.py"),
+    *("__init__.py", "errors.py", "pipelines.py", "settings.py"),
     "client.py",  # it only works where surecount is installed, but a module with the user's functions may import it
-    "_released/**/*.py",
     *("_util/*.py", "_util/private_parts.txt"),
     *("model/**/*.py", "engine/**/*.py"),
     *("jobs/*.py", "udfs/*.py", "datastream/*.py"),
@@ -86,7 +81,13 @@ def _data_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
 
 def package_for(target: Path, pipeline_file: Path, pipeline: Pipeline) -> None:
     """Copy the code of a pipeline's jobs into the folder ``target``: ours, and :func:`users_files`."""
-    _package(target, users_files(pipeline_file, pipeline))
+    theirs = users_files(pipeline_file, pipeline)
+    # Without an __init__.py, any other package of that name on a worker would hide the user's.
+    tops = {name.partition("/")[0] for name in theirs}
+    inits = {f"{top}/__init__.py": b"" for top in shared_names.PACKAGES if top in tops}
+    # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
+    files = inits | {name: path.read_bytes() for name, path in theirs.items()}
+    _write(target, files | _with_bytecode(_our_files()))
 
 
 def add_audit(target: Path) -> None:
@@ -100,15 +101,6 @@ def copy_users_files(folder: Path, target: Path) -> bool:
     theirs = {str(path): (folder / path).read_bytes() for path in paths if path.parts[0] != PACKAGE.name}
     _write(target, theirs)
     return bool(theirs)
-
-
-def _package(target: Path, theirs: Mapping[str, Path]) -> None:
-    # Without an __init__.py, any other package of that name on a worker would hide the user's.
-    tops = {name.partition("/")[0] for name in theirs}
-    inits = {f"{top}/__init__.py": b"" for top in released_names.PACKAGES if top in tops}
-    # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
-    files = inits | {name: path.read_bytes() for name, path in theirs.items()}
-    _write(target, files | _with_bytecode(_our_files()))
 
 
 def _with_bytecode(ours: Mapping[str, Path]) -> dict[str, bytes]:

@@ -35,14 +35,13 @@ from typing import Any
 from uuid import uuid4
 
 from surecount._util import code_digests
-from surecount._util.clock import now_ms as now_ms  # a released name
+from surecount._util.clock import now_ms
 from surecount._util.code_digests import NO_CODE, Code
 from surecount._util.versions import version_of
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
 from surecount.model.config.kept_rules import KeptRules
-from surecount.model.config.stored import config_of as config_of  # a released name
 from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import HASHED
 

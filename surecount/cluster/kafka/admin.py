@@ -27,10 +27,17 @@ from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.kafka import clients, kept, optional_settings
 from surecount.cluster.kafka.link import Link
 from surecount.cluster.kafka.membership import address_of
-from surecount.cluster.kafka.refusals import LoginError, RefusedError, connection_refusal, lacks_right, unauthorized
-from surecount.cluster.kafka.refusals import NoBrokerError as NoBrokerError  # a released name
+from surecount.cluster.kafka.refusals import (
+    LoginError,
+    NoBrokerError,
+    RefusedError,
+    connection_refusal,
+    lacks_right,
+    unauthorized,
+)
 from surecount.cluster.kafka.rights import CLUSTER, Right
-from surecount.cluster.kafka.topic_rules import APPLY, Topic
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import APPLY
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
 

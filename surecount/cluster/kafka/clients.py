@@ -18,7 +18,7 @@ from surecount.cluster.kafka.security import TOKEN_COMMAND, for_librdkafka
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
 
-log = logging.getLogger("surecount.kafka")
+log = logging.getLogger(__name__)
 """The log of all clients. Without it, librdkafka writes to stderr."""
 # Without a handler, Python prints warnings to stderr.
 log.addHandler(logging.NullHandler())

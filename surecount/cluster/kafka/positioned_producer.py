@@ -16,11 +16,10 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount._util import clock
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, consumer_groups
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.clients import Consumer
-from surecount.cluster.kafka.refusals import check_allowed
+from surecount.cluster.kafka.refusals import NoBrokerError, check_allowed
 from surecount.cluster.kafka.rights import Right
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import FENCED, Record, TransactionalProducer
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka

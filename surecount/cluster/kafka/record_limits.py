@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.rights import written_by as written_by
-from surecount.cluster.kafka.topic_rules import Cluster, largest_batches
+from surecount.cluster.kafka.rights import written_by
+from surecount.cluster.kafka.settings import Cluster
+from surecount.cluster.kafka.topic_rules import largest_batches
 from surecount.cluster.kafka.topics import describe, with_defaults
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.sink import LARGEST_RECORD

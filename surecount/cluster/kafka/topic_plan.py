@@ -9,11 +9,9 @@ from typing import Any, Literal
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.optional_settings import OPTIONAL
-from surecount.cluster.kafka.settings import BROKERS_DEFAULT
+from surecount.cluster.kafka.settings import BROKERS_DEFAULT, Cluster, Topic
 from surecount.cluster.kafka.topic_rules import (
-    Cluster,
     Fault,
-    Topic,
     output_faults,
     output_names,
     risks,

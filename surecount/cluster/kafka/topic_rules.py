@@ -14,15 +14,15 @@ from surecount.cluster.kafka.settings import (
     BEFORE,
     BROKERS_DEFAULT,
     DIFFERENCE,
+    HEADROOM_BYTES,
+    KAFKA_MAX_MESSAGE_BYTES,
     KAFKA_RETENTION_MS,
     LONGEST_TIME_MS,
     TIERS,
     TIME_LIMITS,
+    Cluster,
+    Topic,
 )
-from surecount.cluster.kafka.settings import HEADROOM_BYTES as HEADROOM_BYTES  # released names
-from surecount.cluster.kafka.settings import KAFKA_MAX_MESSAGE_BYTES as KAFKA_MAX_MESSAGE_BYTES
-from surecount.cluster.kafka.settings import Cluster as Cluster
-from surecount.cluster.kafka.settings import Topic as Topic
 from surecount.errors import SurecountError
 from surecount.model.config import LARGEST_RECORD, Kafka, Pipeline
 from surecount.model.config.sink import SMALLEST_LIMIT

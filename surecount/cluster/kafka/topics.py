@@ -15,15 +15,8 @@ from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.patterns import with_matching
-from surecount.cluster.kafka.topic_rules import (
-    Cluster,
-    Topic,
-    check_names,
-    check_outputs,
-    output_names,
-    wanted_outputs,
-    wanted_raw,
-)
+from surecount.cluster.kafka.settings import Cluster, Topic
+from surecount.cluster.kafka.topic_rules import check_names, check_outputs, output_names, wanted_outputs, wanted_raw
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka, Pathway, Pipeline
 

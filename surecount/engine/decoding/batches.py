@@ -33,7 +33,7 @@ AddOrigins = Callable[[SourceRecords, Int64s, Int64s], Arrived]
 ToPieces = Callable[[Columns, Arrived], Iterable[tuple[int, bytes]]]
 """Encodes accepted records for the next operator, once per bucket. Pieces of one bucket can be concatenated."""
 
-_LOG = logging.getLogger("surecount.engine.batches")
+_LOG = logging.getLogger(__name__)
 
 
 @dataclass

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -10,6 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from surecount._util import user_modules
 from surecount.engine.decoding import memory, user_tables, verdicts
 from surecount.engine.decoding.verdicts import Record, Verdict
 from surecount.engine.fields import failures, reasons
@@ -96,5 +96,5 @@ def rejecting(reason: str, *passing: type[BaseException]) -> Iterator[None]:
 def resolve(path: str) -> Callable[[Any], Any]:
     """Import the function at ``package.module:name``; raises ImportError or AttributeError."""
     module, _, name = path.partition(":")
-    function: Callable[[Any], Any] = getattr(importlib.import_module(module), name)
+    function: Callable[[Any], Any] = getattr(user_modules.load(module), name)
     return function

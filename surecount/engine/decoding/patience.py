@@ -19,7 +19,7 @@ T = TypeVar("T")
 FIRST_PAUSE_S = 0.25
 MAX_PAUSE_S = 10.0
 
-_LOG = logging.getLogger("surecount.engine.patience")
+_LOG = logging.getLogger(__name__)
 
 
 def note_file(name: str, subtask: int, attempt: int) -> Path:

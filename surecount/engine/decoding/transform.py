@@ -30,7 +30,7 @@ from surecount.model.spec import RECORD_COLUMN, Field, Spec, Transform
 _PARTS = 8
 """A table on which the function raises is divided into this many."""
 
-_LOG = logging.getLogger("surecount.engine.transform")
+_LOG = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)

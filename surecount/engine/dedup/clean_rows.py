@@ -9,23 +9,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.engine.decoding.accepted import SCHEMA
-from surecount.engine.decoding.accepted import Records as Records  # a released name
-from surecount.engine.decoding.arrivals import REPLAY as REPLAY  # a released name
-from surecount.engine.decoding.arrivals import Arrived as Arrived  # a released name
-from surecount.engine.decoding.arrivals import Origin as Origin  # a released name
-from surecount.engine.decoding.arrivals import ReadTopics as ReadTopics  # a released name
-from surecount.engine.decoding.arrivals import arrive as arrive  # a released name
-from surecount.engine.decoding.arrivals import arrive_again as arrive_again  # a released name
-from surecount.engine.decoding.arrivals import check_has_values
-from surecount.engine.decoding.arrivals import read_topics as read_topics  # a released name
-from surecount.engine.decoding.arrivals import sources as sources  # a released name
-from surecount.engine.decoding.arrivals import split_headers as split_headers  # a released name
+from surecount.engine.decoding.accepted import SCHEMA, Records
+from surecount.engine.decoding.arrivals import Arrived, check_has_values
 from surecount.engine.decoding.decode import Columns
 from surecount.engine.dedup.ids import buckets_of, of_fields, of_origins
 from surecount.engine.fields.reasons import RECORD_TOO_LARGE, RejectedError
 from surecount.engine.fields.record_batches import MAX_KEY_AND_HEADERS
-from surecount.engine.fields.record_batches import Int64s as Int64s  # a released name
 from surecount.model.headers import WITHHELD_HEADER
 from surecount.model.spec import Field
 

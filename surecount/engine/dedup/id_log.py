@@ -30,7 +30,6 @@ import numpy as np
 import numpy.typing as npt
 import orjson
 
-from surecount import _released
 from surecount.engine.dedup import id_migration
 from surecount.engine.dedup.id_archive import IdArchive
 from surecount.engine.dedup.id_matching import FAR, NEW, Matches, are_near_first, match
@@ -38,8 +37,6 @@ from surecount.engine.dedup.id_rows import IdRows
 from surecount.engine.dedup.id_sheets import SHEET_IDS, IdSheets
 from surecount.engine.fields.arrow_columns import distinct
 from surecount.engine.state.store import Store, UnknownVersionError
-
-__getattr__ = _released.names(id_log="IdLog VERSION VOID_VERSION Words")
 
 Ids = npt.NDArray[np.uint64]
 """``(n, 2)`` words."""

@@ -9,7 +9,6 @@ import numpy as np
 import orjson
 import pyarrow as pa
 
-from surecount import _released
 from surecount.engine.recount import failures
 from surecount.engine.recount.scratch import Spill, Stores
 from surecount.engine.recount.task import Receipt, decode_tallies, tally_bucket
@@ -17,8 +16,6 @@ from surecount.engine.windowing import result_blocks
 from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.engine.windowing.window_state import NO_WATERMARK
 from surecount.model.spec import Spec
-
-__getattr__ = _released.names(recount_totals="Totals")
 
 _END_OF_TIME = (1 << 63) - 1
 

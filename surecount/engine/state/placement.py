@@ -13,8 +13,7 @@ from functools import cache
 import numpy as np
 from numpy.typing import NDArray
 
-from surecount.model.spec import EVEN as EVEN
-from surecount.model.spec import HASHED as HASHED
+from surecount.model.spec import EVEN, HASHED
 
 _KEY_LIMIT = 1 << 31
 _ROW_HASH = 62

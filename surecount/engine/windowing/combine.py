@@ -14,7 +14,6 @@ from typing import NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from surecount import _released
 from surecount.engine.decoding.columns import Columns
 from surecount.engine.fields.arrow_columns import WIDE
 from surecount.engine.fields.numbers import Int64s
@@ -23,8 +22,6 @@ from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.set_pages import SetPage
 from surecount.engine.windowing.window_pages import WindowPage
 from surecount.model.spec import Field, Spec
-
-__getattr__ = _released.names(combine="Piece bucket_of by_bucket combine unpack")
 
 _FRAME = struct.Struct("<4qI")  # family, first end, last end, newest start, number of pages
 _MAX_ROWS = 200_000

@@ -20,15 +20,12 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount import _released
 from surecount.engine.fields import numbers
 from surecount.engine.fields.arrow_columns import TYPES
 from surecount.engine.state.store import UnknownVersionError
 from surecount.engine.windowing import measures
 from surecount.engine.windowing.measures.base import listing
 from surecount.model.spec import Aggregate
-
-__getattr__ = _released.names(partials="float_units merge sums")
 
 VERSION = 2
 _BITS_AT = 4

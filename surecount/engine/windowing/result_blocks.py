@@ -26,7 +26,6 @@ import orjson
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount import _released
 from surecount.engine.fields.arrow_columns import offsets, to_list
 from surecount.engine.fields.binary import value_bytes
 from surecount.engine.fields.numbers import Int64s
@@ -37,8 +36,6 @@ from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.measures.base import json_integers
 from surecount.engine.windowing.window_pages import WindowPage
 from surecount.model.spec import Measure
-
-__getattr__ = _released.names(result_blocks="MAX_RECORDS ResultBlock encode")
 
 BLOCK_BYTES = 1 << 20
 """A block ends with the record that brings it to this size."""

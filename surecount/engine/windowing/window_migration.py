@@ -36,7 +36,7 @@ from surecount.engine.windowing.window_pages import WindowPage
 from surecount.engine.windowing.window_state import NO_WATERMARK, WindowState
 from surecount.model.spec import Aggregate
 
-_log = logging.getLogger("surecount.engine.window_migration")
+_log = logging.getLogger(__name__)
 
 
 class WindowMigration:

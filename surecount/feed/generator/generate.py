@@ -20,7 +20,8 @@ from surecount._util.wording import plural
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.refusals import lacks_right, unauthorized
 from surecount.cluster.kafka.rights import Right
-from surecount.cluster.kafka.topic_rules import SOURCE_MAX_MESSAGE_BYTES, Topic
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import SOURCE_MAX_MESSAGE_BYTES
 from surecount.errors import SurecountError
 from surecount.feed.generator import bad, schemas
 from surecount.feed.generator.answers import Expected, expected

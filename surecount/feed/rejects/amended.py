@@ -23,13 +23,13 @@ from surecount.feed.rejects.duplicates import parts, temporary_database
 from surecount.feed.rejects.event_ids import EventIds, of_texts, replayed_ms, stated_ms
 from surecount.feed.rejects.event_windows import Counted, EventWindows
 from surecount.feed.rejects.origins import Origins, as_rejected, with_origin
-from surecount.feed.rejects.reading import OnProgress, Reject, read_messages
+from surecount.feed.rejects.reading import Reject, read_messages
 from surecount.feed.rejects.recounted import BY_LIMITS, Held, Recounted
 from surecount.history.evidence.input.trimmed import deleted_until
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
-from surecount.history.log import KafkaLog
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import since
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER

@@ -31,11 +31,11 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.counted_copies import CountedCopies
 from surecount.feed.rejects.event_ids import EventIds, words
 from surecount.feed.rejects.origins import as_rejected
-from surecount.feed.rejects.reading import OnProgress, Reject, committed_ranges, read, read_messages
+from surecount.feed.rejects.reading import Reject, committed_ranges, read, read_messages
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.deletions.retention import trimmed
 from surecount.history.journal.log import Journal
-from surecount.history.log import KafkaLog
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.partitions import Partitions
 from surecount.history.scope import moved, since
 from surecount.history.versions import History

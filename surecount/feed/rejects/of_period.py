@@ -25,13 +25,13 @@ from surecount.feed.rejects.duplicates import COUNTED, IN_CLEAN, Duplicates, ope
 from surecount.feed.rejects.event_ids import decoded, stated_ms
 from surecount.feed.rejects.event_windows import EventWindows
 from surecount.feed.rejects.origins import as_rejected
-from surecount.feed.rejects.reading import OnProgress, Reject, committed_ranges, no_progress, read, read_messages
+from surecount.feed.rejects.reading import Reject, committed_ranges, no_progress, read, read_messages
 from surecount.feed.rejects.recounted import BY_LIMITS
 from surecount.feed.rejects.replay_evidence import Evidence
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.journal.entries import Recount, Span, offsets
 from surecount.history.journal.log import Journal
-from surecount.history.log import KafkaLog
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline

@@ -10,8 +10,9 @@ from hashlib import sha256
 
 from confluent_kafka import Message
 
-from surecount.feed.rejects.reading import OnProgress, Reject, committed_ranges, read
+from surecount.feed.rejects.reading import Reject, committed_ranges, read
 from surecount.history.journal.entries import Origin
+from surecount.history.log import OnProgress
 from surecount.model.config import Pipeline
 from surecount.model.headers import ORIGIN_HEADERS, PREFIX, RELAYED_HEADER, REPLAYED_HEADER, TIMESTAMP_HEADER, as_sent
 

@@ -17,8 +17,7 @@ from surecount.engine.fields import reasons, times
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Origin
 from surecount.history.kept import read_at
-from surecount.history.log import KafkaLog
-from surecount.history.log import OnProgress as OnProgress
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.model.config import Kafka, Pipeline
 from surecount.model.headers import PREFIX, as_sent
 from surecount.model.spec import MAIN_PATHWAY, MAX_EVENT_TIME_MS

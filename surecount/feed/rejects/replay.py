@@ -30,17 +30,14 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.amended import is_recounted, open_amended
 from surecount.feed.rejects.duplicates import EXPLANATIONS, REPEATED, open_duplicates
 from surecount.feed.rejects.raw_topics import RawTopics
-from surecount.feed.rejects.reading import OnProgress, Reject, check_reasons, committed_ranges, no_progress, read
+from surecount.feed.rejects.reading import Reject, check_reasons, committed_ranges, no_progress, read
 from surecount.feed.rejects.replay_evidence import Evidence
-from surecount.feed.rejects.targets import ONLY_WHEN_NAMED as ONLY_WHEN_NAMED  # a released name
-from surecount.feed.rejects.targets import LeftOutError as LeftOutError
-from surecount.feed.rejects.targets import Targets as Targets
-from surecount.feed.rejects.targets import check_chosen as check_chosen
-from surecount.feed.rejects.targets import check_fits, key_and_header_bytes
+from surecount.feed.rejects.targets import LeftOutError, Targets, check_chosen, check_fits, key_and_header_bytes
 from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
 from surecount.history.journal.writing import Transaction
+from surecount.history.log import OnProgress
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 import pyarrow as pa
 
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import Headers, Record
 from surecount.engine.decoding.sizes import HEADER_BYTES, room
 from surecount.engine.fields import reasons, times

@@ -17,7 +17,6 @@ from pydantic import TypeAdapter, ValidationError
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.positioned_producer import (
     OVERHEAD_BYTES,
     EndedError,
@@ -25,7 +24,8 @@ from surecount.cluster.kafka.positioned_producer import (
     PositionedProducer,
     committed,
 )
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.refusals import NoBrokerError
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, Writing, encoder_of

@@ -12,8 +12,8 @@ from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.positioned_producer import OVERHEAD_BYTES, OffsetAndMetadata, PositionedProducer
 from surecount.cluster.kafka.renewal import Renewal
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.spool_positions import HEADER, group_of
-from surecount.cluster.kafka.topic_rules import Topic
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.errors import SurecountError
 from surecount.feed.spool.events import Event

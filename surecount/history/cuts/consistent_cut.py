@@ -15,12 +15,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from surecount._util import clock
 from surecount._util.waiting import wait_until
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.consumer_groups import committed
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.cluster.kafka.patterns import with_matching
 from surecount.cluster.kafka.reader import NoAnswerError
-from surecount.cluster.kafka.refusals import RefusedError
+from surecount.cluster.kafka.refusals import NoBrokerError, RefusedError
 from surecount.errors import SurecountError
 from surecount.history.journal.marks import entry_of
 from surecount.history.log import KafkaLog, Offsets

@@ -7,8 +7,8 @@ from contextlib import ExitStack
 
 from surecount.cluster.flink.launchers import may_run
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.reader import NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.history.cuts.progress import Progress
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline

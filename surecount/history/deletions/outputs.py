@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from contextlib import closing
 from dataclasses import dataclass, replace
 
-from surecount.cluster.flink.run_ledger import now_ms
+from surecount._util.clock import now_ms
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import Ranges

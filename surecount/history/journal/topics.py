@@ -7,7 +7,8 @@ from dataclasses import replace
 
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.topic_rules import APPLY, Cluster, Fault, Topic, wanted_outputs
+from surecount.cluster.kafka.settings import Cluster, Topic
+from surecount.cluster.kafka.topic_rules import APPLY, Fault, wanted_outputs
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
 

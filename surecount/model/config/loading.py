@@ -15,10 +15,9 @@ from pydantic import TypeAdapter, ValidationError
 from surecount import pipelines
 from surecount.errors import SurecountError
 from surecount.model.config import python_files
-from surecount.model.config.base import STORED
+from surecount.model.config.base import STORED, files_in
 from surecount.model.config.names import PipelineName
 from surecount.model.config.pipeline import Pipeline
-from surecount.model.config.schemas import files_in
 
 
 def load(path: Path) -> Pipeline:

@@ -19,7 +19,6 @@ from surecount.model.config.job import Job
 from surecount.model.config.names import PipelineName, TopicName
 from surecount.model.config.once import once
 from surecount.model.config.running import Checkpoint, Performance, State
-from surecount.model.config.sink import LARGEST_RECORD as LARGEST_RECORD  # a released name
 from surecount.model.config.sink import Sink
 from surecount.model.config.source import Kafka, Pathway, Source
 from surecount.model.config.spool import Spool

@@ -10,7 +10,6 @@ from typing import Annotated, Any, Self
 from pydantic import model_validator
 
 from surecount.model.config.base import Model, folder_of_files
-from surecount.model.config.base import files_in as files_in  # a released name
 from surecount.model.config.security import FilePath, Username, Variable, matching
 from surecount.model.registry import schemas
 from surecount.model.spec import PathUses, Spec

@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import Any, Self
 
-from surecount import _released
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.engine.fields import times
 from surecount.history.journal.entries import Cut, Digest, EventId
@@ -21,7 +20,6 @@ from surecount.model.headers import ENTRY_HEADER, GENERATION_HEADER, TIME_HEADER
 from surecount.operate.amend.totals import Cell
 
 _time = lru_cache(maxsize=4096)(times.to_rfc3339)
-__getattr__ = _released.names(merging="difference differences")
 
 
 class Adjustments:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from surecount._util import clock
+from surecount._util.clock import now_ms
 from surecount._util.temporary import Folder
 from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars
@@ -16,14 +17,14 @@ from surecount.cluster.flink.code import add_audit, package_for
 from surecount.cluster.flink.launch import UnsettledError, launch, run_locally
 from surecount.cluster.flink.launchers import is_application
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink, NotThereError
-from surecount.cluster.flink.run_ledger import Run, now_ms
+from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.cluster.local import job_settings
-from surecount.engine.state.placement import EVEN
 from surecount.errors import DeniedError, SurecountError
 from surecount.model.config import Job, JobKind, Pipeline
 from surecount.model.config.kept_rules import KeptRules
+from surecount.model.spec import EVEN
 
 _KINDS = (".recount", ".audit")
 _POLL_S = 0.25

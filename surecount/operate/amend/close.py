@@ -12,11 +12,12 @@ from typing import Any
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.answers.view.contents import read_contents
-from surecount.audit import Report, audit
 from surecount.audit.books.copy_books import CopyQuestion
+from surecount.audit.books.report import Report
 from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
 from surecount.audit.proofs.adjustments.log import Log
 from surecount.audit.proofs.view.tables import Contents, Open
+from surecount.audit.run import audit
 from surecount.audit.tasks.work import Runner
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.reader import DeletedError

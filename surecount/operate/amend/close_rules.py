@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from surecount._util.code_digests import are_different
-from surecount.audit import Difference, Report
+from surecount.audit.books.differences import Difference
+from surecount.audit.books.report import Report
 from surecount.engine.fields.reasons import DECODE_FAILED, TRANSFORM_FAILED
 from surecount.engine.windowing import window_bounds
 from surecount.history.evidence.doubts import Doubt

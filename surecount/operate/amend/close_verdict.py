@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
-from surecount.audit import Report
+from surecount.audit.books.report import Report
 from surecount.feed.rejects.of_period import Outstanding, lost_rejects
 from surecount.history.journal.entries import Cut
 from surecount.history.journal.log import Journal

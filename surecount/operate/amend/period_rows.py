@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from surecount import _released
 from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.answers.view.database import UnavailableError
-from surecount.answers.view.period_source import Source, opened, stores_of
+from surecount.answers.view.period_source import Source, opened
+from surecount.answers.view.places import stores_of
 from surecount.answers.view.records import Missing
 from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.reader import DeletedError
@@ -21,8 +21,6 @@ from surecount.history.periods.statement import Draft
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import DAY_MS
-
-__getattr__ = _released.names(period_rows="from_kafka")
 
 _STILL_S = 15.0
 """A view whose positions stand still for so long does not run."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from surecount import _released
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.hints import are_all_timed
 from surecount.audit.subtotals.needless import Needless
@@ -129,6 +128,3 @@ def _is_index_whole(pipeline: Pipeline, past: Past, skipped: Ranges) -> bool:
     """Behind an ingest job, subtotals have the clean topic, and so do not tell."""
     store = None if pipeline.has_ingest else Subtotals.of(pipeline, past)
     return store is not None and are_all_timed(store, skipped)
-
-
-__getattr__ = _released.names(recount_input="Trimmed")

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from surecount._util.clock import now_ms
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.flink.run_ledger import now_ms
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.patterns import resolved

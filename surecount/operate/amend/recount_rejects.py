@@ -7,23 +7,20 @@ from hashlib import blake2b
 
 from confluent_kafka import Message
 
-from surecount import _released
-from surecount.cluster.flink.run_ledger import now_ms
+from surecount._util.clock import now_ms
 from surecount.cluster.kafka import consumer_groups
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
 from surecount.engine.fields import times
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import OnProgress, Reject, committed_ranges, read, read_messages
+from surecount.feed.rejects.reading import Reject, committed_ranges, read, read_messages
 from surecount.feed.rejects.replay_evidence import Evidence
 from surecount.history.journal.entries import Origin
-from surecount.history.log import KafkaLog
+from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER
 from surecount.model.spec import MAIN_PATHWAY
-
-__getattr__ = _released.names(recount_rejects="PASSING check_failures")
 
 _Copy = tuple[int, int]
 """The offset and the Kafka timestamp of a record that was sent again."""

@@ -35,8 +35,7 @@ from surecount.operate.amend.fingerprints import fingerprints
 from surecount.operate.amend.replays import check_no_replay
 from surecount.operate.amend.totals import Cell
 from surecount.operate.amend.void_measures import Change
-from surecount.operate.amend.void_outlook import SETTLE as SETTLE
-from surecount.operate.amend.void_outlook import outlook
+from surecount.operate.amend.void_outlook import SETTLE, outlook
 from surecount.operate.amend.void_request import MOST_REASON, Request, id_text, origin_text
 from surecount.operate.amend.void_search import Targets, may_slip, search
 from surecount.operate.amend.void_windows import Windows, replaced, span_of

@@ -38,7 +38,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 
 from surecount._util.wording import plural
-from surecount.audit import Amount
+from surecount.audit.books.differences import Amount
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.feed.generator.answers import Amounts, Answer
 from surecount.model.config.describe import window_text

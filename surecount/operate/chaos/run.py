@@ -13,8 +13,9 @@ from typing import Any
 from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount._util.wording import plural
-from surecount.audit import Difference, Report, audit
-from surecount.audit.books.report import joined
+from surecount.audit.books.differences import Difference
+from surecount.audit.books.report import Report, joined
+from surecount.audit.run import audit
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.grants import grant

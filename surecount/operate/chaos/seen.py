@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from surecount.audit import Report
+from surecount.audit.books.report import Report
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.feed.generator.answers import Answer
 from surecount.model.spec import Spec

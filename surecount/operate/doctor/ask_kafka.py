@@ -11,7 +11,8 @@ from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.topic_rules import Topic, output_names
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import output_names
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.log import KafkaLog
 from surecount.model.config import Kafka, Pipeline

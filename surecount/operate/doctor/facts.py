@@ -11,8 +11,8 @@ from surecount.cluster.flink.run_ledger import Lost, Run
 from surecount.cluster.flink.transactions import Transaction
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.rights import Needed, Operation
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.spool_positions import SpoolPosition
-from surecount.cluster.kafka.topic_rules import Topic
 from surecount.errors import SurecountError
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.journal.log import Journal

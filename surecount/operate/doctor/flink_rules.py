@@ -6,8 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from surecount import __version__
-from surecount.cluster.flink.job_jars import CONNECTOR, OURS, PYTHON, ZSTD, has
-from surecount.cluster.flink.job_jars import SURECOUNT_JAR as SURECOUNT_JAR  # a released name
+from surecount.cluster.flink.job_jars import CONNECTOR, OURS, PYTHON, SURECOUNT_JAR, ZSTD, has
 from surecount.cluster.flink.run_ledger import run_of
 from surecount.cluster.local.job_settings import NO_RESTARTS, RESTART, RETAINED, conf
 from surecount.operate.doctor.facts import FOLDERS, Facts, Installed, Unknown, Versions, require

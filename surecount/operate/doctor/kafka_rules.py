@@ -10,18 +10,9 @@ from surecount._util.wording import plural
 from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.record_limits import written_by
-from surecount.cluster.kafka.rights import principal
-from surecount.cluster.kafka.topic_rules import (
-    AHEAD_MS,
-    APPLY,
-    HEADROOM_BYTES,
-    Cluster,
-    Topic,
-    largest_batches,
-    output_faults,
-    output_names,
-)
+from surecount.cluster.kafka.rights import principal, written_by
+from surecount.cluster.kafka.settings import HEADROOM_BYTES, Cluster, Topic
+from surecount.cluster.kafka.topic_rules import AHEAD_MS, APPLY, largest_batches, output_faults, output_names
 from surecount.errors import SurecountError
 from surecount.model.config import format_duration
 from surecount.operate.doctor import certificates

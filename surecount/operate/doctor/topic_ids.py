@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from surecount import _released
 from surecount._util.wording import plural
 from surecount.cluster.flink.run_ledger import Run, run_of
 from surecount.cluster.kafka import patterns, topics
@@ -13,8 +12,6 @@ from surecount.model.config import Job, Pipeline
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Facts, Unknown, require
 from surecount.operate.doctor.findings import Finding, unchecked
-
-__getattr__ = _released.names(doctor_topic_ids="check_listed_job")
 
 
 def current_ids(pipeline: Pipeline, job: Job) -> Mapping[str, str] | Unknown:

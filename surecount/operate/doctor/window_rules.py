@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from surecount.cluster.flink import zone_rules
-from surecount.cluster.kafka.topic_rules import APPLY, Topic, short_of_retention
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import APPLY, short_of_retention
 from surecount.errors import SurecountError
 from surecount.model.config import dates
 from surecount.model.config.describe import window_text

@@ -40,10 +40,10 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
-from surecount.engine.state.placement import EVEN, HASHED
 from surecount.errors import DeniedError, SurecountError
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.spec import EVEN, HASHED
 from surecount.operate.doctor import check_start, refuse_to_start
 from surecount.operate.lifecycle import launcher_rules, submit
 from surecount.operate.lifecycle.control import check_pipeline, note_of, refuse_lost_input

@@ -22,17 +22,19 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from surecount import __version__
+from surecount._util.clock import now_ms
 from surecount.cluster.flink.code import kept_files
 from surecount.cluster.flink.rest import Flink, FlinkJob
-from surecount.cluster.flink.run_ledger import LEDGER, now_ms, run_of
+from surecount.cluster.flink.run_ledger import LEDGER, run_of
 from surecount.cluster.flink.snapshots import Folders, is_complete, maker, read
-from surecount.cluster.flink.steps import OnStep, ignore_step
+from surecount.cluster.flink.steps import OnStep, ignore_step, noted
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.positioned_producer import committed
-from surecount.cluster.kafka.topic_rules import Topic, output_names
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import output_names
 from surecount.errors import SurecountError
 from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
@@ -40,7 +42,7 @@ from surecount.history.journal.reading import read_decided
 from surecount.model.config import Job, Pipeline
 from surecount.operate.lifecycle import backup_journal
 from surecount.operate.lifecycle.backup_journal import JournalBackup
-from surecount.operate.lifecycle.life import Life, OnNote, log_note, noted
+from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import Fingerprint, take_fingerprints
 from surecount.operate.lifecycle.upgrade import Upgrade
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.local.own_client import environment_for as environment_for
+from surecount.cluster.local.own_client import environment_for
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.history.generations import current

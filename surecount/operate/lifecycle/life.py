@@ -16,20 +16,20 @@ from surecount.cluster.flink.bounded import wait_for_end, wait_until_running
 from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application
 from surecount.cluster.flink.rest import Flink, FlinkJob
-from surecount.cluster.flink.run_ledger import Ledger, Run, config_of, hash_of, newest, run_of
+from surecount.cluster.flink.run_ledger import Ledger, Run, hash_of, newest, run_of
 from surecount.cluster.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
-from surecount.cluster.flink.steps import OnStep, Step, ignore_step
-from surecount.cluster.flink.steps import noted as noted  # a released name
+from surecount.cluster.flink.steps import OnStep, Step, ignore_step, noted
 from surecount.errors import SurecountError
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline
+from surecount.model.config.stored import config_of
 from surecount.operate.lifecycle.restore import LATEST
 from surecount.operate.lifecycle.submit import build_successor, check_outputs_empty, confirm, submit
 
 OnNote = Callable[[str], None]
 """A callback that receives a warning that does not prevent a start. Further lines, after ``→``, say what to do."""
 
-log_note: OnNote = logging.getLogger("surecount.ops.life").warning
+log_note: OnNote = logging.getLogger(__name__).warning
 
 _END_TIMEOUT_S = 120.0
 

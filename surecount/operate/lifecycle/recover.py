@@ -18,7 +18,7 @@ from surecount.cluster.flink.steps import OnStep, Step, ignore_step
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.errors import SurecountError
 from surecount.history.journal import topics as journal_topics
 from surecount.history.journal.reading import read_decided

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from surecount._util.wording import plural
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.model.config import Job, Pipeline
 from surecount.operate.lifecycle.backup import Backup
 from surecount.operate.lifecycle.offset_translation import Fingerprint, Translation

@@ -13,14 +13,14 @@ from surecount._util.wording import agreeing, plural
 from surecount.cluster.flink.accepted import TIMES_IN_1970
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.kafka.patterns import resolved
-from surecount.engine.decoding.samples import binary_number, likely_unit, sample_of
+from surecount.engine.decoding.samples import Sample, binary_number, likely_unit, sample_of
 from surecount.engine.fields.reasons import DECODE_FAILED
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject
 from surecount.history.log import first_records
 from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import UnavailableError
-from surecount.operate.lifecycle.trial import Sample, TrialError, rejects_of
+from surecount.operate.lifecycle.trial import TrialError, rejects_of
 
 TRIED = 100
 """How many records are tried."""

@@ -14,10 +14,9 @@ from typing import Literal
 
 from surecount._util.wording import plural
 from surecount.cluster.flink.subtasks import Subtasks, subtasks_of
-from surecount.engine.state.placement import EVEN
 from surecount.model.config import Job, Pipeline, format_duration
 from surecount.model.config.describe import window_text
-from surecount.model.spec import Aggregate, Place
+from surecount.model.spec import EVEN, Aggregate, Place
 from surecount.operate.lifecycle import audit_sizes, cpu_model, measure_sizes
 
 MIB = 1 << 20

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from surecount._util.clock import now_ms
 from surecount._util.temporary import Folder
 from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars, placement_rules, zone_rules
@@ -18,19 +19,20 @@ from surecount.cluster.flink.job_jars import JobJars
 from surecount.cluster.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, launcher_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
-from surecount.cluster.flink.run_ledger import Ledger, Run, TakenError, begun, config_of, hash_of, newest, now_ms
+from surecount.cluster.flink.run_ledger import Ledger, Run, TakenError, begun, hash_of, newest
 from surecount.cluster.flink.snapshots import Folders, Snapshot, lineage
 from surecount.cluster.flink.steps import OnStep, Step, ignore_step
 from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
-from surecount.engine.state.placement import EVEN, HASHED
 from surecount.errors import SurecountError
 from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.kept_rules import KeptRules, kept
+from surecount.model.config.stored import config_of
+from surecount.model.spec import EVEN, HASHED
 from surecount.operate.lifecycle.placing import runs_with_buckets
 from surecount.operate.lifecycle.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
 from surecount.operate.lifecycle.restore_rules import (

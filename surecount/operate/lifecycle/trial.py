@@ -13,20 +13,18 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
-from importlib import import_module
 from pathlib import Path
 
 from surecount._util import clock
+from surecount._util.shared_names import PACKAGES, package
 from surecount._util.wording import plural
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.decoding.memory import LIMIT
-from surecount.engine.decoding.samples import Sample as Sample
-from surecount.engine.decoding.samples import batch_of
+from surecount.engine.decoding.samples import Sample, batch_of
 from surecount.engine.fields import failures
 from surecount.errors import Retry, SurecountError
 from surecount.model.config import Pipeline
 from surecount.model.spec import Spec
-from surecount.released_names import PACKAGES
 
 PATIENCE_S = 30.0
 _MEMORY_BYTES = 2 << 30
@@ -79,7 +77,7 @@ def _decode(spec: Spec, batch: Batch) -> list[tuple[str, str]]:
 def _main(answer: Path) -> None:
     sys.path[:], packages, memory_bytes, spec, batch = pickle.load(sys.stdin.buffer)
     for name, path in packages.items():
-        import_module(name).__path__ = path
+        package(name).__path__ = path
     LIMIT.set(memory_bytes)
     draft = answer.with_suffix(".draft")
     try:

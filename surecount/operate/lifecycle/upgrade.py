@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from surecount._util.clock import now_ms
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import job_jars
 from surecount.cluster.flink.client import versions
@@ -15,11 +16,11 @@ from surecount.cluster.flink.code import check_decode, hash_of_code, package_for
 from surecount.cluster.flink.launch import UnsettledError
 from surecount.cluster.flink.launchers import refuse_on_application, refuse_own_jobs
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.cluster.flink.run_ledger import Run, TakenError, now_ms, run_of
-from surecount.cluster.flink.steps import OnStep, Step, ignore_step
+from surecount.cluster.flink.run_ledger import Run, TakenError, run_of
+from surecount.cluster.flink.steps import OnStep, Step, ignore_step, noted
 from surecount.errors import SurecountError
 from surecount.model.config import Job, Pipeline
-from surecount.operate.lifecycle.life import Life, noted
+from surecount.operate.lifecycle.life import Life
 from surecount.operate.lifecycle.upgrade_plan import Downtime, Plan, plan
 
 _CHECKPOINTS = 2

@@ -12,12 +12,13 @@ from surecount._util.code_digests import Code
 from surecount.cluster.flink import placement_rules, zone_rules
 from surecount.cluster.flink.job_jars import SHIPPED, hashes
 from surecount.cluster.flink.launchers import CLUSTER
-from surecount.cluster.flink.run_ledger import Run, config_of, hash_of
+from surecount.cluster.flink.run_ledger import Run, hash_of
 from surecount.engine.windowing.aggregate_changes import added_measures
 from surecount.history.evidence.rules import WINDOW, Rules
 from surecount.model.config import Job, Pipeline, format_duration
 from surecount.model.config.conditions import Condition
 from surecount.model.config.describe import field_text, window_text
+from surecount.model.config.stored import config_of
 from surecount.model.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.operate.lifecycle.restore_rules import Refusal, refused_successor
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from surecount.audit import audit
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cluster.flink.code import users_code
 from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import CheckpointedOutput

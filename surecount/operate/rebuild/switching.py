@@ -32,8 +32,7 @@ from surecount.operate.rebuild.causes import UNEXPLAINED
 from surecount.operate.rebuild.jobs import Jobs, earlier_jobs
 from surecount.operate.rebuild.memory import Memory
 from surecount.operate.rebuild.observer import Observer
-from surecount.operate.rebuild.outcome import Rebuilt as Rebuilt
-from surecount.operate.rebuild.outcome import from_old
+from surecount.operate.rebuild.outcome import Rebuilt, from_old
 from surecount.operate.rebuild.plan import Plan, plan
 from surecount.operate.rebuild.proving import Proof, Prover
 from surecount.operate.rebuild.recounts import Recounts

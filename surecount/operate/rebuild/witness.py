@@ -11,9 +11,9 @@ from itertools import compress, islice
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.audit import audit
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
 from surecount.engine.windowing import window_bounds

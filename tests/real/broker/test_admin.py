@@ -8,8 +8,9 @@ import pytest
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import OffsetSpec
 
-from surecount.cluster.kafka.admin import Admin, NoBrokerError
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.admin import Admin
+from surecount.cluster.kafka.refusals import NoBrokerError
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Kafka
 from tests.support.faults import broker_away

@@ -11,17 +11,18 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from surecount._util.waiting import WaitTimeoutError
-from surecount.audit import Past, audit
 from surecount.audit.count.state import Store
 from surecount.audit.follow import entries
 from surecount.audit.follow.follow import Follower, Progress
+from surecount.audit.run import audit
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.topics import ids_of
 from surecount.cluster.local.stack import Stack
 from surecount.history.cuts.consistent_cut import find_cut
 from surecount.history.cuts.stages import aggregate_stage
 from surecount.history.journal.writing import append
+from surecount.history.versions import Past
 from surecount.model.config import Kafka
 from tests.support.journaled_job import JournaledJob, use
 from tests.support.topics_in_memory import dump

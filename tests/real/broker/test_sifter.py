@@ -15,8 +15,8 @@ from surecount.answers.explain.reading import Moment, Reading
 from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.reader import DeletedError
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.sifter import Sifter
-from surecount.cluster.kafka.topic_rules import Topic
 from surecount.history.journal.log import Journal
 from tests.support.results import pipeline_of
 

@@ -21,9 +21,9 @@ from surecount.answers.view import reports
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.fill import Session, check_rebuild, fill_once, rebuild
+from surecount.answers.view.positions import read_progress
 from surecount.answers.view.queries import parse
 from surecount.answers.view.reports import Report
-from surecount.answers.view.store import read_progress
 from surecount.answers.view.stores import Filling, members
 from surecount.audit.proofs.view.tables import TableAudit
 from surecount.cluster.kafka import clients, topics

@@ -22,7 +22,7 @@ from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import Session
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.admin import NoBrokerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Pipeline
 from tests.support import seeds

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.snapshots import Folders
 from tests.support.aborted_output import (
     CUSTOMERS,

@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.steps import Step
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import clients, consumer_groups, topics

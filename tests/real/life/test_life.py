@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from tests.support.commands import run_command, run_for, run_json
 from tests.support.pipelines import (
     PIPELINE,

@@ -18,13 +18,13 @@ from confluent_kafka.admin import AdminClient
 from pydantic import TypeAdapter, ValidationError
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
 from surecount.audit.count.state import Store
 from surecount.audit.follow.follow import Follower, Progress
+from surecount.audit.run import audit
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import clients, consumer_groups, topic_plan, topics
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.local.prerequisites import find_java
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject

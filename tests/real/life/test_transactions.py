@@ -8,7 +8,7 @@ from collections.abc import Callable
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.transactions import transactions
 from surecount.cluster.kafka import clients, topics

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
 from surecount.model import config

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.local import processes, zookeeper
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import load_stack

@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from benchmarks import deduplication
 from benchmarks.session import Session
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.bounded import wait_until_running
 from surecount.cluster.local.stack import Stack
 from tests.support.commands import run_command, run_for

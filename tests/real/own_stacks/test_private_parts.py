@@ -7,7 +7,7 @@ import zipfile
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.local import layout
 from surecount.cluster.local.flink import link_jars
 from surecount.cluster.local.stack import Stack

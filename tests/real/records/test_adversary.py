@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
 from surecount.audit.books.report import Report
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support import seeds
 from tests.support.pipelines import Running

@@ -10,8 +10,8 @@ import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
 from surecount.audit.follow.id_files import SUFFIX
+from surecount.audit.run import audit
 from surecount.audit.subtotals.manifest import parse_checked
 from surecount.audit.subtotals.volumes import volume_of
 from surecount.cluster.kafka import clients
@@ -23,7 +23,7 @@ from tests.support.following import following, printed
 NEW, COPIES, ROUNDS = 6_000, 100, 10
 SMALL = """
 import runpy
-from surecount.audit import spill
+from surecount.audit.scratch import spill
 from surecount.audit.follow import delegation, keeping
 from surecount.audit.subtotals import volumes
 

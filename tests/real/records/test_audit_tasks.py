@@ -7,7 +7,7 @@ import psutil
 import pytest
 from confluent_kafka import Producer
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.audit.tasks import planner, pool
 from surecount.cluster.kafka import clients
 from surecount.feed.generator.generate import generate

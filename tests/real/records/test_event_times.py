@@ -11,7 +11,7 @@ from itertools import count, cycle
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support.pipelines import Running, alter, results, wait_for_checkpoint
 

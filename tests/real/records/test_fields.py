@@ -7,7 +7,8 @@ import time
 
 from confluent_kafka import Producer
 
-from surecount.audit import Flow, audit
+from surecount.audit.books.report import Flow
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.testing import Record, run
 from surecount.testing.stack import LocalStack

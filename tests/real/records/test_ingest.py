@@ -11,7 +11,7 @@ from typing import Any
 from confluent_kafka import Message, Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.feed.rejects.replay import replay
 from surecount.model.headers import as_sent

@@ -7,7 +7,7 @@ import numpy as np
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.history import dropped
 from surecount.history.ledger import history

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 import pytest
 from confluent_kafka import Message, Producer
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, topics
 from tests.support.pipelines import Running, results
 

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.bounded import wait_for_end
 from surecount.cluster.kafka import clients
 from surecount.operate.lifecycle.submit import submit

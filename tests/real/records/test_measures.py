@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 
 from surecount import Client
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, consumer_groups
 from surecount.history.ledger import history
 from tests.support.commands import run_for

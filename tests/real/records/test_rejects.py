@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from confluent_kafka import Producer
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support.codecs import codecs
 from tests.support.pipelines import Running

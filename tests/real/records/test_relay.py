@@ -9,7 +9,7 @@ from hashlib import sha256
 
 from confluent_kafka import Producer
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.cluster.local.stack import Stack
 from tests.support.codecs import CODECS, codecs

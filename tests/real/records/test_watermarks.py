@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support.pipelines import PIPELINE, Running, alter, wait_for_checkpoint
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.operate.doctor import health
 from tests.support.pipelines import PIPELINE, Running, wait_for_checkpoint

@@ -44,8 +44,8 @@ from surecount.cli.step_log import LINE
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import clients, consumer_groups, topics
-from surecount.cluster.kafka.admin import Admin, NoBrokerError
-from surecount.cluster.kafka.refusals import RefusedError
+from surecount.cluster.kafka.admin import Admin
+from surecount.cluster.kafka.refusals import NoBrokerError, RefusedError
 from surecount.cluster.local import secure
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import load_stack

@@ -1,5 +1,5 @@
-"""Print the report of a view whose database lacks records, with the code of 0.2.0 or later."""
+"""Print the report of a view whose database lacks records."""
 
-from surecount.view.reports import Report
+from surecount.answers.view.reports import Report
 
 print(Report("primary", "shop.db", "running", 1, 2, view="host:7", missing=3, began_late=True).to_metadata())

@@ -1,4 +1,4 @@
-"""Write the state of a bucket with ids of each kind, with the code of 0.3.0 or later. The argument is a zip file.
+"""Write the state of a bucket with ids of each kind. The argument is a zip file.
 
 The jobs of the samples have too few ids to seal a sheet, and none that ``source.remember`` keeps beyond the horizon.
 The tests import this file, to ask the present code about the same ids.
@@ -10,7 +10,8 @@ import sys
 import zipfile
 
 import numpy as np
-from surecount.engine.id_log import Admitted, PagedIdLog
+
+from surecount.engine.dedup.id_log import Admitted, PagedIdLog
 
 HOUR = 3_600_000
 NOW = 1_790_000_100_000

@@ -7,10 +7,10 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from surecount.flink.run_ledger import Ledger, Moved
-from surecount.flink.storage import Folder
-from surecount.spool.aside import Aside
-from surecount.spool.events import Event
+from surecount.cluster.flink.run_ledger import Ledger, Moved
+from surecount.cluster.flink.storage import Folder
+from surecount.feed.spool.aside import Aside
+from surecount.feed.spool.events import Event
 
 target = Path(sys.argv[1])
 ledger = Ledger(Folder(target.as_uri()), "shop.aggregate")

@@ -1,6 +1,6 @@
 """Keep all that a rebuilt meter has stored outside of Flink's state. The argument is a folder.
 
-The commands and jobs of the release run in its own simulation, so this needs 0.4.0 or later. The meter's owner closes
+The commands and jobs of the release run in its own simulation. The meter's owner closes
 January with 3, and then counts the env ``eu`` too, by a rebuild. That adds 50 to January. February is open, with 430.
 Each month has a void of 9,000. In ``rebuilt-inline.zip`` these are by id, and in ``rebuilt-no-ids.zip`` by origin.
 """
@@ -16,9 +16,8 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from unittest.mock import patch
 
-from surecount.periods import sections, statement
-
 from surecount.audit.subtotals import manifest
+from surecount.history.periods import sections, statement
 from tests.simulation.owner import INLINE, NO_IDS, Owner
 from tests.simulation.pipelines import simulated
 

@@ -15,7 +15,7 @@ from surecount._util import clock
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, consumer_groups
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.model.config import Kafka
 from tests.simulation.kafka.broker import Loss
 

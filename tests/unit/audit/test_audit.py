@@ -9,10 +9,10 @@ from typing import Any
 import orjson
 import pytest
 
-from surecount import audit
 from surecount.audit.books.report import Flow, Report
-from surecount.cluster.kafka.admin import NoBrokerError
+from surecount.audit.run import audit
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError, Ranges
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage
 from surecount.history.journal.log import Journal
@@ -34,7 +34,7 @@ class Kafkas:
         aggregate(self.clusters)
         monkeypatch.setattr("surecount.history.cuts.waiting_output.find_cut", self._cut)
         monkeypatch.setattr("surecount.history.cuts.waiting_output.aborted_results", lambda _: "")
-        for module in ("adjustments.log", "upstream"):
+        for module in ("proofs.adjustments.log", "proofs.upstream"):
             monkeypatch.setattr(f"surecount.audit.{module}.read_journal", lambda *_, **__: Journal())
         monkeypatch.setattr("surecount.audit.run.read_journal", lambda *_, **__: Journal(is_hidden=True))
         monkeypatch.setattr("surecount.history.evidence.input.compaction.look", lambda *_: [])
@@ -67,7 +67,7 @@ class Kafkas:
         return MemoryReader(self._topics(kafka), ranges, 0)
 
     def audit(self) -> Report:
-        return audit.audit(BY_ID, bounded=True)
+        return audit(BY_ID, bounded=True)
 
 
 def aggregate(clusters: Clusters) -> None:
@@ -156,14 +156,14 @@ def test_recreated_topics_are_differences(monkeypatch: pytest.MonkeyPatch) -> No
         "ingest": Past(topic_ids={"b": "b 1"}, output_ids={"shop.clean": "shop.clean 1"}),
         "aggregate": Past(topic_ids={"shop.clean": "shop.clean 1"}, output_ids={"shop.results": "shop.results 1"}),
     }
-    assert audit.audit(BY_ID, history=past, bounded=True).balanced
+    assert audit(BY_ID, history=past, bounded=True).balanced
     ids |= {"a": "a 2", "shop.clean": "shop.clean 2", "shop.results": "shop.results 2"}
-    report = audit.audit(BY_ID, history=past, bounded=True)
+    report = audit(BY_ID, history=past, bounded=True)
     found = [(difference.kind, difference.where) for difference in report.differences]
     assert found == [("topic_made_anew", topic) for topic in ("a", "shop.clean", "shop.results")]
     assert not report.balanced
     kafkas.answers = False
-    report = audit.audit(BY_ID, history=past, bounded=True)
+    report = audit(BY_ID, history=past, bounded=True)
     assert [difference.where for difference in report.differences] == ["shop.clean", "shop.results"]
 
 

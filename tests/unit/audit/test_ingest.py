@@ -15,8 +15,10 @@ from hypothesis import strategies as st
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Flow, IngestBooks
-from surecount.audit.dedup.ingest import BEYOND_HORIZON, NO_WATERMARK, IngestJudge, RawRecords
+from surecount.audit.dedup.ingest import NO_WATERMARK
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
+from surecount.audit.records.reasons import BEYOND_HORIZON
+from tests.support.ingest_judge import IngestJudge, RawRecords
 
 HORIZON = 10
 

@@ -12,11 +12,12 @@ import pyarrow.compute as pc
 import pytest
 
 from surecount.audit.count import reading, residual_table
-from surecount.audit.count.residual_table import ResidualTable, Rows
+from surecount.audit.count.residual_table import ResidualTable
 from surecount.audit.count.running_count import RunningCount
 from surecount.audit.outputs.results import OutputReader
 from surecount.audit.records.conditions import ConditionColumn
 from surecount.audit.records.plans import AggregatePlan, plan
+from surecount.audit.subtotals.subtotal import Rows
 from tests.support.busy_topics import BEGIN, HOUR, BusyMeter
 
 

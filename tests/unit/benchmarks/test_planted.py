@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.planted import PLANTED, Planted, code
-from surecount.cluster.flink.code import PROJECT
+from surecount._util.places import PROJECT
 
 
 @pytest.mark.parametrize("planted", [planted for planted in PLANTED.values() if planted], ids=lambda p: p.what)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from surecount.cli.clusters import find_cluster, flink_url
 from surecount.cluster.flink.client import client_settings
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local.spec import StackSpec, save_stack
+from surecount.operate.lifecycle.clusters import find_cluster, flink_url
 
 URL = "http://127.0.0.1:1"
 

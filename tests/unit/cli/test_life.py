@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.cli.life import chosen_jobs
 from surecount.errors import SurecountError
+from surecount.operate.lifecycle.control import chosen_jobs
 from tests.support.healthy_pipeline import RELAYED, SHOP
 
 

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from surecount import testing
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.errors import SurecountError
 from surecount.feed.rejects import reading
 from surecount.feed.rejects.event_ids import EventIds
 from surecount.feed.spool.run import Options, Spool
+from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import UnavailableError
 from tests.support.known_schemas import REGISTRY, know, order_schema

@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 
 from surecount._util.waiting import wait_until
 from surecount.cli import watch
-from surecount.cli.watch import ClosedWindows, JobProgress
+from surecount.cli.closed_windows import ClosedWindows
+from surecount.cli.watch import JobProgress
 from surecount.model import config
 from tests.support.healthy_pipeline import SHOP
 from tests.support.terminal import printed

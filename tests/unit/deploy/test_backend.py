@@ -11,10 +11,7 @@ import pytest
 from wheel.wheelfile import WheelFile
 
 from surecount.cluster.local.layout import PROJECT
-from tests.released import retired
-from tests.released.checkout import RELEASES
 from tests.support.examples import full_suite_only
-from tests.unit.released.test_old_paths import MOVED
 
 
 def _hook(project: Path, call: str, *options: str, **environment: str) -> subprocess.CompletedProcess[str]:
@@ -72,72 +69,11 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder / "site"
 
 
-def _python_with(installed: Path, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run Python in a user's folder. It finds the wheel before the checkout."""
-    command, environment = [sys.executable, *arguments], {"PYTHONPATH": str(installed)}
-    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
-
-
 @full_suite_only
 def test_a_wheel_takes_no_name_but_surecount(installed: Path) -> None:
-    assert {path.name.partition("-")[0] for path in installed.iterdir()} == {"surecount", "surecount.pth"}
+    assert {path.name.partition("-")[0] for path in installed.iterdir()} == {"surecount"}
     for name in ("jobs/aggregate.py", "udfs/decode.py", "py.typed"):
         assert (installed / "surecount" / name).is_file()
-
-
-@full_suite_only
-def test_a_wheel_has_a_stub_for_each_moved_module(installed):
-    places = {name: installed.joinpath(*name.split(".")) for name in MOVED}
-    stubs = {name: (place.with_suffix(".pyi"), place / "__init__.pyi") for name, place in places.items()}
-    assert [name for name, files in stubs.items() if sum(file.is_file() for file in files) != 1] == []
-
-
-@full_suite_only
-def test_neither_stubs_nor_leftovers_of_an_earlier_version_hide_a_moved_module(installed, tmp_path):
-    (installed / "surecount" / "kafka" / "__pycache__").mkdir()
-    (installed / "surecount" / "kafka" / "security.py").write_text("raise SystemExit('a leftover')")
-    program = "import surecount.kafka.security, surecount.audit.offsets as offsets\n"
-    program += "print(surecount.kafka.__file__, surecount.kafka.security.__file__, offsets.__file__)"
-    done = _python_with(installed, tmp_path, "-c", program)
-    files = ("cluster/kafka/__init__.py", "cluster/kafka/security.py", "audit/outputs/offsets/__init__.py")
-    assert done.stdout.split() == [str(installed / "surecount" / file) for file in files], done.stderr
-
-
-OLD_PATHS = """
-from pathlib import Path
-
-import surecount.engine.spec
-from surecount import config
-from surecount.audit import Report, audit
-from surecount.audit.recount import Recount
-from surecount.config import Pipeline, load
-from surecount.engine import times
-from surecount.flink.rest import Flink
-from surecount.kafka import topics
-from surecount.ops.history import history
-
-pipeline: Pipeline = config.load(Path("shop.toml"))
-spec: surecount.engine.spec.Spec = pipeline.spec()
-report: Report = audit(pipeline, history=history(pipeline, Flink("http://localhost:8081")))
-print(Recount(pipeline, timeout_s=1), topics.offsets(pipeline.kafka, ["in"]), times.to_rfc3339(0))
-load(7)  # wrong
-Recount(pipeline, timeout_s="1")  # wrong
-times.absent()  # wrong
-"""
-
-
-@full_suite_only
-def test_mypy_checks_code_with_old_paths_against_a_wheel(installed, tmp_path):
-    imports = "".join(f"import {name}\n" for name in MOVED)
-    for module, names in RELEASES[1].kept("interface.json")["python"].items():  # all names of 0.2.0 are public
-        if module in MOVED:
-            kept = [name for name in names if name not in retired.PYTHON.get(module, ())]
-            imports += "".join(f"{module}.{name}\n" for name in kept if "." not in name)
-    (tmp_path / "program.py").write_text(OLD_PATHS + imports)
-    done = _python_with(installed, tmp_path, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "program.py")
-    wrong = [f"program.py:{n}" for n, line in enumerate(OLD_PATHS.splitlines(), 1) if line.endswith("# wrong")]
-    errors = [line.partition(": error")[0] for line in done.stdout.splitlines() if ": error" in line]
-    assert errors == wrong, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("call", ["get_requires_for_build_wheel()", "build_wheel('out')", "build_editable('out')"])

@@ -27,11 +27,11 @@ from surecount.engine.fields.reasons import RejectedError
 from surecount.feed.rejects.reading import REASONS
 from surecount.model.headers import RELAYED_HEADER, REPLAYED_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
+from surecount.udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify
 from tests.support.examples import examples
 from tests.support.record_batches import Output, Sent, batch, opened, process
 from tests.support.records import PIPELINE
 from tests.support.window_logs import pages_in
-from udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify
 
 NOW = 1_769_904_000_000
 SPEC = Spec(
@@ -96,7 +96,7 @@ STAGES: dict[str, Callable[..., bool]] = {
     "surecount.engine.decoding.batches.read_records": lambda _index, values, *_: any(
         b"666" in (v or b"") for v in values.to_pylist()
     ),
-    "udfs.decode.arrive": lambda found, *_: any(b"666" in (v or b"") for v in found.values.to_pylist()),
+    "surecount.udfs.decode.arrive": lambda found, *_: any(b"666" in (v or b"") for v in found.values.to_pylist()),
     "surecount.engine.decoding.decode.Decoder.__call__": lambda _, batch: any(
         b"666" in (v or b"") for v in batch.values.to_pylist()
     ),

@@ -19,7 +19,7 @@ from surecount.engine.fields import checks, reasons
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.tokens import NULL, STRING, TokenColumn
 from surecount.model import config
-from surecount.model.spec import Aggregate, Check, Condition, EventTime, Field, Spec
+from surecount.model.spec import Aggregate, Condition, EventTime, Field, Spec
 from tests.support.checked_records import BAD, CHECKS, DOCUMENT, FINE, GOOD, ORDER, SPEC, record, spec
 from tests.support.examples import examples
 
@@ -115,7 +115,7 @@ def test_a_column_is_checked_like_its_single_values(data: st.DataObject) -> None
     allowed = data.draw(st.none() | st.lists(values_of | UNSCALED if kind == "int" else values_of, min_size=1))
     if kind in ("decimal", "float"):
         allowed = None
-    check = Check(Field("x", kind, 5 if kind == "decimal" else 0), False, low, high, allowed and tuple(allowed))  # type: ignore[arg-type]
+    check = Condition(Field("x", kind, 5 if kind == "decimal" else 0), False, low, high, allowed and tuple(allowed))  # type: ignore[arg-type]
 
     def passes(value: Any) -> bool:
         try:

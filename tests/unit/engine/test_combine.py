@@ -6,7 +6,11 @@ import pyarrow as pa
 from hypothesis import given
 from hypothesis import strategies as st
 
-from surecount.engine.windowing.combine import bucket_of
+from surecount.engine.windowing.families import checksums
+
+
+def bucket_of(keys, buckets):
+    return checksums(keys, len(keys[0])) % buckets
 
 
 @given(st.lists(st.text() | st.just("ascii"), max_size=20), st.integers(1, 64))

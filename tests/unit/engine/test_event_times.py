@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from surecount.engine.decoding.event_times import NONE, EventTimes, OfRecords, of_ingest
 from surecount.model.headers import RELAYED_HEADER, WATERMARK_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
+from surecount.udfs.decode import DecodeAndCombine, DecodeAndIdentify, DecodeReplayed
 from tests.support.record_batches import Sent, batch, opened, process
-from udfs.decode import DecodeAndCombine, DecodeAndIdentify, DecodeReplayed
 
 NOW = 1_769_904_000_000
 AHEAD = 60_000

@@ -13,10 +13,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from surecount.engine.dedup.id_log import NO_WATERMARK, IdLog, PagedIdLog
+from surecount.engine.dedup.id_log import NO_WATERMARK, PagedIdLog
 from surecount.engine.dedup.ids import digests_of, of_fields
 from surecount.engine.state.store import UnknownVersionError
 from tests.support.examples import examples, full_suite_only
+from tests.support.old_code.id_log import IdLog
 
 HORIZON = 800
 

@@ -11,11 +11,12 @@ import pytest
 
 from surecount.engine.dedup import id_archive, id_log, id_sheets
 from surecount.engine.dedup.id_filter import IdFilter, fingerprints
-from surecount.engine.dedup.id_log import NO_WATERMARK, IdLog, PagedIdLog
+from surecount.engine.dedup.id_log import NO_WATERMARK, PagedIdLog
 from surecount.engine.dedup.id_rows import IdRows
 from surecount.engine.state import page_tree
 from tests.support.examples import examples, full_suite_only
 from tests.support.id_logs import MeteredStore, numbered_ids, send
+from tests.support.old_code.id_log import IdLog
 
 HORIZON, REMEMBER = 800, 4_000
 HOUR, DAY = 3_600_000, 86_400_000

@@ -8,6 +8,7 @@ import pytest
 from surecount.engine.windowing import partials
 from surecount.engine.windowing.partials import UnknownVersionError
 from surecount.model.spec import Aggregate, Field
+from tests.support.old_code.partials import sums
 
 AGGREGATE = Aggregate("a", (Field("k", "string"),), (Field("i", "int"), Field("d", "decimal", 2)), 10)
 
@@ -24,4 +25,4 @@ def test_partials_of_version_1_can_be_read_forever() -> None:
     written = partials.encode(partials.group(table, ["k0"], aggregate), aggregate)
     assert written[:8] == b"\x01\x00\x00\x00\x01\x00\x00\x00"
     read = partials.decode(written, aggregate)
-    assert partials.sums(read, aggregate) == [[1, 65536], [5, 6]]
+    assert sums(read, aggregate) == [[1, 65536], [5, 6]]

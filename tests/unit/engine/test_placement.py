@@ -9,7 +9,8 @@ from collections import Counter
 import pytest
 
 from surecount.engine.state import placement
-from surecount.engine.state.placement import EVEN, HASHED, buckets_by_subtask, keys, subtask_of
+from surecount.engine.state.placement import buckets_by_subtask, keys, subtask_of
+from surecount.model.spec import EVEN, HASHED
 
 SEEDS = range(20)
 

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from surecount.model.spec import Aggregate, Check, EventTime, Field, Spec
+from surecount.model.spec import Aggregate, Condition, EventTime, Field, Spec
 
 CUSTOMER, SHARD, AMOUNT = Field("customer", "string"), Field("shard", "int"), Field("amount", "int")
 ID, LEVEL, NOTE = Field("id", "int"), Field("level", "int"), Field("note", "string")
 SPEC = Spec(
     (Aggregate("a", (CUSTOMER,), (AMOUNT,), 1_000), Aggregate("b", (SHARD, CUSTOMER), (AMOUNT,), 1_000)),
     EventTime("ts"), 0, 1, 1, event_id=(ID, SHARD),
-    checks=(Check(NOTE, required=False), Check(LEVEL), Check(NOTE, required=False), Check(AMOUNT, required=False)),
+    checks=(
+        Condition(NOTE, required=False), Condition(LEVEL),
+        Condition(NOTE, required=False), Condition(AMOUNT, required=False),
+    ),
 )  # fmt: skip
 
 

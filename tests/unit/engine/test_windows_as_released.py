@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from surecount._released import distinct_sets
 from surecount.engine.windowing import bucket_windows, combine
 from surecount.model.spec import Condition, Field, Measure
 from tests.support.examples import examples
 from tests.support.measures_model import milliseconds
+from tests.support.old_code import distinct_sets
 from tests.support.window_logs import ReleasedOperator, shrink_pages
 from tests.unit.engine.test_measures import ALL, KEY, TEXT, VALUES, aggregate, spec
 

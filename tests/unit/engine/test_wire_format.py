@@ -17,21 +17,21 @@ import pytest
 from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.launch import settings_for
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.cluster.local import secure
 from surecount.engine.decoding import event_times, patience
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.record_batches import read_batch, read_records
 from surecount.errors import Retry, SurecountError
 from surecount.model import config
+from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import Registry, UnavailableError
 from surecount.model.spec import SourceTopic
+from surecount.udfs.decode import DecodeAndCombine
 from tests.support import record_batches
 from tests.support.decoded import accepted_alone, outcomes
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
-from udfs.decode import DecodeAndCombine
 
 SUMS = [{"field": "n", "optional": True}]
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from surecount.audit import LostAtStart, Moment
-from surecount.cluster.flink.run_ledger import Moved, Run, config_of
+from surecount.cluster.flink.run_ledger import Moved, Run
 from surecount.history.ledger import past
+from surecount.history.versions import LostAtStart, Moment
 from surecount.model import config
+from surecount.model.config.stored import config_of
 
 PIPELINE = config.parse(
     {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from jobs.aggregate import bundles
+from surecount.datastream.parts import bundles
 from tests.support.healthy_pipeline import pipeline
 
 

@@ -6,7 +6,8 @@ from argparse import Namespace
 
 import pytest
 
-from jobs import connectors
+from surecount.jobs import connectors
+from surecount.jobs.sinks import producer_properties
 from surecount.model import config
 
 SHOP = {
@@ -45,4 +46,4 @@ def test_surecount_headers_are_renamed_only_in_topics_that_others_write(topics: 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
 def test_sinks_use_the_configured_compression(codec: str) -> None:
     pipeline = config.parse({**SHOP, "sink": {"compression": codec}}, "shop.toml")
-    assert connectors.producer_properties(pipeline)["compression.type"] == codec
+    assert producer_properties(pipeline)["compression.type"] == codec

@@ -12,9 +12,9 @@ from surecount import __version__
 from surecount.engine.decoding.event_times import EventTimes, OfRecords
 from surecount.model.headers import RELAYED_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
+from surecount.udfs.decode import DecodeAndCombine, DecodeAndIdentify
 from tests.support.record_batches import Sent, batch, opened, process
 from tests.support.window_logs import pages_in
-from udfs.decode import DecodeAndCombine, DecodeAndIdentify
 
 SPEC = Spec(
     (Aggregate("a", (Field("k", "int"),), (), 10),),

@@ -11,11 +11,11 @@ import pytest
 from surecount import __version__
 from surecount.engine.decoding.arrivals import Arrived
 from surecount.model.headers import RELAYED_HEADER
+from surecount.udfs.deduplicate import Deduplicate
+from surecount.udfs.rows import CLEAN, DUPLICATE, TOO_OLD
 from tests.support.blocks import read_copies, read_rejects
 from tests.support.clean_rows import accepted, arrived, arrived_again
 from tests.support.record_batches import Sent
-from udfs.deduplicate import Deduplicate
-from udfs.rows import CLEAN, DUPLICATE, TOO_OLD
 
 HORIZON = 10_000
 START = -(1 << 63)

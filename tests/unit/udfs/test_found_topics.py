@@ -8,9 +8,9 @@ import pytest
 
 from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.fields.record_batches import read_batch
+from surecount.udfs.decode import DecodeAndIdentify
 from tests.support.record_batches import Sent, batch, opened, process
 from tests.unit.udfs.test_decode import SOURCE_TOPICS, SPEC
-from udfs.decode import DecodeAndIdentify
 
 
 def broken(numbers: list[int], names: bytes) -> bytes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pyflink.fn_execution.metrics.process.metric_impl import GenericMetricGroup
 
 from surecount.engine.decoding.flows import WINDOWS, Waiting
-from udfs.metrics import register_waiting
+from surecount.udfs.metrics import register_waiting
 
 
 def test_each_gauge_reads_its_own_value_when_flink_asks() -> None:

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from surecount.cluster.local.layout import PROJECT
-from udfs import rows
+from surecount.udfs import rows
 
 
 @pytest.mark.parametrize(

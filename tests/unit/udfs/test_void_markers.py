@@ -14,12 +14,12 @@ import pytest
 from surecount.engine.dedup.id_log import PagedIdLog
 from surecount.model.headers import REPLAYED_HEADER, VOID_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, Spec
+from surecount.udfs.decode import DecodeReplayed
+from surecount.udfs.rows import CLEAN, DUPLICATE, END, REJECTS
 from tests.support.blocks import read_copies, read_rejects
 from tests.support.record_batches import Sent, batch, opened
 from tests.unit.engine.test_id_log import HORIZON, MemoryStore, admit
 from tests.unit.udfs import test_deduplicate
-from udfs.decode import DecodeReplayed
-from udfs.rows import CLEAN, DUPLICATE, END, REJECTS
 
 NOW = 1_769_904_000_000
 ID = (Field("shop", "string"), Field("n", "int"))

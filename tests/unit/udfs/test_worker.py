@@ -8,7 +8,7 @@ import pytest
 from pyflink.common import Row
 
 from surecount.engine.decoding.memory import LIMIT, WorkerMemoryError
-from udfs import worker
+from surecount.udfs import worker
 
 
 class Step:

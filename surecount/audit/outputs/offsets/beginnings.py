@@ -8,11 +8,8 @@ from dataclasses import dataclass
 import numpy as np
 import numpy.typing as npt
 
-from surecount import _released
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.records.times import NEVER
-
-__getattr__ = _released.names(audit_ingest="Orphans")
 
 NO_COPIES: Mapping[str, Collection[int]] = {}
 

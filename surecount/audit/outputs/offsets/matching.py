@@ -7,12 +7,9 @@ from typing import Any, Literal, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from surecount import _released
 from surecount.audit.outputs.contents import OMITTED
 from surecount.audit.outputs.offsets.origins import Origins
 from surecount.audit.records.wide_ints import Mask
-
-__getattr__ = _released.names(audit_matching="Columns")
 
 U64 = npt.NDArray[np.uint64]
 U8 = npt.NDArray[np.uint8]

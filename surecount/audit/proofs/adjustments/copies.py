@@ -6,8 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from surecount.audit.outputs.offsets.matching import among as among
-from surecount.audit.outputs.offsets.matching import are_repeated
+from surecount.audit.outputs.offsets.matching import among, are_repeated
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.proofs.adjustments.records import Numbers
 from surecount.audit.scratch.spill import rows_of

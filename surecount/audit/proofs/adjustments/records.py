@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 from confluent_kafka import Message
 
-from surecount import _released
 from surecount.audit.dedup.listed import rows_with
 from surecount.audit.outputs.contents import envelope_size, headers_of
-from surecount.audit.outputs.copies import timestamps_of as timestamps_of
+from surecount.audit.outputs.copies import timestamps_of
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.adjustments.outputs import Window
@@ -31,8 +30,6 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.reader import offset_of
 from surecount.history.journal.entries import EventId, Origin, Span
 from surecount.model.spec import MAIN_PATHWAY
-
-__getattr__ = _released.names(audit_records="are_before")
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

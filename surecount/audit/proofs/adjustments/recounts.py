@@ -17,15 +17,16 @@ from surecount.audit.dedup.arrivals import Arrivals
 from surecount.audit.dedup.listed import COPY, FORGOTTEN
 from surecount.audit.dedup.markers import marked, marked_time
 from surecount.audit.outputs.contents import PREFIX, digest, headers_of
+from surecount.audit.outputs.copies import timestamps_of
+from surecount.audit.outputs.offsets.matching import among
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.proofs.adjustments import moves
 from surecount.audit.proofs.adjustments.context import Context, between
-from surecount.audit.proofs.adjustments.copies import Copies, among
+from surecount.audit.proofs.adjustments.copies import Copies
 from surecount.audit.proofs.adjustments.judged_file import JudgedFile
 from surecount.audit.proofs.adjustments.moves import Side
 from surecount.audit.proofs.adjustments.outputs import Window
-from surecount.audit.proofs.adjustments.records import Batch, ids_of, judge, timestamps_of, within
-from surecount.audit.proofs.adjustments.recounted_windows import judge_recount as judge_recount  # a released name
+from surecount.audit.proofs.adjustments.records import Batch, ids_of, judge, within
 from surecount.audit.proofs.adjustments.sheets import add_tally
 from surecount.audit.proofs.adjustments.tally import Tally
 from surecount.audit.proofs.adjustments.voids import Voids

@@ -5,13 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from surecount import _released
 from surecount.audit.proofs.adjustments.merging import Stored
 from surecount.audit.proofs.adjustments.outputs import Window
 from surecount.audit.proofs.adjustments.tally import Tally
 from surecount.audit.scratch.by_key import ByKey
-
-__getattr__ = _released.names(audit_sheets="Sheets")
 
 KEPT = 200_000
 """The number of tallies, outputs and distinct values in memory."""

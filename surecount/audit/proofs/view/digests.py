@@ -7,10 +7,6 @@ from decimal import Decimal
 from functools import lru_cache
 from hashlib import blake2b
 
-from surecount import _released
-
-__getattr__ = _released.names(view_digests="Digests Totals")
-
 RowKey = tuple[str | int | bool | None, ...]
 """What identifies a row, such as a table, a key and a window."""
 Numbers = Mapping[str, int | Decimal | None]

@@ -28,7 +28,7 @@ from surecount.audit.proofs.adjustments.outputs import Stated, Untyped, of_any_t
 from surecount.audit.proofs.adjustments.tally import Name, Tally
 from surecount.audit.proofs.view.digests import Numbers, RowKey
 from surecount.audit.records import times
-from surecount.audit.records.times import stored_time as stored_time
+from surecount.audit.records.times import stored_time
 
 WINDOWS, ALL_KEYS, CORRECTIONS = "windows", "windows of all keys", "corrections"
 

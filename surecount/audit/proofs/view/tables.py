@@ -28,8 +28,8 @@ from surecount.audit.proofs.view.books import (
 )
 from surecount.audit.proofs.view.digests import Numbers, RowKey
 from surecount.audit.proofs.view.merged_rows import MergedRows
-from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of, stored_time
-from surecount.audit.records.times import NEVER
+from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of
+from surecount.audit.records.times import NEVER, stored_time
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of

@@ -22,7 +22,7 @@ from surecount.engine.fields.reasons import RejectedError
 from surecount.model.registry.schemas import InvalidSchemaError, Schema
 from surecount.model.spec import SCHEMA_MEMBER, Format
 
-_LOG = logging.getLogger("surecount.engine.encodings.readers")
+_LOG = logging.getLogger(__name__)
 
 
 class Reader(Protocol):

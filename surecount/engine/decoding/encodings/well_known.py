@@ -15,7 +15,7 @@ from surecount.engine.decoding.encodings.protobuf_schema import WHOLE_PARTS, Mem
 _SECOND = timedelta(seconds=1)
 _CLOCK = ("year", "month", "day", "hours", "minutes", "seconds")
 _zones = cache(available_timezones)
-_LOG = logging.getLogger("surecount.engine.encodings.well_known")
+_LOG = logging.getLogger(__name__)
 
 
 def computed(message: Message, fields: dict[Member, Any]) -> Any:

@@ -13,10 +13,10 @@ from functools import cached_property
 from surecount._util import clock
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.kafka import consumer_groups, topics
-from surecount.cluster.kafka.admin import NoBrokerError
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import reads
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import SurecountError
 from surecount.history.deletions.topic_identity import recreated_or_deleted
 from surecount.history.evidence.doubts import Doubt

@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.cli.clusters import find_cluster
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import consumer_groups, token_command, topics
 from surecount.cluster.kafka.admin import Admin
@@ -20,6 +19,7 @@ from surecount.cluster.local.prerequisites import find_java
 from surecount.cluster.local.stack import Stack
 from surecount.model import config
 from surecount.model.config import Kafka
+from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.submit import submit
 from tests.real.security.test_secrets import read_files, rest_answers
 from tests.support import msk, oauth

@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import clients, topics

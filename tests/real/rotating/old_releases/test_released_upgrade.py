@@ -15,7 +15,6 @@ from surecount.answers.view.answers import Answers
 from surecount.answers.view.layout import VERSION
 from surecount.answers.view.queries import parse
 from surecount.model.config import View
-from tests.released import fields
 from tests.released.checkout import PRESENT, extracted, has_commit
 from tests.released.events import (
     APPENDED,
@@ -150,9 +149,6 @@ def continue_and_check(shop: Shop) -> None:
     shop.ask("query", FILE, "sums")
     shop.ask("stop", FILE)
     shop.ask("backup", FILE, "second-backup")
-    # The release was asked for open windows while a void was unsettled. The second close has settled it.
-    missing = fields.missing(scenario.kept("outputs.json"), shop.printed)
-    assert [path for path in missing if "?open=true: .rows[].unsettled" not in path] == []
 
 
 def continue_the_journal(shop: Shop) -> None:

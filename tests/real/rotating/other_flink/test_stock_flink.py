@@ -16,8 +16,7 @@ import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
-from surecount.cli.clusters import find_cluster
+from surecount.audit.run import audit
 from surecount.cluster.flink import job_jars
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
@@ -28,6 +27,7 @@ from surecount.cluster.local.layout import Layout, flink_home
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
+from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control
 from tests.real.rotating.other_flink.test_rest import PASSWORD, keys  # noqa: F401  # a fixture
 from tests.support.class_loaders import CLEAR_SOFT_REFERENCES, Kept, kept_by, remove_socket

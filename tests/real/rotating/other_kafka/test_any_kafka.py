@@ -17,7 +17,7 @@ import pytest
 from confluent_kafka import KafkaError, Producer
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.local.stack import Stack
 from surecount.feed.rejects.replay import replay

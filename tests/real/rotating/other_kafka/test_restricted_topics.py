@@ -18,7 +18,8 @@ from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.grants import grant
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.kafka.rights import Operation, Right, principal
-from surecount.cluster.kafka.topic_rules import Topic, output_names
+from surecount.cluster.kafka.settings import Topic
+from surecount.cluster.kafka.topic_rules import output_names
 from surecount.cluster.local.spec import SUPERVISOR
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError

@@ -20,10 +20,10 @@ from confluent_kafka import Producer
 from typer.testing import CliRunner
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
 from surecount.audit.count.share import ALL
 from surecount.audit.count.state import Store
 from surecount.audit.follow.follow import Follower, Progress
+from surecount.audit.run import audit
 from surecount.cli.main import app
 from surecount.cluster.kafka import clients
 from surecount.history.cuts.consistent_cut import find_cut

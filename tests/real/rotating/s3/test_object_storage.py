@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.audit import audit
+from surecount.audit.run import audit
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import LEDGER
 from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, maker, read

@@ -12,12 +12,13 @@ import pytest
 from sqlalchemy import func, select, update
 
 from surecount.answers.view import adjusting
+from surecount.answers.view.adjusted import Adjusted, total_of
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.queries import parse
 from surecount.answers.view.records import UnreadableError, read
 from surecount.answers.view.sheets import cells_of, columns_of
 from surecount.answers.view.totals import measures_of as shown
-from surecount.answers.view.totals import merged_outputs
+from surecount.history.outputs.merging import Correction
 from surecount.model.config import Pipeline
 from tests.support.adjusted_view import CORRECTIONS, PARTITIONS, RESULTS, Life, Topics
 from tests.support.filled_view import shop
@@ -83,6 +84,17 @@ def test_views_that_share_the_partitions_give_the_model(view: dict[str, str]) ->
     with ThreadPoolExecutor(4) as threads:
         list(threads.map(fill, topics.records))
     check(pipeline, topics, lives)
+
+
+def merged_outputs(outputs, horizon_ms):
+    """Merge all outputs of one key and window. None if it is in no answer."""
+    adjusted, corrections = Adjusted(), []
+    for partition, offset, record in outputs:
+        adjusted.add((partition, offset, record))
+        if record.late_by_ms is not None:
+            adjustment = record.adjustment.id if record.adjustment else None
+            corrections.append(Correction(partition, offset, record.late_by_ms, adjustment, total_of(record)))
+    return adjusted.merged(corrections, horizon_ms)
 
 
 @pytest.mark.parametrize("seed", range(10))

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.positions import Position
+from surecount.answers.view.store import Store
 from tests.support.view_batches import CORRECTIONS, RESULTS, batch_of, ends, record, rows
 
 

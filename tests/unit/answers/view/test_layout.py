@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from surecount.answers.view.database import Database
+from surecount.answers.view.positions import Position, read_progress
 from surecount.answers.view.records import Shape
-from surecount.answers.view.store import FencedError, Position, Store, check_replaceable, drop_spare, read_progress
+from surecount.answers.view.store import FencedError, Store, check_replaceable, drop_spare
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres

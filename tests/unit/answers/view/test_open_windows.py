@@ -11,9 +11,10 @@ import pytest
 from surecount.answers.view.answers import Answers, NotYetError
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
+from surecount.answers.view.positions import Position
 from surecount.answers.view.queries import BadQueryError, parse
 from surecount.answers.view.records import DELETED, Batch, Missing, read_running
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 from surecount.history.outputs.values import ms_of
 from tests.support.adjusted_view import RESULTS, Topics
 from tests.support.examples import full_suite_only

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from surecount.answers.view.database import Database, RefusedDataError, UnavailableError
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Missing, Shape
-from surecount.answers.view.store import FencedError, Position, Store
+from surecount.answers.view.store import FencedError, Store
 from surecount.model import config
 from tests.support.examples import full_suite_only
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres

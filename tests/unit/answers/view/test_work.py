@@ -9,13 +9,15 @@ from unittest.mock import patch
 
 from sqlalchemy import event
 
-from surecount.answers.view import queries, values
+from surecount.answers.view import queries
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.fill import shapes
+from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch
-from surecount.answers.view.store import Position, Store
+from surecount.answers.view.store import Store
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.times import from_rfc3339
+from surecount.history.outputs import values
 from surecount.operate.lifecycle import batch as run
 from tests.support.busy_topics import BusyMeter
 from tests.support.filled_view import fill, shop, window

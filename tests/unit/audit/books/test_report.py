@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from rich.console import Console
 
-from surecount.audit import Amount, Books, Difference, Flow, IngestBooks, Report
-from surecount.audit.books.report import joined
+from surecount.audit.books.differences import Amount, Difference
+from surecount.audit.books.report import Books, Flow, IngestBooks, Report, joined
 
 BOOKS = Books(
     aggregate="per_customer",

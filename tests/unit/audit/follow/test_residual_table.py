@@ -13,8 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from surecount.audit.count import residual_table
-from surecount.audit.count.residual_table import CHECKPOINTS, ResidualTable, Rows, Verdict
+from surecount.audit.count.residual_table import CHECKPOINTS, ResidualTable, Verdict
 from surecount.audit.records.truth import Truth
+from surecount.audit.subtotals.subtotal import Rows
 from surecount.history.deletions.retention import Reach
 from tests.support.examples import examples
 from tests.support.shop_topics import PIPELINE

@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
-from surecount.audit.dedup.ingest import IngestJudge, RawRecords
 from surecount.audit.outputs.offsets.beginnings import Beginnings, Deleted
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.proofs.upstream import Upstream
@@ -25,6 +24,7 @@ from surecount.history.cuts.consistent_cut import Cut, Unread
 from surecount.history.deletions.retention import Evidence, ReadTime
 from surecount.model.config import Kafka, Pipeline
 from tests.support.examples import examples
+from tests.support.ingest_judge import IngestJudge, RawRecords
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, Topics
 from tests.support.two_clusters import (
     BY_ID,

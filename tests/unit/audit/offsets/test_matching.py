@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.audit.outputs.contents import OMITTED
-from surecount.audit.outputs.offsets.matching import Columns, Fault, Matcher
+from surecount.audit.outputs.offsets.matching import Fault, Matcher
 
 Item = tuple[int, int, int]
 """Origin, digest of the content, and verdict."""
@@ -70,13 +70,3 @@ def test_each_fault_is_named(outputs: list[Item], faults: list[Fault], left: int
     _, mismatches = match(found, outputs)
     assert [fault for _, _, fault in mismatches] == faults
     assert found.found.tolist().count(0) == left
-
-
-@given(st.lists(st.tuples(st.integers(0, 9), st.integers(-(1 << 63), (1 << 63) - 1))))
-def test_columns_are_sorted_together_by_the_first(rows: list[tuple[int, int]]) -> None:
-    columns = Columns(origin="Q", time="q")
-    for origin, time in rows:
-        columns.extend(origin=[origin], time=[time])
-    found = columns.sorted()
-    in_order = sorted(rows, key=lambda row: row[0])
-    assert [*zip(found["origin"].tolist(), found["time"].tolist(), strict=True)] == in_order

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.answers.view.records import format_ms, key_text
-from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, WINDOWS, rows_of, stored_key, stored_time
-from surecount.audit.records.times import FOREVER, NEVER
+from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, WINDOWS, rows_of, stored_key
+from surecount.audit.records.times import FOREVER, NEVER, stored_time
 
 RECORD = {
     "aggregate": "a",

@@ -11,12 +11,14 @@ from pathlib import Path
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount.cli import templates
-from surecount.cluster.flink.code import PROJECT, check_decode, package
+from surecount.cluster.flink.code import check_decode
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config import Pipeline
 from tests.support.examples import full_suite_only
+from tests.support.projects import package
 
 
 def with_decode(file: Path, decode: str) -> Pipeline:
@@ -93,11 +95,6 @@ def test_a_module_that_was_imported_from_a_deleted_file_is_refused(tmp_path: Pat
         check_decode(file, with_decode(file, "moved_module:decode"))
 
 
-def test_batchwise_can_still_be_imported_from_udfs_decode() -> None:
-    program = "from udfs.decode import batchwise as old; from surecount import batchwise; assert old is batchwise"
-    subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
-
-
 def test_a_module_that_fails_is_a_clear_error(tmp_path: Path) -> None:
     file, _ = templates.write(tmp_path, "x")
     (tmp_path / "broken.py").write_text("1 / 0")
@@ -105,11 +102,10 @@ def test_a_module_that_fails_is_a_clear_error(tmp_path: Path) -> None:
         check_decode(file, with_decode(file, "broken:decode"))
 
 
-# It imports a module of the user's in each way, and one of ours as the first template did.
+# It imports a module of the user's in each way.
 METRICS = """
 import udfs.rows
 from udfs import windows
-from udfs.decode import batchwise
 from . import worker
 
 def decode(value):
@@ -125,14 +121,16 @@ def test_a_users_modules_with_the_names_of_ours_are_found_by_commands(tmp_path: 
     for name in ("rows", "windows", "worker", "deduplicate"):
         (tmp_path / "udfs" / f"{name}.py").write_text(f"NAME = {name!r}\n")
     program = f"""
-from udfs.metrics import Flows
-from surecount import config, testing
+from surecount.udfs.metrics import Flows
+from surecount import testing
+from surecount.model import config
 from surecount.audit.records.truth import Truth
+from surecount.engine.decoding.samples import Sample
 from surecount.operate.lifecycle import trial
 print(testing.run({str(file)!r}, [testing.Record(b"7", 1)]).results[0]["key"]["customer"])
 pipeline = config.load(__import__("pathlib").Path({str(file)!r}))
 print(Truth(pipeline).judge(b"7", 1).values[0])
-print([reason for reason, _ in trial.rejects_of(pipeline, [trial.Sample(b"7", 1), trial.Sample(b"x", 1)])])
+print([reason for reason, _ in trial.rejects_of(pipeline, [Sample(b"7", 1), Sample(b"x", 1)])])
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.stdout.splitlines() == [*["rows windows worker deduplicate"] * 2, "['decode_failed']"], done.stderr

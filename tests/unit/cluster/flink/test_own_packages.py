@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from surecount._util.places import PROJECT
+from surecount._util.shared_names import PACKAGES
 from surecount._util.user_modules import root_of
-from surecount.cluster.flink.code import PROJECT, package, program
-from surecount.released_names import PACKAGES
-from tests.support.projects import DECODE, write_packages
+from surecount.cluster.flink.code import program
+from tests.support.projects import DECODE, package, write_packages
 
 PIPELINE = f"""
 name = "own"
@@ -24,6 +25,12 @@ decode = "{DECODE}"
 name = "n"
 key = ["customer"]
 window = "1 s"
+"""
+MINE = """
+from udfs.field_names import NAMES
+
+def decode(value):
+    return dict(zip(NAMES, (1, value.decode())))
 """
 
 
@@ -45,14 +52,15 @@ def test_commands_find_the_packages_and_ship_them(tmp_path: Path, place: str) ->
     file.write_text(PIPELINE)
     text = f"""
 from pathlib import Path
-from surecount import config
-from surecount.cluster.flink.code import check_decode, package
+from surecount.model import config
+from surecount.cluster.flink.code import check_decode, package_for
+from surecount.engine.decoding.samples import Sample
 from surecount.operate.lifecycle import trial
 file = Path({str(file)!r})
 pipeline = config.load(file)
 check_decode(file, pipeline)
-print([reason for reason, _ in trial.rejects_of(pipeline, [trial.Sample(b"1,ada,7"), trial.Sample(b"x")])])
-package(Path({str(tmp_path / "code")!r}), file, pipeline.source.decode)
+print([reason for reason, _ in trial.rejects_of(pipeline, [Sample(b"1,ada,7"), Sample(b"x")])])
+package_for(Path({str(tmp_path / "code")!r}), file, pipeline)
 """
     assert python(text, tmp_path / "cwd", PROJECT, tmp_path / "path") == "['decode_failed']\n"
     theirs = [path.relative_to(tmp_path / place) for top in PACKAGES for path in (tmp_path / place / top).glob("*.py")]
@@ -79,29 +87,27 @@ print([file for file in files if not file.startswith({str(code)!r})])
 @pytest.mark.parametrize("has_init", [True, False])
 def test_a_checkout_gives_way_to_packages_later_on_the_path(tmp_path: Path, has_init: bool) -> None:
     write_packages(tmp_path)
-    (tmp_path / "udfs" / "rows.py").unlink()
     if not has_init:
         (tmp_path / "udfs" / "__init__.py").unlink()
-    text = "import udfs.windows, udfs.rows, jobs.aggregate; print(udfs.windows.THEIRS, jobs.NAME, udfs.rows.__name__)"
-    assert python(text, tmp_path, PROJECT, tmp_path) == "True theirs surecount.udfs.rows\n"
+    text = "import udfs.windows, jobs.aggregate; print(udfs.windows.THEIRS, jobs.NAME)"
+    assert python(text, tmp_path, PROJECT, tmp_path) == "True theirs\n"
 
 
-def test_the_hook_of_a_wheel_gives_released_names_without_an_import_of_surecount(tmp_path: Path) -> None:
-    package(tmp_path, tmp_path / "own.toml", None)
-    (tmp_path / "surecount.pth").write_bytes((PROJECT / "deploy" / "wheel" / "surecount.pth").read_bytes())
+def test_a_function_in_our_own_udfs_is_found_and_is_in_no_digest(tmp_path: Path) -> None:
+    """`surecount new` puts it there in a checkout, and the guide says so for an image."""
+    checkout, empty = tmp_path / "checkout", tmp_path / "empty"
+    empty.mkdir()
+    package(checkout, tmp_path / "own.toml", None)
+    ours = checkout / "surecount" / "udfs"
+    (ours / "field_names.py").write_text("NAMES = ('ts', 'customer')\n")
+    (ours / "mine.py").write_text(MINE)
     text = f"""
-import site, sys
-site.addsitedir({str(tmp_path)!r})
-assert "surecount" not in sys.modules
-import udfs.metrics
-print(udfs.metrics.__name__)
+from pathlib import Path
+from surecount._util import user_modules
+from surecount.engine.decoding.own_decode import resolve
+print(resolve("udfs.mine:decode")(b"ada"), user_modules.files_of(Path({str(tmp_path)!r}), ["udfs.mine"]))
 """
-    packages = [entry for entry in sys.path if entry.endswith("site-packages")]
-    done = subprocess.run(
-        [sys.executable, "-S", "-P", "-c", text],
-        env={"PYTHONPATH": os.pathsep.join(packages)}, capture_output=True, text=True, check=False, timeout=120,
-    )  # fmt: skip
-    assert done.stdout == "surecount.udfs.metrics\n", done.stderr
+    assert python(text, empty, checkout) == "{'ts': 1, 'customer': 'ada'} {}\n"
 
 
 def test_a_package_with_data_travels_only_from_beside_the_pipeline_file(

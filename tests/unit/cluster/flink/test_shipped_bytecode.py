@@ -10,6 +10,7 @@ import sys
 import zipfile
 
 from surecount.cluster.flink import code
+from tests.support.projects import package
 
 PROGRAM = """
 from importlib.machinery import SourceFileLoader
@@ -21,7 +22,7 @@ print(*compiled)
 
 
 def test_a_worker_compiles_only_what_has_changed(tmp_path):
-    code.package(tmp_path / "client", tmp_path / "shop.toml", None)
+    package(tmp_path / "client", tmp_path / "shop.toml", None)
     worker = shutil.copytree(tmp_path / "client", tmp_path / "worker")
     for file in worker.rglob("*.py"):
         os.utime(file, (1e9, 1e9))

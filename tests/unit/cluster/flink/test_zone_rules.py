@@ -8,13 +8,13 @@ import pytest
 
 from surecount.audit.records.text_times import TextTimes
 from surecount.cluster.flink import zone_rules
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.engine.fields import time_columns, time_texts
 from surecount.engine.fields.times import to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.engine.windowing.aggregate_changes import AggregateChanges
 from surecount.model import config
 from surecount.model.config.kept_rules import kept
+from surecount.model.config.stored import config_of
 from surecount.model.config.zones import installed_rules, tzdata_version
 from surecount.operate.lifecycle.upgrade_plan import plan
 from tests.support.calendar_model import ms, tzif

@@ -9,7 +9,8 @@ from confluent_kafka import KafkaError
 from confluent_kafka.admin import ConsumerGroupListing, ListConsumerGroupsResult
 
 from surecount.cluster.kafka import admin, clients
-from surecount.cluster.kafka.admin import Admin, NoBrokerError
+from surecount.cluster.kafka.admin import Admin
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.model.config import Kafka
 
 

@@ -9,11 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from jobs import connectors
 from surecount._util.credentials import checked_ca_file
 from surecount.cluster.kafka import clients, reader
 from surecount.cluster.kafka import security as translation
 from surecount.errors import SurecountError
+from surecount.jobs import connectors
+from surecount.jobs.sinks import producer_properties
 from surecount.model.config import Kafka
 from tests.support.secured import SECRET, pipeline, sasl
 
@@ -41,7 +42,7 @@ def test_the_java_client_gets_the_locations_of_secrets_and_no_secret(tmp_path: P
     )
     for properties in (
         connectors.consumer_properties(secured, secured.aggregate_job, arguments),
-        connectors.producer_properties(secured),
+        producer_properties(secured),
     ):
         assert expected.items() <= properties.items()
 

@@ -9,15 +9,8 @@ import pytest
 
 from surecount.cluster.kafka.reader import consumer_config
 from surecount.cluster.kafka.record_limits import limits
-from surecount.cluster.kafka.topic_rules import (
-    Cluster,
-    Topic,
-    check_names,
-    check_outputs,
-    output_faults,
-    wanted_outputs,
-    wanted_raw,
-)
+from surecount.cluster.kafka.settings import Cluster, Topic
+from surecount.cluster.kafka.topic_rules import check_names, check_outputs, output_faults, wanted_outputs, wanted_raw
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.support.healthy_pipeline import RELAYED

@@ -117,7 +117,7 @@ def field_fault(found: list[Any], field: spec.Field, is_time: bool) -> str | Non
     return None if fits else reasons.TOO_MANY_DECIMALS
 
 
-def check_fault(found: list[Any], check: spec.Check) -> str | None:
+def check_fault(found: list[Any], check: spec.Condition) -> str | None:
     if found in ([], [None]):
         return None
     value = Decimal(found[0]).scaleb(check.field.scale) if check.field.type == "decimal" else found[0]

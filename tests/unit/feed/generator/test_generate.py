@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.errors import SurecountError
 from surecount.feed.generator.generate import Options, Summary, _check_times, _chosen, _paced, generate
 from surecount.feed.generator.plan import plan

@@ -5,15 +5,8 @@ from __future__ import annotations
 import pytest
 
 from surecount.feed.rejects.reading import REASONS, Reject
-from surecount.feed.rejects.replay import (
-    _CHUNK_BYTES,
-    ONLY_WHEN_NAMED,
-    LeftOutError,
-    Summary,
-    Targets,
-    _Chunk,
-    check_chosen,
-)
+from surecount.feed.rejects.replay import _CHUNK_BYTES, Summary, _Chunk
+from surecount.feed.rejects.targets import ONLY_WHEN_NAMED, LeftOutError, Targets, check_chosen
 from surecount.model.config import Pipeline, parse
 from tests.support.rejects import reject
 

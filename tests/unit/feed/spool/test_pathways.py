@@ -6,8 +6,8 @@ import time
 
 import pytest
 
+from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.spool_positions import HEADER
-from surecount.cluster.kafka.topic_rules import Topic
 from surecount.errors import SurecountError
 from surecount.feed.spool.events import Event
 from surecount.feed.spool.pathways import Route, chosen

@@ -17,7 +17,6 @@ from surecount.history.periods.rows import Totals as PeriodTotals
 from surecount.history.periods.rows import read
 from surecount.history.periods.shapes import aggregate_of, shape_of
 from surecount.model.spec import Aggregate, Field, Measure
-from surecount.operate.amend import merging as released
 from surecount.operate.amend.recount_differences import differs
 from tests.support.remainders import left_out
 
@@ -78,7 +77,6 @@ def test_the_rows_of_a_statement_of_version_1_still_add_up_to_its_head(remainder
     [
         lambda: Total.empty(Aggregate("a", (), (), 1_000, others=(MEDIAN,))),
         lambda: Total.of_values(1, {("median", "f"): 1}),
-        lambda: released.Total(1, {("median", "f"): 1}),
         lambda: by_kind([("median", "f")]),
         lambda: Totals(AggregatePlan("a", 1_000, (), (), others=(MEDIAN,))).written(),
         lambda: aggregate_of("a", shape_of(Aggregate("a", (), (), 1_000, others=(MEDIAN,)))),
@@ -92,10 +90,3 @@ def test_an_unknown_measure_raises(use):
 def test_an_unknown_measure_raises_in_the_audit():
     with pytest.raises(KeyError, match="median"):
         Tally(1, {("median", "f"): 1}).add(Tally(1, {("median", "f"): 2}))
-
-
-def test_released_totals_still_merge():
-    total = released.Total(1, {("sum", "f"): Fraction(0.1), ("max", "n"): 3, ("avg", "n"): (3, 1)})
-    total.merge(released.Total.of({"count": 1, "sum": {"f": 0.2}, "avg": {"n": {"sum": 4, "count": 1}}}))
-    assert total.members() == members([0.1, 0.2]) | {"avg": {"n": {"sum": 7, "count": 2}}}
-    assert total.lacking == {("max", "n")} and released.spelled(released.plus(total.values["sum", "f"], 1)) == 1.3

@@ -7,7 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from surecount.audit import Difference, Report
+from surecount.audit.books.differences import Difference
+from surecount.audit.books.report import Report
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Cut, Recount, Span, Void
 from surecount.history.journal.log import Journal

@@ -16,9 +16,10 @@ import surecount as sc
 from docs import typed_settings
 from surecount import testing
 from surecount.cluster.flink import code
-from surecount.cluster.flink.run_ledger import config_of, hash_of
+from surecount.cluster.flink.run_ledger import hash_of
 from surecount.cluster.local.layout import EXAMPLES, PROJECT
 from surecount.model import config
+from surecount.model.config.stored import config_of
 from tests.support.examples import full_suite_only
 
 FILE = """import surecount as sc

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 import surecount
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config.python_files import content_of
+from surecount.model.config.stored import config_of
 
 DAY = 86_400_000
 AGGREGATE = [{"name": "a", "key": ["customer"], "window": "1 h"}]

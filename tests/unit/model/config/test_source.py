@@ -10,7 +10,7 @@ from jsonschema import Draft202012Validator
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.model.spec import Check, EventTime, Field
+from surecount.model.spec import Condition, EventTime, Field
 
 BASE: dict[str, Any] = {
     "name": "shop",
@@ -45,19 +45,22 @@ def parsed(**source: Any) -> Pipeline:
 @pytest.mark.parametrize(
     ("check", "spec"),
     [
-        ({"field": "amount", "min": 0}, Check(Field("amount", "int"), True, 0)),
-        ({"field": "shard", "one_of": [1, 2]}, Check(Field("shard", "int"), True, allowed=(1, 2))),
-        ({"field": "ts", "max": 5}, Check(Field("ts", "int"), True, None, 5)),
-        ({"field": "tax", "min": "-0.10", "max": 2}, Check(Field("tax", "decimal", 2), True, -10, 200)),
-        ({"field": "tax", "min": 0.1}, Check(Field("tax", "decimal", 2), True, 10)),
-        ({"field": "weight", "min": "0.1", "max": 2}, Check(Field("weight", "float"), True, 0.1, 2.0)),
-        ({"field": "note", "one_of": ["a"]}, Check(Field("note", "string"), allowed=("a",))),
-        ({"field": "level", "one_of": [1], "required": False}, Check(Field("level", "int"), False, allowed=(1,))),
-        ({"field": "a.b", "type": "string"}, Check(Field("a.b", "string"))),
-        ({"field": "a.b", "type": "decimal", "scale": 3, "max": "1e3"}, Check(Field("a.b", "decimal", 3), high=10**6)),
+        ({"field": "amount", "min": 0}, Condition(Field("amount", "int"), True, 0)),
+        ({"field": "shard", "one_of": [1, 2]}, Condition(Field("shard", "int"), True, allowed=(1, 2))),
+        ({"field": "ts", "max": 5}, Condition(Field("ts", "int"), True, None, 5)),
+        ({"field": "tax", "min": "-0.10", "max": 2}, Condition(Field("tax", "decimal", 2), True, -10, 200)),
+        ({"field": "tax", "min": 0.1}, Condition(Field("tax", "decimal", 2), True, 10)),
+        ({"field": "weight", "min": "0.1", "max": 2}, Condition(Field("weight", "float"), True, 0.1, 2.0)),
+        ({"field": "note", "one_of": ["a"]}, Condition(Field("note", "string"), allowed=("a",))),
+        ({"field": "level", "one_of": [1], "required": False}, Condition(Field("level", "int"), False, allowed=(1,))),
+        ({"field": "a.b", "type": "string"}, Condition(Field("a.b", "string"))),
+        (
+            {"field": "a.b", "type": "decimal", "scale": 3, "max": "1e3"},
+            Condition(Field("a.b", "decimal", 3), high=10**6),
+        ),
     ],
 )
-def test_a_check_has_the_type_of_its_field(check: dict[str, Any], spec: Check) -> None:
+def test_a_check_has_the_type_of_its_field(check: dict[str, Any], spec: Condition) -> None:
     assert parsed(check=[check]).spec().checks == (spec,)
 
 
@@ -258,7 +261,7 @@ def test_the_cloudevents_format_sets_defaults() -> None:
     spec = parsed(format="cloudevents", event_time=None).spec()
     assert spec.event_time == EventTime("time", "rfc3339")
     assert spec.event_id == (Field("source", "string"), Field("id", "string"))
-    assert spec.checks == (Check(Field("specversion", "string"), allowed=("1.0",)),)
+    assert spec.checks == (Condition(Field("specversion", "string"), allowed=("1.0",)),)
 
 
 def test_settings_override_the_cloudevents_defaults() -> None:

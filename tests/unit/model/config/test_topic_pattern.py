@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from surecount.cli import plan
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.cluster.kafka.rights import needed
 from surecount.errors import SurecountError
 from surecount.feed.generator.generate import Options, generate
 from surecount.feed.spool.pathways import chosen
 from surecount.history.ledger import versions
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 from surecount.model.config.topic_patterns import fixed_beginning
 from surecount.operate.lifecycle import batch
 from surecount.operate.lifecycle.restore_rules import check_restore

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.errors import SurecountError
 from surecount.model import config
+from surecount.model.config.stored import config_of
 
 SECRET = "hunter2hunter2"
 POSTGRES = "postgresql://ada@db/shop"

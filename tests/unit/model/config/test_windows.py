@@ -4,9 +4,9 @@ import tomllib
 
 import pytest
 
-from surecount.cluster.flink.run_ledger import config_of
 from surecount.errors import SurecountError
 from surecount.model.config import parse
+from surecount.model.config.stored import config_of
 from surecount.model.spec import Window
 
 FILE = 'name = "p"\n[source]\ntopics = ["in"]\nevent_time = "kafka"\n[[aggregate]]\nname = "a"\nkey = []\n'

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pyarrow.compute as pc
 import pytest
 
-from surecount.audit import audit
 from surecount.audit.records.truth import Truth
+from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.engine.decoding.decode import Decoder
 from surecount.engine.fields.times import to_rfc3339

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.operate.doctor import flink_rules
 from surecount.operate.doctor.facts import Installed, Versions
-from surecount.operate.doctor.flink_rules import SURECOUNT_JAR
 from tests.support.healthy_pipeline import (
     CONNECTORS,
     HERE,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Digest, Origin, Span, Taken
 from surecount.history.journal.log import Journal

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from surecount.cluster.kafka.rights import needed
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.operate.doctor import kafka_rules
 from surecount.operate.doctor.facts import (
     Lacking,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -43,20 +42,3 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
         operation(Control(RELAYED, Path("shop.toml"), None, {}, on_note=notes.append))  # no client of Flink to use
     assert checked == [(expected, 2)]
     assert notes == ["west has no topic\n  → the relay starts to read when it exists"]
-
-
-FORMER_PLACES = {
-    "flink.submit": "submit build_successor check_outputs_empty confirm offset_resets resets versions "
-    "client_environment check_client_tls",
-    "flink.restore": "LATEST check_accepted find first_offsets ids_of_topics",
-    "flink.restore_rules": "ACCEPTABLE EARLIEST NAMESAKE Refusal check_restore refused_successor",
-    "flink.namesakes": "refuse_namesakes unknown_to_ledger",
-    "flink.unfinished": "Outcome outcome_of check_same check_not_finished",
-    "cli.life": "prepare",
-}
-
-
-@pytest.mark.parametrize("module", FORMER_PLACES)
-def test_names_that_moved_are_importable_at_their_former_place(module: str) -> None:
-    former = import_module(f"surecount.{module}")
-    assert [name for name in FORMER_PLACES[module].split() if not hasattr(former, name)] == []

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from surecount.cluster.flink.run_ledger import TakenError
+from surecount.cluster.flink.steps import noted
 from surecount.errors import SurecountError
-from surecount.operate.lifecycle.life import Troubles, noted
+from surecount.operate.lifecycle.life import Troubles
 from tests.support.healthy_pipeline import RELAYED
 
 RELAY, INGEST, AGGREGATE = RELAYED.jobs

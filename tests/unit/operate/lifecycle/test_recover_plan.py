@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from surecount.cluster.flink.accepted import ACCEPTABLE
-from surecount.cluster.kafka.topic_rules import Topic
+from surecount.cluster.kafka.settings import Topic
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle.backup import Backup, JobBackup, SendPosition

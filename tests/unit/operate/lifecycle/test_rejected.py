@@ -11,11 +11,11 @@ import pytest
 
 from surecount.cli import run
 from surecount.cluster.flink.code import check_decode
+from surecount.engine.decoding.samples import Sample
 from surecount.errors import SurecountError
 from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.operate.lifecycle import control, life, rejected, trial
-from surecount.operate.lifecycle.trial import Sample
 from tests.support.examples import full_suite_only
 
 FILE, NOW = Path("shop.toml"), 1_700_000_000_000

@@ -12,12 +12,13 @@ import pytest
 
 from surecount.cluster.flink import snapshots
 from surecount.cluster.flink.accepted import ACCEPTABLE
-from surecount.cluster.flink.run_ledger import Run, config_of
+from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 from surecount.operate.lifecycle.restore_rules import EARLIEST, check_restore, refused_successor, statement
 from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
 

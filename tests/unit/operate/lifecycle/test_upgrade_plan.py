@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from surecount.cli import upgrade
-from surecount.cluster.flink.run_ledger import Run, config_of
+from surecount.cluster.flink.run_ledger import Run
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 from surecount.operate.lifecycle.upgrade_plan import Plan, plan, recount_command
 
 CONTENT: dict[str, Any] = {

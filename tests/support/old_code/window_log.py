@@ -2,11 +2,11 @@
 
 State of a bucket, in a :class:`~surecount.engine.state.store.Store`:
 
-- The *window manifest* (:mod:`surecount.engine.window_manifest`).
+- The *window manifest* (:mod:`.window_manifest`).
 - *Segments*: one encoded partial each (:mod:`surecount.engine.windowing.partials`), named
   ``aggregate|start|end|number``.
-- For each ``distinct`` measure, the sets of open windows (:mod:`surecount.engine.distinct_sets`) and those of closed
-  ones within the horizon (:mod:`surecount.engine.kept_sets`).
+- For each ``distinct`` measure, the sets of open windows (:mod:`.distinct_sets`) and those of closed
+  ones within the horizon (:mod:`.kept_sets`).
 
 Appending writes one segment and reads none. When more was appended than the last merge left, the segments are merged
 into one. So state stays proportional to the distinct keys of open windows.
@@ -22,16 +22,17 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount._released.combine import Piece
-from surecount._released.distinct_sets import DistinctSet, Node
-from surecount._released.kept_sets import KeptSets
-from surecount._released.window_manifest import VERSION, Manifest, OpenWindow
 from surecount.engine.fields.numbers import Int64s
 from surecount.engine.state.store import Store
 from surecount.engine.windowing import measures, partials, value_hashes, window_bounds
 from surecount.engine.windowing.aggregate_changes import NO_CHANGES, AggregateChanges, added_measures
 from surecount.engine.windowing.distinct_values import Values
 from surecount.model.spec import Aggregate, Field, Measure, Spec
+from tests.support.old_code.combine import Piece
+from tests.support.old_code.distinct_sets import DistinctSet, Node
+from tests.support.old_code.kept_sets import KeptSets
+from tests.support.old_code.partials import merge as merge_partials
+from tests.support.old_code.window_manifest import VERSION, Manifest, OpenWindow
 
 MANIFEST_VERSION = VERSION
 NO_WATERMARK = -(1 << 63)
@@ -266,7 +267,7 @@ class WindowLog:
         for name in window.segments():
             self._store.remove_segment(name)
         window.first = window.next
-        return partials.merge(merged, aggregate)
+        return merge_partials(merged, aggregate)
 
     def _rewrite(self, window: OpenWindow, merged: pa.RecordBatch, aggregate: Aggregate) -> None:
         data = partials.encode(merged, aggregate)

@@ -1,14 +1,11 @@
-"""Functions of :mod:`surecount.engine.windowing.partials` that pages do not need."""
+"""Functions of :mod:`surecount.engine.windowing.partials` that only the window logs used."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-import numpy as np
-import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine.fields import numbers
 from surecount.engine.windowing import measures
 from surecount.engine.windowing.partials import concat, merged_by
 from surecount.model.spec import Aggregate
@@ -23,11 +20,3 @@ def sums(partial: pa.RecordBatch, aggregate: Aggregate) -> list[list[int]]:
     """Return each sum column as Python integers."""
     count = len(aggregate.sums)
     return [measures.integers(partial.column(measure.column)) for measure in measures.of(aggregate)[:count]]
-
-
-def float_units(values: npt.NDArray[np.float64]) -> list[int]:
-    """Return finite doubles as integers in units of 2**-1074."""
-    (low, high), shift = numbers.float_parts(values)
-    return [
-        numbers.join_limbs([a, b]) << by for a, b, by in zip(low.tolist(), high.tolist(), shift.tolist(), strict=True)
-    ]

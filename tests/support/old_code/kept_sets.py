@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 import orjson
 
-from surecount._released.distinct_sets import DistinctSet, Node
 from surecount.engine.state.store import Store
+from tests.support.old_code.distinct_sets import DistinctSet, Node
 
 Roots = dict[str, Node]
 """The roots of a window's sets, by the name of the field."""

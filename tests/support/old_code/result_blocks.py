@@ -12,10 +12,10 @@ from dataclasses import dataclass
 
 import orjson
 
-from surecount._released.window_log import Merged
 from surecount.engine.fields import times
 from surecount.engine.fields.arrow_columns import to_list
 from surecount.engine.windowing import measures
+from tests.support.old_code.window_log import Merged
 
 MAX_RECORDS = 2000
 _MAX_CHARACTERS = 4 << 20

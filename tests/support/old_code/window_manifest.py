@@ -10,9 +10,9 @@
 
 Version 2 adds:
 
-- To a window in ``open``, the roots of its sets (:mod:`surecount.engine.distinct_sets`) by field, if it has any.
+- To a window in ``open``, the roots of its sets (:mod:`.distinct_sets`) by field, if it has any.
 - ``added``: ``{aggregate:{"kind field":[earlier runs,ms]}}``, like ``started`` for measures that an upgrade has added.
-- ``kept``: the sets of closed windows (:mod:`surecount.engine.kept_sets`).
+- ``kept``: the sets of closed windows (:mod:`.kept_sets`).
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from typing import Any
 
 import orjson
 
-from surecount._released.kept_sets import Kept, Roots, roots_from_json
 from surecount.engine.state.store import UnknownVersionError
+from tests.support.old_code.kept_sets import Kept, Roots, roots_from_json
 
 VERSION = 2
 

@@ -1,45 +1,50 @@
-"""Judge ingest in memory, from lists. The audit now passes rows from a spill to the same judges."""
+"""Feed the audit's judges of the ingest job from lists. The audit itself passes them the rows of a spill."""
 
 from __future__ import annotations
 
+from array import array
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from copy import copy
 from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
-from surecount._released.audit_matching import Columns
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import IngestBooks
-from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts
-from surecount.audit.dedup.ingest import BEYOND_HORIZON, OUTPUTS, RAW, OriginJudge, RawVerdicts
+from surecount.audit.dedup.events import CLEAN, DUPLICATES, REJECTS, EventJudge, PathwayAccounts
+from surecount.audit.dedup.ingest import OUTPUTS, RAW, OriginJudge, RawVerdicts
 from surecount.audit.outputs.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.records.judged import Verdict
+from surecount.audit.records.reasons import BEYOND_HORIZON
 from surecount.audit.records.rules import FILTERED
 from surecount.audit.scratch.spill import Rows, rows_of
 
 
-class Orphans:
-    """Clean records whose raw records are deleted.
+class Columns:
+    """Columns of numbers that grow together, each with a type code of ``array``. The first one is the sort key."""
 
-    Duplicates of their events are recognised by the ids and times kept here.
-    """
+    def __init__(self, **codes: str) -> None:
+        self._columns: dict[str, array[int]] = {name: array(code) for name, code in codes.items()}
 
-    def __init__(self) -> None:
-        self.columns = Columns(origin="Q", id="Q", time="q", watermark="q", replayed="B")
+    def extend(self, **values: Iterable[int]) -> None:
+        """Append the same number of values to every column."""
+        for name, column in self._columns.items():
+            column.extend(values[name])
 
-    def add(
-        self,
-        origins: Iterable[int],
-        ids: Iterable[int],
-        times: Iterable[int],
-        watermarks: Iterable[int],
-        replayed: Iterable[bool],
-    ) -> None:
-        """Add clean records, with the ids and times of their events."""
-        self.columns.extend(origin=origins, id=ids, time=times, watermark=watermarks, replayed=map(int, replayed))
+    def sorted(self) -> dict[str, npt.NDArray[Any]]:
+        """Return all columns as numpy arrays, sorted by the first one. Empties this object to save memory."""
+        order = None
+        arrays = {}
+        for name in list(self._columns):
+            column = self._columns.pop(name)
+            values = np.frombuffer(column, column.typecode) if column else np.empty(0, column.typecode)
+            if order is None:
+                order = np.argsort(values, kind="stable")
+            arrays[name] = values[order]
+        return arrays
 
 
 class RawRecords(RawVerdicts):
@@ -90,23 +95,11 @@ class IngestJudge:
         """Reason, origin and the audit's verdict for each record that ingest failed on."""
         self.counted_again = 0
         """Clean records whose event was already in clean, and which came beyond the horizon or were replayed."""
-        self.orphans = Orphans()
         accounts, columns = PathwayAccounts(raw.pathway_partitions), raw.columns.sorted()
         verdicts = copy(raw)  # the caller's counts stay as they are
         verdicts.by_reason, verdicts.given_up = Counter(), self.given_up
         self._events = EventJudge(accounts, differences, horizon_ms, has_duplicates_topic, deleted)
         self._origins = OriginJudge(verdicts, rows_of(RAW, len(columns["origin"]), **columns), self._events)
-
-    def are_before_cut(self, origins: Sequence[int]) -> list[bool]:
-        """Whether the raw record of each output is deleted."""
-        if (beginnings := self._events.deleted.raw) is None:
-            return [False] * len(origins)
-        found = np.array(origins, np.uint64)
-        return [*map(bool, beginnings.deleted(found) & self._origins.lacks(found))]
-
-    def find_before_cut(self, origins: Sequence[int], *, is_clean: bool) -> None:
-        """Add clean records, or else rejects, whose raw records are deleted."""
-        self._origins.find_before_cut(CLEAN if is_clean else REJECTS, np.array(origins, np.uint64))
 
     def find_clean(
         self, origins: Sequence[int], contents: Sequence[int], watermarks: Sequence[int], replayed: Sequence[bool]
@@ -123,15 +116,9 @@ class IngestJudge:
         """Add records of the duplicates topic."""
         self._origins.find(DUPLICATES, _outputs(origins, contents))
 
-    def find_void(self, ids: Collection[int], too_late: Collection[int]) -> None:
-        """Add void event ids, and the origins of their records that came after the marker. Outputs come first."""
-        self._events.void = np.fromiter(ids, np.uint64)
-        self._origins.find_void(np.fromiter(too_late, np.uint64))
-
     def close(self, pathways: Iterable[str]) -> IngestBooks:
         """Judge missing outputs and all events. Completes the differences, and returns the books."""
-        events, columns = self._origins.close(), self.orphans.columns.sorted()
-        self._events.judge(np.concatenate([events, rows_of(EVENTS, len(columns["id"]), found=CLEAN, **columns)]))
+        self._events.judge(self._origins.close())
         self.counted_again = self._events.counted_again
         return self._events.accounts.books(pathways)
 
