@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
 import pyarrow as pa
 
+from surecount._util.durable import replacing
 from surecount.errors import SurecountError
 
 _WRITING = pa.ipc.IpcWriteOptions(compression="zstd", use_threads=False)
@@ -17,14 +17,9 @@ _READING = pa.ipc.IpcReadOptions(use_threads=False)
 
 def replace_file(path: Path, write: Callable[[IO[bytes]], object]) -> None:
     """Raises SurecountError."""
-    new = path.with_name(f"{path.name}.new")
     try:
-        with new.open("wb") as file:
+        with replacing(path) as file:
             write(file)
-            file.flush()
-            os.fsync(file.fileno())
-        new.replace(path)
-        sync_folder(path.parent)
     except OSError as error:
         raise unusable(path, error) from error
 
@@ -38,15 +33,6 @@ def write_table(file: IO[bytes], table: pa.Table) -> None:
 def read_table(file: IO[bytes]) -> pa.Table:
     """Read the next Arrow stream."""
     return pa.ipc.open_stream(file, options=_READING).read_all()
-
-
-def sync_folder(path: Path) -> None:
-    """Make the names in a folder durable. Raises OSError."""
-    folder = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
 
 
 def unusable(path: Path, error: OSError) -> SurecountError:

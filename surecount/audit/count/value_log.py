@@ -15,7 +15,8 @@ from typing import IO, NamedTuple
 
 import pyarrow as pa
 
-from surecount.audit.count.durable import read_table, sync_folder, unusable, write_table
+from surecount._util.durable import sync
+from surecount.audit.count.durable import read_table, unusable, write_table
 
 _NAME = b"set"
 _PIECE_ROWS = 500_000
@@ -81,7 +82,7 @@ class ValueLog:
     def _begin(self, sets: Mapping[str, pa.Table]) -> Extent:
         number = max(self._numbers(), default=0) + 1
         self._path(number).touch()
-        sync_folder(self._folder)
+        sync(self._folder)
         return self._append(Extent(number), sets)
 
     def _append(self, extent: Extent, sets: Mapping[str, pa.Table]) -> Extent:

@@ -12,8 +12,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from surecount._util.durable import sync
 from surecount._util.versions import version_of
-from surecount.audit.count.durable import replace_file, sync_folder, unusable
+from surecount.audit.count.durable import replace_file, unusable
 from surecount.audit.subtotals.archive import DAMAGE, Archive, Members, packed
 from surecount.audit.subtotals.manifest import checked_json, parse_checked
 from surecount.audit.subtotals.times import Times, as_times
@@ -103,7 +104,7 @@ class Shelf:
         try:
             if not self.folder.is_dir():
                 self.folder.mkdir()
-                sync_folder(self.folder.parent)
+                sync(self.folder.parent)
         except OSError as error:
             raise unusable(self.folder, error) from error
         replace_file(self.folder / name, lambda file: file.write(content))

@@ -14,6 +14,7 @@ from uuid import uuid4
 
 from pyarrow import ArrowException, fs
 
+from surecount._util.durable import replacing, sync
 from surecount.cluster.flink import agreement, s3
 from surecount.cluster.flink.outages import OutageError, repeatable
 from surecount.errors import DeniedError, SurecountError
@@ -199,7 +200,7 @@ class Folder:
                 os.close(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
             fs.copy_files(f"{path}/{name}", draft, source_filesystem=system, destination_filesystem=target)
             if isinstance(target, fs.LocalFileSystem):
-                _sync(Path(draft))
+                sync(Path(draft))
             target.move(draft, f"{target_path}/{name}")
         except (OSError, ArrowException) as error:
             with suppress(OSError, ArrowException):
@@ -340,36 +341,18 @@ def _exists(system: Any, path: str) -> bool:
 
 def _put_locally(folder: Path, draft: str, name: str, content: bytes, *, only_new: bool) -> bool:
     """Write and sync a draft, then rename it. Returns False if ``only_new`` and the file exists."""
-    file = os.open(folder / draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    rename = _link if only_new else Path.replace
     try:
-        with os.fdopen(file, "wb") as stream:
-            stream.write(content)
-            stream.flush()
-            os.fsync(stream.fileno())
-        if only_new:
-            _link(folder / draft, folder / name)
-        else:
-            (folder / draft).replace(folder / name)
+        with replacing(folder / name, draft=folder / draft, mode=0o600, rename=rename) as file:
+            file.write(content)
     except FileExistsError:
         return False
-    finally:
-        (folder / draft).unlink(missing_ok=True)
-    _sync(folder)
     return True
 
 
 def _draft_name(name: str) -> str:
     """A temporary name for an unfinished file. :meth:`Folder.files` does not list such names."""
     return f".{name}.{uuid4().hex[:8]}"
-
-
-def _sync(path: Path) -> None:
-    """Sync a file or folder to disk."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _link(draft: Path, target: Path) -> None:

@@ -9,8 +9,9 @@ from typing import Any
 
 import orjson
 
+from surecount._util.durable import sync
 from surecount.feed.spool.events import Event
-from surecount.feed.spool.folder import Folder, read_json, sync_folder, write_json
+from surecount.feed.spool.folder import Folder, read_json, write_json
 
 
 class Aside:
@@ -47,7 +48,7 @@ class Aside:
             file.flush()
             os.fsync(file.fileno())
         if is_new:
-            sync_folder(self._file.parent)
+            sync(self._file.parent)
         self._count(content)
 
     def _count(self, content: dict[str, Any]) -> None:

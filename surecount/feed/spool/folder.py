@@ -26,6 +26,7 @@ from typing import Any
 import orjson
 from xxhash import xxh3_64_hexdigest
 
+from surecount._util.durable import replacing, sync
 from surecount._util.versions import version_of
 from surecount.errors import SurecountError
 from surecount.feed.spool.events import FilePosition
@@ -74,7 +75,7 @@ class Folder:
         try:
             self.segments_path.mkdir(mode=0o700, parents=True, exist_ok=True)
             for path in new:
-                sync_folder(path.parent)
+                sync(path.parent)
         except OSError as error:
             raise SurecountError(f"{self.path}: {error.strerror}", "name a folder that you can write") from error
 
@@ -208,19 +209,5 @@ def _checksum(content: Mapping[str, object]) -> str:
 
 def write_json(file: Path, content: Mapping[str, object]) -> None:
     """Replace a file in one step, and wait until the disk has it."""
-    draft = file.with_name(f"{file.name}.new")
-    with draft.open("wb") as stream:
+    with replacing(file) as stream:
         stream.write(orjson.dumps({**content, "checksum": _checksum(content)}))
-        stream.flush()
-        os.fsync(stream.fileno())
-    draft.replace(file)
-    sync_folder(file.parent)
-
-
-def sync_folder(path: Path) -> None:
-    """Wait until the disk has the names of a folder's files."""
-    folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)

@@ -14,9 +14,10 @@ from errno import EDQUOT, EFBIG, EMFILE, ENFILE, ENOSPC
 from typing import Literal
 
 from surecount._util import clock
+from surecount._util.durable import sync
 from surecount.errors import SurecountError
 from surecount.feed.spool.events import Entry, FilePosition, encode
-from surecount.feed.spool.folder import HEAD, HEAD_BYTES, VERSION, Folder, moved, sync_folder
+from surecount.feed.spool.folder import HEAD, HEAD_BYTES, VERSION, Folder, moved
 from surecount.feed.spool.frames import build
 from surecount.feed.spool.reader import Reader, Segment
 from surecount.feed.spool.recover import recover
@@ -244,7 +245,7 @@ class Log:
             self._file = file
             _write_all(file, (HEAD % (VERSION, self.identity.id)).encode())
             os.fsync(file)
-            sync_folder(path.parent)
+            sync(path.parent)
             self.identity = moved(self.identity, self.end, self._files)
             self.folder.save_identity(self.identity)
         except OSError as error:

@@ -29,7 +29,7 @@ def test_events_are_for_this_user_only(tmp_path: Path) -> None:
 
 def test_the_disk_has_the_names_of_new_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced: list[Path] = []
-    monkeypatch.setattr(module, "sync_folder", synced.append)
+    monkeypatch.setattr(module, "sync", synced.append)
     for _ in range(2):
         Folder(tmp_path / "new" / "spool").create()
     assert synced == [tmp_path / "new", tmp_path]

@@ -227,7 +227,7 @@ def test_a_kill_in_a_new_segment_keeps_the_position_in_a_followed_file(
 ) -> None:
     position = FilePosition("/var/log/orders", 7, "head", 500)
     assert append(log, entry(b"x" * 500)._replace(file=position)) == ["accepted"]
-    monkeypatch.setattr(module, "sync_folder", lambda _: shutil.copytree(log.folder.path, tmp_path / "killed"))
+    monkeypatch.setattr(module, "sync", lambda _: shutil.copytree(log.folder.path, tmp_path / "killed"))
     append(log, entry(b"begins a segment"))
     killed = open_log(tmp_path / "killed")
     assert killed.file_position(position.path) == position
