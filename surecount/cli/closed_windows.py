@@ -5,15 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import Any
 
 from surecount._util.foreign_text import visible
 from surecount._util.wording import amount
 from surecount.answers.view.adjusted import total_of
 from surecount.answers.view.records import Total, UnreadableError, read
+from surecount.answers.view.spans import local_time
 from surecount.answers.view.totals import measures_of
-from surecount.model.config.zones import zone_info
 from surecount.model.spec import TRAITS, Aggregate, Measure
 
 _LONGEST_VALUE = 40
@@ -71,8 +70,8 @@ class ClosedWindows:
         """Return the start of a window on the clock of its aggregate's zone."""
         zone = self.aggregates[name].window.zone_name if name in self.aggregates else "UTC"
         try:
-            return start if zone == "UTC" else datetime.fromisoformat(start).astimezone(zone_info(zone)).isoformat()
-        except (ValueError, OverflowError):
+            return local_time(start, zone)
+        except ValueError:
             return start
 
     def measures(self, name: str, start: str) -> str:

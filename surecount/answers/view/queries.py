@@ -10,18 +10,18 @@ import math
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from decimal import Decimal
 
 from surecount._util.wording import plural
 from surecount.answers.view.fitting import BadQueryError, check_bound, check_span
 from surecount.answers.view.key_types import BY_NAME, KeyValue
 from surecount.answers.view.records import EXACT, UnreadableError, is_cut, key_text, stored_key
-from surecount.answers.view.spans import UNITS, instant
-from surecount.answers.view.tables import COUNT, LATE, moment_of
+from surecount.answers.view.spans import UNITS
+from surecount.answers.view.tables import COUNT, LATE
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import KINDS
-from surecount.history.periods.bounds import checked_zone
+from surecount.history.outputs.values import format_ms
+from surecount.history.periods.bounds import checked_zone, parse_time
 from surecount.model.config import Pipeline
 from surecount.model.config.windows import rules_of
 from surecount.model.config.zones import Rules
@@ -294,10 +294,4 @@ def _key_value(aggregate: Aggregate, text: str) -> tuple[str, KeyValue]:
 def _time(name: str, text: str | None, zone: str, aggregate: Aggregate) -> str | None:
     if text is None:
         return None
-    try:
-        at = datetime.fromisoformat(text)
-        return moment_of(at) if at.tzinfo else instant(at, zone, rules_of(zone, [aggregate]))
-    except (ValueError, OverflowError) as error:
-        raise BadQueryError(
-            f"{name} {text!r}: not a time", "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"
-        ) from error
+    return format_ms(parse_time(name, text, zone, [aggregate], BadQueryError))

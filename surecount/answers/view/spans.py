@@ -7,15 +7,15 @@ used.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from functools import lru_cache
 from typing import NamedTuple
 
 from surecount.engine.windowing import window_bounds
 from surecount.engine.windowing.zone_clock import clock_of
-from surecount.history.outputs.values import format_ms, ms_of
+from surecount.history.outputs.values import ms_of
+from surecount.history.periods.bounds import shown
 from surecount.model.config.windows import window_of
-from surecount.model.config.zones import Rules, zone_info
+from surecount.model.config.zones import Rules
 from surecount.model.spec import Window
 
 UNITS = ("window", "minute", "hour", "day", "week", "month", "year")
@@ -68,18 +68,12 @@ def leaves_span(unit: str, span_start: str, window_end: str, zone: str = "UTC", 
     return ms_of(window_end) > window_bounds.end(span_window(unit, zone, rules), ms_of(span_start))
 
 
-def instant(local: datetime, zone: str, rules: Rules = ()) -> str:
-    """The first time at which a zone's clock shows a local time, or has jumped over it."""
-    local_ms = round(local.replace(tzinfo=UTC).timestamp() * 1000)
-    return format_ms(window_bounds.instant(span_window("day", zone, rules).zone, local_ms))
-
-
 def local_time(time: str, zone: str) -> str:
     """Write a time as the zone's clock shows it, with its offset. UTC stays as it is."""
     if zone == "UTC":
         return time
+    ms = ms_of(time)
     try:
-        at = datetime.fromisoformat(time).astimezone(zone_info(zone))
-    except OverflowError:  # a question's bound at the end of the year 9999
+        return shown(ms, zone)
+    except (ValueError, OverflowError):  # a question's bound at the end of the year 9999
         return time
-    return at.isoformat(timespec="milliseconds" if at.microsecond else "seconds")

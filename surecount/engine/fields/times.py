@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Final
 
 import numpy as np
@@ -140,7 +140,11 @@ def check_kafka(kafka_ms: int) -> None:
         raise RejectedError(reasons.KAFKA_TIMESTAMP, detail)
 
 
-def to_rfc3339(ms: int) -> str:
-    """Format ms since 1970 as RFC 3339 in UTC. Milliseconds are omitted if they are 0."""
-    text = datetime.fromtimestamp(ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%S")
-    return f"{text}.{ms % 1000:03d}Z" if ms % 1000 else f"{text}Z"
+def to_rfc3339(ms: int, zone: tzinfo = UTC, *, always_ms: bool = False) -> str:
+    """Format ms since 1970 as RFC 3339: with ``Z`` in UTC, and with its offset in any other zone.
+
+    Milliseconds are omitted if they are 0, unless ``always_ms``.
+    """
+    at = datetime.fromtimestamp(ms // 1000, zone).replace(microsecond=ms % 1000 * 1000)
+    text = at.isoformat(timespec="milliseconds" if always_ms or ms % 1000 else "seconds")
+    return text.replace("+00:00", "Z") if zone is UTC else text

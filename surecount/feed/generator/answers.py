@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from surecount._util.wording import plural
+from surecount.engine.fields.times import to_rfc3339
 from surecount.feed.generator import windows
 from surecount.feed.generator.field_types import Total, spot, type_of
 from surecount.feed.generator.measures import Measures, Measuring
@@ -64,7 +65,7 @@ class Answer:
         what = f"windows of {format_duration(self.window_ms)}"
         if not self.windows:
             return f"{head}, no full {what if self.count else 'window'}"
-        start, end = (str(np.datetime64(ms, "ms"))[:19] + "Z" for ms in (self.start_ms, self.end_ms))
+        start, end = (to_rfc3339(ms - ms % 1000) for ms in (self.start_ms, self.end_ms))
         sums = "".join(f", sum of {path} {_plain(total)}" for path, total in self.sums.items())
         each = "all keys of a window together" if self.by_key else "each"
         line = f"{head} × {self.windows:,} full {what} ({start} to {end}), {each}: count {self.count:,}{sums}"

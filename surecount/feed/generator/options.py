@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
 
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Writing
+from surecount.history.periods.bounds import parse_time
 from surecount.model.config import format_duration, parse_duration
 
 MAX_EVENTS = 10**12
@@ -89,11 +89,4 @@ def _within(option: str, value: int, low: int, high: int) -> None:
 
 def parse_start(text: str) -> int:
     """Parse an ISO 8601 time to ms since 1970; without an offset it is in UTC."""
-    try:
-        time = datetime.fromisoformat(text)
-    except ValueError as error:
-        raise SurecountError(f"--start {text!r} is not a time", "write it as 2026-01-31T00:00:00Z") from error
-    if time.tzinfo is None:
-        time = time.replace(tzinfo=UTC)
-    # timestamp() returns a float of seconds, which does not hold every millisecond exactly.
-    return (time - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1)
+    return parse_time("--start", text)

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import NamedTuple
 
+from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Close, Span
@@ -186,7 +186,7 @@ class Neighbours:
         names = [f"{conflict.aggregate}_bridge" for conflict in conflicts]
         recount = recount_command(Span(" --aggregate ".join(names), *bridge))
         close = " --aggregate ".join([self._close_command(bridge), *names])
-        anchor = datetime.fromtimestamp(bridge.begin // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%S")
+        anchor = to_rfc3339(bridge.begin - bridge.begin % 1000).removesuffix("Z")
         settings = f'window = "{format_duration(_bridge_window_ms(bridge))}" and anchor = "{anchor}"'
         return (
             f"the windows have changed since {conflicts[0].statement.name}, so bill the time {self._from_to(bridge)} "

@@ -6,12 +6,12 @@ import math
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from decimal import Context, Decimal, Inexact
 from functools import lru_cache, reduce
 from typing import Any
 
-from surecount.engine.fields.times import from_rfc3339
+from surecount.engine.fields.times import from_rfc3339, to_rfc3339
 from surecount.model.spec import Field
 
 EXACT = Context(prec=6_000, Emax=999_999, Emin=-999_999, traps=[Inexact])
@@ -175,8 +175,7 @@ def moment(text: str) -> str:
 
 def format_ms(ms: int) -> str:
     """Write a time in ms since 1970 as :func:`moment` does."""
-    at = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=ms)
-    return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return to_rfc3339(ms, always_ms=True)
 
 
 def ms_of(time: str) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -16,7 +16,10 @@ from surecount.model.config.describe import window_text
 from surecount.model.config.units import format_duration
 from surecount.model.config.windows import rules_of, window_of
 from surecount.model.config.zones import check_zone, zone_info
-from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
+from surecount.model.spec import DAY_MS, MAX_EVENT_TIME_MS, Aggregate
+
+_TIME_HINT = "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"
+_YEARS_1_TO_9999_MS = range(-62_135_596_800_000, 253_402_300_800_000)
 
 
 class RefusedError(SurecountError):
@@ -50,10 +53,7 @@ class Period:
 
 def shown(ms: int, zone: str) -> str:
     """Write a time as the clock of a zone shows it."""
-    if zone == "UTC":
-        return to_rfc3339(ms)
-    at = datetime.fromisoformat(to_rfc3339(ms)).astimezone(zone_info(zone))
-    return at.isoformat(timespec="milliseconds" if ms % 1000 else "seconds")
+    return to_rfc3339(ms, UTC if zone == "UTC" else zone_info(zone))
 
 
 def zone_of(pipeline: Pipeline, *names: str) -> str:
@@ -109,26 +109,43 @@ def checked_zone(zone: str, refusal: type[SurecountError] = SurecountError) -> s
     return zone
 
 
-def _instant(what: str, text: str, zones: Sequence[str], aggregates: Sequence[Aggregate]) -> int:
+def parse_time(
+    option: str,
+    text: str,
+    zone: str = "UTC",
+    aggregates: Iterable[Aggregate] = (),
+    refusal: type[SurecountError] = SurecountError,
+) -> int:
+    """Read an ISO 8601 date or time that a user has given as ms since 1970, or raise ``refusal``.
+
+    Without an offset, it is the first instant at which the zone's clock shows that time, or has jumped over it. The
+    zone follows the same rules as the windows of the ``aggregates``.
+    """
+    error = refusal(f"{option} {text!r}: not a time", _TIME_HINT)
     try:
         at = datetime.fromisoformat(text)
-        ms = round((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp() * 1000)
-    except (ValueError, OverflowError):
-        ms = -1
-    if not 0 <= ms <= MAX_EVENT_TIME_MS:
-        raise SurecountError(
-            f"{what} {text!r}: not a time since 1970",
-            "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z",
-        )
-    if at.tzinfo:
-        return ms
-    days = (window_of("1 day", zone, rules=rules_of(zone, aggregates)) for zone in zones)
-    if len(instants := {window_bounds.instant(day.zone, ms) for day in days}) > 1:
+    except ValueError:
+        raise error from None
+    ms = round(at.replace(tzinfo=at.tzinfo or UTC).timestamp() * 1000)
+    if at.tzinfo is None:
+        day = window_of("1 day", zone, rules=rules_of(zone, aggregates))
+        ms = window_bounds.instant(day.zone, ms)
+    if ms not in _YEARS_1_TO_9999_MS:
+        raise error
+    return ms
+
+
+def _instant(what: str, text: str, zones: Sequence[str], aggregates: Sequence[Aggregate]) -> int:
+    instants = {parse_time(what, text, zone, aggregates) for zone in zones or ["UTC"]}
+    if len(instants) > 1:
         raise SurecountError(
             f"{what} {text}: the aggregates have the zones {' and '.join(zones)}",
             "name one with --zone, or choose aggregates with --aggregate",
         )
-    return instants.pop()
+    ms = instants.pop()
+    if not -DAY_MS < ms <= MAX_EVENT_TIME_MS:  # east of UTC, 1970 begins before 0
+        raise SurecountError(f"{what} {text!r}: not a time since 1970", _TIME_HINT)
+    return ms
 
 
 def check_same(period: Period, close: Close, *, are_chosen: bool) -> None:

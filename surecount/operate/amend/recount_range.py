@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
 from surecount.history.deletions.outputs import DeletedOutputs
 from surecount.history.journal.entries import Span
+from surecount.history.periods.bounds import parse_time
 from surecount.history.runs import Earlier
 from surecount.model.config import Pipeline
-from surecount.model.config.windows import rules_of, window_of
 from surecount.model.config.zones import check_zone
-from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate, Window
+from surecount.model.spec import DAY_MS, MAX_EVENT_TIME_MS, Aggregate, Window
 
 
 @dataclass(frozen=True)
@@ -50,24 +49,17 @@ def ranges(pipeline: Pipeline, since: str, until: str, aggregates: Sequence[str]
     found = []
     for name in dict.fromkeys(aggregates or known):
         named = zone or known[name].window.zone_name
-        day = window_of("1 day", named, rules=rules_of(named, [known[name]]))
-        first, after = (_time(*bound, day) for bound in (("--from", since), ("--to", until)))
+        first = _clamped(parse_time("--from", since, named, [known[name]]))
+        after = _clamped(parse_time("--to", until, named, [known[name]]))
         if first >= after:
             raise SurecountError(f"--from {since} is not before --to {until}", "the range ends before --to")
         found.append(Range.of(known[name], first, after))
     return found
 
 
-def _time(option: str, text: str, day: Window) -> int:
-    try:
-        at = datetime.fromisoformat(text)
-        ms = round((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp() * 1000)
-    except (ValueError, OverflowError):
-        hint = "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"
-        raise SurecountError(f"{option} {text!r}: not a time", hint) from None
-    # No event is outside these bounds.
-    ms = min(max(ms, -86_400_000), MAX_EVENT_TIME_MS - 86_400_000)
-    return max(0, ms if at.tzinfo else window_bounds.instant(day.zone, ms))
+def _clamped(ms: int) -> int:
+    """Move a bound into the times that events can have."""
+    return min(max(ms, 0), MAX_EVENT_TIME_MS - DAY_MS)
 
 
 def divide(

@@ -6,7 +6,6 @@ import shutil
 import tempfile
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +21,7 @@ from surecount.cluster.kafka.grants import grant
 from surecount.cluster.kafka.rights import needed, principal
 from surecount.cluster.local.flink import quickly_compiled
 from surecount.cluster.local.stack import Stack
+from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.feed.generator.answers import expected
 from surecount.feed.generator.generate import Summary
@@ -286,7 +286,7 @@ class _Run:
             pipeline=self._pipeline.name,
             seed=self._request.seed,
             command=self._request.command(self._file),
-            began=datetime.fromtimestamp(began_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+            began=to_rfc3339(began_ms - began_ms % 1000),
             seconds=round(sent.elapsed_s if sent else clock.monotonic() - watcher.began, 1),
             records=sent.records if sent else watcher.sent.total(),
             happened=tuple(watcher.happened),

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import UTC, datetime
 
 from surecount.cluster.kafka.partition import TopicPartition
+from surecount.engine.fields.times import to_rfc3339
 
 _SHOWN = 5
 _LAST_MS = 253_402_300_799_000
@@ -22,7 +22,7 @@ def rough_duration(ms: float) -> str:
 
 def timestamp(ms: int) -> str:
     """A time in ms since 1970 in RFC 3339 format. Times after the year 9999 become its end."""
-    return datetime.fromtimestamp(min(ms, _LAST_MS) / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return to_rfc3339(min(ms - ms % 1000, _LAST_MS))
 
 
 def first_few(names: Iterable[object], shown: int = _SHOWN) -> str:

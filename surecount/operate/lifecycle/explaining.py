@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from surecount.answers.explain.answer import explain, plan_of
-from surecount.answers.view.spans import instant, local_time
+from surecount.answers.view.spans import local_time
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.windows import windows_of
 from surecount.cluster.flink.rest import Flink
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
-from surecount.history.outputs.values import format_ms, ms_of
+from surecount.history.outputs.values import format_ms
+from surecount.history.periods.bounds import checked_zone, parse_time
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
-from surecount.model.config.windows import rules_of
-from surecount.model.config.zones import Rules, check_zone
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.lifecycle.clusters import current_pipeline, flink_url, with_zones
 
@@ -76,27 +74,13 @@ def _question(pipeline: Pipeline, request: Request, directory: Path, flink: str 
     except SurecountError as error:
         notes.append(f"the run ledger cannot be read, so changes by upgrades are ignored: {error.message}")
     asked = plan_of(pipeline, request.aggregate, past)
-    zone = request.zone or asked.window.zone_name
-    try:
-        check_zone(zone)
-    except ValueError as error:
-        raise SurecountError(f"zone: {error}") from None
-    rules = rules_of(zone, pipeline.spec().aggregates)
-    begin, end = _time("from", request.since, zone, rules), _time("to", request.until, zone, rules)
+    zone = checked_zone(request.zone or asked.window.zone_name)
+    begin = parse_time("from", request.since, zone, pipeline.spec().aggregates)
+    end = parse_time("to", request.until, zone, pipeline.spec().aggregates)
     _check_range(asked, begin, end, zone)
     if begin >= end:
         raise SurecountError("the range is empty", "choose a `from` before `to`")
     return _Question(asked.name, _key(asked, request.key), begin, end, zone, past, notes)
-
-
-def _time(name: str, text: str, zone: str, rules: Rules) -> int:
-    try:
-        at = datetime.fromisoformat(text)
-        return round(at.timestamp() * 1_000) if at.tzinfo else ms_of(instant(at, zone, rules))
-    except (ValueError, OverflowError):
-        raise SurecountError(
-            f"{name} {text!r}: not a time", "write a date like 2026-01-31, or a time like 2026-01-31T23:59:00Z"
-        ) from None
 
 
 def _check_range(asked: AggregatePlan, begin: int, end: int, zone: str) -> None:

@@ -36,5 +36,5 @@ def test_options_out_of_range_are_named(options: dict[str, Any], message: str) -
 def test_start_is_read_exactly() -> None:
     assert parse_start("1970-01-01T00:00:00.001Z") == 1
     assert parse_start("2026-01-31T01:00:00+01:00") == parse_start("2026-01-31") == 1_769_817_600_000
-    with pytest.raises(SurecountError, match="'yesterday' is not a time"):
+    with pytest.raises(SurecountError, match="--start 'yesterday': not a time"):
         parse_start("yesterday")
