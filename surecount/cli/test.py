@@ -14,6 +14,7 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
+from surecount._util import text_files
 from surecount._util.wording import agreeing, plural
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, print_json
@@ -186,9 +187,10 @@ def _read(
 def _lines(file: Path) -> list[str]:
     """Split a file at line feeds only: other line ends may be part of a record."""
     try:
-        text = file.read_bytes().decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        raise SurecountError(f"{file}: {error}", 'write bytes as {"$record": {"base64": "…"}}') from error
+        text = text_files.decode(file.read_bytes())
+    except UnicodeError as error:
+        hint = text_files.SAVE_AS_UTF8 + ', and write other bytes as {"$record": {"base64": "…"}}'
+        raise SurecountError(f"{file}: {error}", hint) from error
     return text.removesuffix("\n").split("\n") if text else []
 
 

@@ -17,7 +17,7 @@ import psycopg
 from sqlalchemy import Connection, Engine, NullPool, create_engine, event
 from sqlalchemy.exc import DisconnectionError, SQLAlchemyError
 
-from surecount._util import clock
+from surecount._util import clock, text_files
 from surecount.answers.view.places import url_of
 from surecount.answers.view.sqlite_functions import register
 from surecount.errors import SurecountError
@@ -283,7 +283,7 @@ def secret(file: str | None, variable: str | None) -> str | None:
     """The content of a secret's file or variable, without the line end; None if neither is given.
 
     It takes more than :func:`surecount._util.credentials.secret`, which has to agree with Java: variables anywhere in
-    the path, values beyond ASCII, and a byte order mark. SCRAM, PostgreSQL's default login, ignores that mark.
+    the path, values beyond ASCII, and a byte order mark.
     """
     if variable is not None:
         if not (text := os.environ.get(variable, "")):
@@ -292,10 +292,10 @@ def secret(file: str | None, variable: str | None) -> str | None:
     if file is None:
         return None
     try:
-        text = Path(os.path.expandvars(file)).read_text(encoding="utf-8").removesuffix("\n")
+        text = text_files.read(Path(os.path.expandvars(file))).removesuffix("\n")
     except OSError as error:
         raise SurecountError(f"view: {file} cannot be read: {error.strerror}") from error
-    except UnicodeDecodeError:
+    except UnicodeError:
         text = ""
     if not text or {"\0", "\n", "\r"} & set(text):
         raise SurecountError(f"view: {file} does not hold one line of UTF-8", "write the secret as one line")

@@ -245,12 +245,7 @@ def _csv(ask: Callable[[queries.Query], Answer], query: queries.Query, *, adjust
 
 def _token(file: str | None) -> bytes | None:
     text = secret(file, None)
-    return None if text is None else _unmarked(text.encode())
-
-
-def _unmarked(token: bytes) -> bytes:
-    """Drop a byte order mark, unless nothing would be left. A client that reads the token's file sends it, too."""
-    return token.removeprefix(BOM_UTF8) or token
+    return None if text is None else text.encode()
 
 
 def _check_token(request: Request, token: bytes | None, totals_token: bytes | None) -> bool:
@@ -258,7 +253,8 @@ def _check_token(request: Request, token: bytes | None, totals_token: bytes | No
     scheme, _, given = request.headers.get("authorization", "").partition(" ")
 
     def has(wanted: bytes | None) -> bool:
-        sent = _unmarked(given.strip().encode("latin-1"))  # HTTP's encoding of headers
+        sent = given.strip().encode("latin-1")  # HTTP's encoding of headers
+        sent = sent.removeprefix(BOM_UTF8)  # a client that reads the token's file may send its mark
         return wanted is not None and hmac.compare_digest(sent, wanted) and scheme.lower() == "bearer"
 
     if token is None or has(token):

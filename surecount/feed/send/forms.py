@@ -82,12 +82,13 @@ class Form:
 
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
-        with _naming(self.name):
+        with naming(self.name):
             yield from self.convert()
 
 
 @contextmanager
-def _naming(name: str) -> Iterator[None]:
+def naming(name: str) -> Iterator[None]:
+    """Put the name of an input before the message of an UnreadableError."""
     try:
         yield
     except UnreadableError as error:
@@ -111,8 +112,11 @@ def copied(name: str, blocks: Iterable[bytes | None]) -> Iterator[BinaryIO]:
 
 
 def are_plain_lines(head: bytes, reading: Reading, expected: Expected) -> bool:
-    """Whether the beginning of a stream shows already that its lines can be sent as they arrive."""
-    is_packed = unpack.compression_of(head) or unpack.encoding_of(head) or reading.encoding
+    """Whether the beginning of a stream shows already that its lines can be sent as they arrive.
+
+    Raises UnreadableError if it shows that the stream needs ``--encoding``.
+    """
+    is_packed = unpack.compression_of(head) or unpack.encoding_of(head, reading.codec)
     if is_packed or re.match(_PARQUET, head) or head.startswith(_AVRO) or reading.stated_format not in (None, "lines"):
         return False
     if reading.format == "lines" or expected.has_decode:
@@ -120,6 +124,7 @@ def are_plain_lines(head: bytes, reading: Reading, expected: Expected) -> bool:
     text = head[: head.rfind(b"\n") + 1].decode(errors="replace")
     if _json_format(text, is_whole=False) != "lines":
         return False
+    _check_utf8(head)
     # A single line may be a document with the records in it.
     return "\n" in text.strip() or not documents.record_arrays([text], expected.field)
 
@@ -128,7 +133,7 @@ def are_plain_lines(head: bytes, reading: Reading, expected: Expected) -> bool:
 def detected(file: BinaryIO, name: str, reading: Reading, expected: Expected) -> Iterator[Form]:
     """Tell the form of a file that can be read several times. Raises SurecountError if it is unknown or ambiguous."""
     with ExitStack() as stack:
-        with _naming(name):
+        with naming(name):
             form = _Detection(file, name, reading, expected).form(stack)
         yield form
 
@@ -147,7 +152,7 @@ class _Detection:
             if len(self._head) > SAMPLE_BYTES:
                 break
         self._is_whole = len(self._head) <= SAMPLE_BYTES
-        self._encoding = unpack.encoding_of(self._head) or reading.codec
+        self._encoding = unpack.encoding_of(self._head, reading.codec)
         self._sample = self._head.decode(self._encoding or "utf-8", "replace").lstrip("\ufeff")
 
     def _blocks(self) -> Iterator[bytes]:
@@ -182,6 +187,8 @@ class _Detection:
         return Form(self._name, kind, ", ".join(words + packing), convert, kind == "lines" and not packing)
 
     def _lines(self) -> Form:
+        if self._encoding is None and self._reading.format != "lines" and not self._expected.has_decode:
+            _check_utf8(self._head)
         form = self._made("lines", ["lines"], lambda: unpack.lines(unpack.utf8(self._blocks(), self._encoding)))
         text = self._sample.strip()
         return replace(form, warnings=[_ONLY_RETURNS]) if "\r" in text and "\n" not in self._sample else form
@@ -257,6 +264,25 @@ class _Detection:
         if not table_layout.DELIMITERS.keys().isdisjoint(first_lines[0]):
             hint += "; --format csv names the line that does not fit a table"
         raise UnreadableError(f"it is not JSON, CSV or Parquet; it begins with {self._sample.strip()[:60]!r}", hint)
+
+
+def _check_utf8(head: bytes) -> None:
+    """Refuse JSON Lines if most of their first objects with letters beyond ASCII are not UTF-8.
+
+    Other lines that are not UTF-8 are broken records, and become rejects.
+    """
+    invalid_lines, valid = [], 0
+    for number, line in enumerate(head.split(b"\n"), 1):
+        if line.isascii():
+            continue
+        text = line.decode(errors="replace")
+        if text.encode() == line:
+            valid += 1
+        elif _is_object(text.rstrip()):
+            invalid_lines.append(number)
+    if len(invalid_lines) > valid:
+        hint = f"{unpack.OTHER_ENCODING}; with --encoding utf-8, such lines become rejects"
+        raise UnreadableError(f"line {invalid_lines[0]:,} is not UTF-8", hint)
 
 
 def _splits_evenly(lines: list[str], reading: Reading) -> bool:

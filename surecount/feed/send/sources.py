@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
-from surecount.feed.send.forms import Expected, Form, are_plain_lines, copied, detected
+from surecount.feed.send.forms import Expected, Form, are_plain_lines, copied, detected, naming
 from surecount.feed.send.lines import Converted, Input
 from surecount.feed.send.reading import SAMPLE_BYTES, Reading
 
@@ -53,7 +53,9 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
     Plain lines need no check, since a broken one becomes a reject. Any other form is converted twice.
     """
     if raw.size is None:
-        if raw.peek(lambda head: are_plain_lines(head, reading, expected), SAMPLE_BYTES):
+        with naming(raw.name):
+            is_plain = raw.peek(lambda head: are_plain_lines(head, reading, expected), SAMPLE_BYTES)
+        if is_plain:
             yield Source(raw)
             return
         on_step(f"reading {raw.name} to its end before anything is sent; only plain lines are sent as they arrive")

@@ -11,6 +11,7 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, BinaryIO
 
+from surecount._util import text_files
 from surecount.feed.send.reading import LONGEST, UnreadableError, too_long
 
 _BLOCK = 256 << 10
@@ -41,14 +42,7 @@ _COMPRESSIONS: dict[str, tuple[bytes, Callable[[BinaryIO], Any]]] = {
     "bzip2": (rb"BZh[1-9]1AY&SY", bz2.BZ2File),
     "xz": (rb"\xfd7zXZ\x00", lzma.LZMAFile),
 }
-# The mark of UTF-32 begins like that of UTF-16. Without a mark, two ASCII characters tell UTF-16.
-_ENCODINGS = (
-    (rb"\xff\xfe\x00\x00|\x00\x00\xfe\xff", "utf-32"),
-    (rb"\xff\xfe|\xfe\xff", "utf-16"),
-    (rb"\xef\xbb\xbf", "utf-8-sig"),
-    (rb"([\t-~]\x00){2}", "utf-16-le"),
-    (rb"(\x00[\t-~]){2}", "utf-16-be"),
-)
+OTHER_ENCODING = "if the whole file has another encoding, name it, such as --encoding cp1252"
 
 
 def compression_of(head: bytes) -> str | None:
@@ -56,9 +50,12 @@ def compression_of(head: bytes) -> str | None:
     return next((name for name, (magic, _) in _COMPRESSIONS.items() if re.match(magic, head)), None)
 
 
-def encoding_of(head: bytes) -> str | None:
-    """Return the encoding that the first bytes of a text show, or None for UTF-8 without a byte order mark."""
-    return next((name for mark, name in _ENCODINGS if re.match(mark, head)), None)
+def encoding_of(head: bytes, named: str | None) -> str | None:
+    """Return the codec of a byte order mark, or else the ``named`` one. Raises UnreadableError."""
+    try:
+        return text_files.encoding_of(head, named)
+    except UnicodeError as error:
+        raise UnreadableError(str(error), "name its encoding and byte order, such as --encoding utf-16-le") from error
 
 
 def blocks(file: BinaryIO, compression: str | None) -> Iterator[bytes]:
@@ -87,25 +84,12 @@ def texts(content: Iterable[bytes], encoding: str | None) -> Iterator[str]:
             is_first = is_first and not text
         yield decoder.decode(b"", final=True)
     except UnicodeError as error:
-        what, hint = str(error), "name the file's encoding with --encoding"
+        what = str(error)
         if isinstance(error, UnicodeDecodeError):
             line += error.object.count(b"\n", 0, error.start)
             what = f"it has the byte 0x{error.object[error.start]:02x}"
-            hint = _for_undecodable(error.object) or hint
+        hint = f"{OTHER_ENCODING}; otherwise correct this line"
         raise UnreadableError(f"line {line:,} is not {name.upper()}: {what}", hint) from error
-
-
-def _for_undecodable(block: bytes) -> str | None:
-    """Try the commonest other encoding on a block. It would silently change the letters of a part that is UTF-8."""
-    broken, letters = 0, 0
-    for letter in block.decode(errors="replace"):
-        broken += letter == "\ufffd"
-        letters += letter != "\ufffd" and not letter.isascii()
-    if letters >= broken > 0:
-        return "other parts of the file are UTF-8: correct this line, or convert the parts to one encoding"
-    if "\ufffd" in block.decode("cp1252", "replace"):
-        return None
-    return "name the file's encoding, such as --encoding cp1252 for Windows in Western Europe and America"
 
 
 def utf8(content: Iterable[bytes], encoding: str | None) -> Iterator[bytes]:

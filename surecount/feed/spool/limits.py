@@ -5,13 +5,13 @@ from __future__ import annotations
 import hmac
 import math
 import os
-from codecs import BOM_UTF8
 from collections import OrderedDict
 from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from surecount._util import text_files
 from surecount._util.clock import monotonic
 from surecount._util.wording import plural
 from surecount.errors import SurecountError
@@ -44,6 +44,8 @@ class Tokens:
                 self._tokens = _tokens(self._file)
             except OSError as error:
                 raise SurecountError(f"spool.token_file: {self._file}: {error.strerror}") from error
+            except UnicodeError as error:
+                raise SurecountError(f"spool.token_file: {self._file}: {error}", text_files.SAVE_AS_UTF8) from error
             if not self._tokens:
                 raise SurecountError(f"spool.token_file: {self._file} has no token", "write one token a line")
 
@@ -58,6 +60,8 @@ class Tokens:
             self._tokens = []
         except OSError as error:
             raise RequestError(f"spool.token_file cannot be read: {error.strerror}", status=503, after_s=1) from error
+        except UnicodeError as error:
+            raise RequestError(f"spool.token_file cannot be read: {error}", status=503, after_s=1) from error
         self._read_s = self._clock()
         if not self._has(authorization):
             raise RequestError("the request needs a valid token", "send the header Authorization: Bearer TOKEN", 401)
@@ -68,7 +72,7 @@ class Tokens:
 
 
 def _tokens(file: Path) -> list[bytes]:
-    lines = map(bytes.strip, file.read_bytes().removeprefix(BOM_UTF8).splitlines())
+    lines = map(bytes.strip, text_files.read(file).encode().splitlines())
     return [line for line in lines if line and not line.startswith(b"#")]
 
 

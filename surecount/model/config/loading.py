@@ -13,6 +13,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from surecount import pipelines
+from surecount._util import text_files
 from surecount.errors import SurecountError
 from surecount.model.config import python_files
 from surecount.model.config.base import STORED, files_in
@@ -28,7 +29,7 @@ def load(path: Path) -> Pipeline:
     try:
         if path.suffix == ".py":
             return from_python(python_files.run_file(path))
-        text = path.read_text(encoding="utf-8-sig")
+        text = text_files.read(path)
         data = json.loads(text) if path.suffix == ".json" else tomllib.loads(text)
     except OSError as error:
         raise SurecountError(
@@ -36,7 +37,9 @@ def load(path: Path) -> Pipeline:
         ) from error
     except RecursionError:
         raise SurecountError(f"{path}: its arrays or tables are nested too deeply") from None
-    except (tomllib.TOMLDecodeError, json.JSONDecodeError, UnicodeDecodeError) as error:
+    except UnicodeError as error:
+        raise SurecountError(f"{path}: {error}", text_files.SAVE_AS_UTF8) from error
+    except (tomllib.TOMLDecodeError, json.JSONDecodeError) as error:
         kind = "JSON" if path.suffix == ".json" else "TOML"
         raise SurecountError(f"{path}: not valid {kind}: {error}") from error
     with files_in(path.parent):

@@ -94,7 +94,7 @@ def _module_of(variables: Mapping[str, Any], setting: str) -> str:
         if not Path(variables.get("__file__") or "").is_file():
             raise SurecountError(f"{setting}: the function is in no file", "move it to a module, and import it")
         file = Path(variables["__file__"])
-        if not re.search(r"__name__\s*==\s*.__main__.", file.read_text(encoding="utf-8")):
+        if not re.search(rb"__name__\s*==\s*.__main__.", file.read_bytes()):
             raise SurecountError(
                 f"{setting}: workers import {file.name} to get this function, and would run the whole program",
                 'put what starts the job under `if __name__ == "__main__":`',

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Self
 
 from pydantic import model_validator
 
+from surecount._util import text_files
 from surecount.model.config.base import Model, folder_of_files
 from surecount.model.config.security import FilePath, Username, Variable, matching
 from surecount.model.registry import schemas
@@ -131,8 +132,8 @@ def _add_imports(text: str, folder: Path, imports: dict[str, str], seen: set[str
 
 def _read(path: Path) -> str:
     try:
-        return path.read_text(encoding="utf-8-sig")
+        return text_files.read(path)
     except OSError as error:
         raise ValueError(f"schema_file: {path} cannot be read: {error.strerror}") from error
-    except UnicodeDecodeError as error:
-        raise ValueError(f"schema_file: {path} is not UTF-8; it must be an .avsc, .proto or .json file") from error
+    except UnicodeError as error:
+        raise ValueError(f"schema_file: {path}: {error}; it must be an .avsc, .proto or .json file in UTF-8") from error

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from surecount._util import text_files
 from surecount._util.wording import plural
 from surecount.answers.explain import records
 from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
-from surecount.feed.send.unpack import encoding_of
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
@@ -92,14 +92,14 @@ def request(
 
 def read_ids(file: Path) -> list[str]:
     """The lines of a file that are not blank. Spaces belong to an id. Raises SurecountError."""
-    hint = f"give a file in UTF-8 or UTF-16 with up to {MOST:,} ids, one on each line"
+    hint = f"give a file in UTF-8 with up to {MOST:,} ids, one on each line"
     try:
         with file.open("rb") as opened:
             content = opened.read(_MOST_BYTES + 1)
         if len(content) > _MOST_BYTES:
             raise SurecountError(f"--ids-from {file}: it has over {_MOST_BYTES >> 20} MiB", hint)
-        text = content.decode(encoding_of(content) or "utf-8")
-    except (OSError, UnicodeDecodeError) as error:
+        text = text_files.decode(content)
+    except (OSError, UnicodeError) as error:
         raise SurecountError(f"--ids-from {file}: {error}", hint) from error
     return [line for line in re.split("[\r\n]", text) if line.strip()]
 

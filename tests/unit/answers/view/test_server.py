@@ -153,13 +153,13 @@ def test_the_token_for_totals_reads_no_records(tmp_path: Path) -> None:
 def test_a_byte_order_mark_is_no_part_of_a_token(tmp_path: Path) -> None:
     token, totals = tmp_path / "token", tmp_path / "totals"
     token.write_text("owner\r\n", encoding="utf-8-sig")
-    totals.write_text("", encoding="utf-8-sig")
+    totals.write_text("reader\r\n", encoding="utf-16")
     view = {"store": f"sqlite:///{tmp_path}/shop.db", "token_file": str(token), "totals_token_file": str(totals)}
     pipeline = shop(view)
     fill(pipeline, pipeline.view, SOME)
     with served(pipeline) as url:
         # A client that reads the same file sends the mark, too.
-        for sent, status in {"owner": 200, "\ufeffowner": 200, "\ufeffother": 401, "": 401}.items():
+        for sent, status in {"owner": 200, "\ufeffowner": 200, "reader": 200, "\ufeff": 401, "": 401}.items():
             assert get(f"{url}/v1", headers={"Authorization": f"Bearer {sent}".encode()}).status_code == status, sent
     totals.write_text("owner")
     with pytest.raises(SurecountError, match="hold the same token"), served(pipeline):

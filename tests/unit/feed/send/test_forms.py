@@ -95,8 +95,67 @@ PACKINGS = {
 
 @pytest.mark.parametrize("form", TEXTS)
 def test_each_form_gives_the_same_records_in_each_encoding(records, form):
-    for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"):
-        assert records(TEXTS[form].encode(encoding)) == ROWS, encoding
+    for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"):
+        marked = f"\ufeff{TEXTS[form]}".encode(encoding)
+        assert records(marked) == records(marked, encoding="cp1252") == ROWS, encoding
+        assert records(TEXTS[form].encode(encoding), encoding=encoding) == ROWS, encoding
+    assert records(TEXTS[form]) == ROWS
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be", "cp1252"])
+@pytest.mark.parametrize("form", sorted(TEXTS.keys() - {"joined files"}))
+def test_another_encoding_without_a_mark_is_refused_until_it_is_named(records, form, encoding):
+    content = TEXTS[form].replace("\\u00eb", "ë").encode(encoding)
+    with pytest.raises(SurecountError) as refused:
+        records(content)
+    assert "--encoding" in refused.value.hint and refused.value.exit_code == 2
+    assert records(content, encoding=encoding) == ROWS
+
+
+@pytest.mark.parametrize(
+    "options", [{"format": "lines"}, {"expected": Expected(has_decode=True)}, {"encoding": "utf-16"}]
+)
+def test_no_option_sends_utf_16_of_an_unknown_byte_order(lines, options):
+    with pytest.raises(SurecountError, match="without a byte order mark"):
+        lines(JSONL.encode("utf-16-le"), **options)
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "cp1252"])
+def test_a_stream_in_another_encoding_is_refused_before_it_ends(encoding):
+    reader, writer = os.pipe()
+    os.write(writer, JSONL.encode(encoding))
+    with pytest.raises(SurecountError, match=r"^standard input: ") as refused:
+        checked(Input("standard input", reader, None), Reading(), TS).__enter__()
+    assert "--encoding" in refused.value.hint
+    os.close(reader)
+    os.close(writer)
+
+
+@pytest.mark.parametrize(
+    ("content", "options"),
+    [
+        (JSONL.encode() + JSONL.encode("cp1252"), {}),
+        (b'{"k":"a"}\n{"k":"Zo\xc3\n\xff\n', {}),
+        (JSONL.encode("cp1252"), {"encoding": "utf-8"}),
+        (JSONL.encode("cp1252"), {"format": "lines"}),
+        (JSONL.encode("cp1252"), {"expected": Expected(has_decode=True)}),
+    ],
+)
+def test_broken_lines_and_lines_that_are_wanted_as_they_are_keep_their_bytes(lines, content, options):
+    assert lines(content, **options) == content.splitlines(keepends=True)
+
+
+def test_a_position_of_0_5_0_in_utf_16_without_a_mark_continues_at_the_same_record(tmp_path):
+    known = Position.parse(
+        51,
+        '{"line": 1, "head": 51, "blake2b": "80c99fbd31c041b9244abfd3848d5763", "version": 2, "converted_from": "csv"}',
+    )
+    path = tmp_path / "input"
+    path.write_bytes(CSV.encode("utf-16-le"))
+    with opened(path) as raw, checked(raw, Reading(encoding="utf-16-le"), TS) as source:
+        assert source.converted_from == known.converted_from
+        source.input.skip_to(known, 0)
+        assert [json.loads(line) for line in source.input.lines(LONGEST)] == ROWS[1:]
 
 
 @pytest.mark.parametrize("packing", PACKINGS)

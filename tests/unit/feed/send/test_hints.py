@@ -91,6 +91,7 @@ class Case(NamedTuple):
 
 ROWS = table().split("\n", 1)[1]
 OBJECTS = '{"day":"2022-03-01","amount":100},{"day":"2022-03-02","amount":20}'
+ACCENTED = OBJECTS.replace("},", "}\n") + '\n{"day":"2022-03-03","amount":3,"by":"zoë"}\n'
 CHANGES = "".join(
     json.dumps({"op": "c", "ts_ms": 1_650_000_000_000, "after": {"placed": placed, "amount": amount}}) + "\n"
     for placed, amount in ((1_646_200_000_000, 100), (1_646_300_000_000, 20))
@@ -119,6 +120,9 @@ HINTS = {
     "another table": (table("since,account,balance", "2022-03-03,main,9000"), ["--skip-lines 4-"], 120),
     "blanks after quotes": (table('2022-03-03,"eve" ,3'), ["--trim"], 123),
     "another encoding": (table("2022-03-03,zoë,3").encode("cp1252"), ["--encoding cp1252"], 123),
+    "UTF-16 without a mark": (table().encode("utf-16-le"), ["--encoding utf-16-le"], 120),
+    "lines in another encoding": (ACCENTED.encode("cp1252"), ["--encoding cp1252"], 123),
+    "a line to reject": (ACCENTED.encode("cp1252"), ["--encoding utf-8"], 120),
     "thousands": ("day;amount\n2022-03-01;1,500\n", ["--number amount"], 1500),
     "decimals": ("day;amount\n2022-03-01;1,500\n", ["--comma-number amount"], Decimal("1.5")),
     "the day first": ("day,amount\n01/03/2022,100\n02/03/2022,20\n", ["--time-format '%d/%m/%Y'"], 120),
@@ -317,7 +321,6 @@ MISLEADING = {
     "a marker": (table(header="#,day,customer,amount"), "--short-rows"),
     "a comma in a name": (table("2022-03-03,eve, 7,3"), "--header-line"),
     "a quote within a cell": (table('2022-03-03,"eve"s,3'), "--trim"),
-    "two encodings": (table("2022-03-03,zoë,3").encode() + "2022-03-03,zoë,3\n".encode("cp1252"), "--encoding"),
 }  # fmt: skip
 
 

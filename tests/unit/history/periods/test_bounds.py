@@ -115,3 +115,30 @@ def test_a_shape_describes_its_aggregate(window: dict[str, Any]) -> None:
     [aggregate] = pipeline(a=window | measures).spec().aggregates
     again = aggregate_of("a", shape_of(aggregate))
     assert (again.window, again.key, again.measures) == (aggregate.window, aggregate.key, aggregate.measures)
+
+
+@pytest.mark.parametrize(
+    ("text", "instant"),
+    [
+        ("2026-01-31", "2026-01-30T23:00:00Z"),
+        ("20260131", "2026-01-30T23:00:00Z"),
+        ("2026-01-31 10:00", "2026-01-31T09:00:00Z"),
+        ("2026-01-31T10:00:00.123Z", "2026-01-31T10:00:00.123Z"),
+        ("2026-01-31T10:00-05:00", "2026-01-31T15:00:00Z"),
+        ("2026-03-29T02:30", "2026-03-29T01:00:00Z"),  # the clock jumps over it
+        ("2026-10-25T02:30", "2026-10-25T00:30:00Z"),  # the clock shows it twice
+    ],
+)
+def test_a_time_without_an_offset_is_the_first_at_which_the_clock_reaches_it(text: str, instant: str) -> None:
+    assert bounds.parse_time("from", text, "Europe/Berlin") == ms_of(instant)
+
+
+def test_a_range_may_begin_with_1970_in_any_zone() -> None:
+    shop = pipeline(daily={"window": "1 day", **BERLIN})
+    assert bounds.optional_range(shop, "1970-01-01", "1970-01-02", None) == (-3_600_000, 82_800_000)
+
+
+def test_only_utc_is_written_with_z() -> None:
+    assert bounds.shown(1_769_817_600_000, "UTC") == "2026-01-31T00:00:00Z"
+    assert bounds.shown(1_769_817_600_000, "Europe/London") == "2026-01-31T00:00:00+00:00"
+    assert bounds.shown(1_769_817_600_050, "Asia/Kolkata") == "2026-01-31T05:30:00.050+05:30"

@@ -64,6 +64,6 @@ def test_a_file_of_ids_may_come_from_any_editor(tmp_path: Path, encoding: str, e
 
 def test_an_endless_or_unreadable_file_of_ids_is_refused(tmp_path: Path) -> None:
     (file := tmp_path / "ids.txt").write_bytes("bücher".encode("cp1252"))
-    for path, why in ((file, "can't decode byte 0xfc"), (Path("/dev/zero"), "over 16 MiB"), (tmp_path, "directory")):
+    for path, why in ((file, "line 1 is not UTF-8"), (Path("/dev/zero"), "over 16 MiB"), (tmp_path, "directory")):
         with pytest.raises(SurecountError, match=why):
             read_ids(path)
