@@ -54,7 +54,7 @@ class _Progress(NamedTuple):
 
 
 def read(
-    recount: RunningCount,
+    count: RunningCount,
     sources: Ranges,
     outputs: Ranges,
     open_reader: OpenReader,
@@ -66,7 +66,6 @@ def read(
 
     Raises SurecountError if Kafka does not answer, or records are deleted.
     """
-    count = recount  # the parameter has a released name
     outputs = _not_empty(outputs)
     total = size(_not_empty(sources)) + size(outputs)
     if not total:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 def with_journal(
     pipeline: Pipeline,
-    recount: WholeCount,
+    count: WholeCount,
     log: Log,
     versions: Mapping[str, Sequence[ConfigVersion]],
     at_a_cut: Callable[[Callable[[Cut], Report]], Report],
@@ -35,7 +35,6 @@ def with_journal(
     bounded: bool = False,
 ) -> Report:
     """Report on the job and on the journal. ``at_a_cut`` takes cuts, and calls a function that makes a report."""
-    count = recount  # the parameter has a released name
     # The job comes first: its audit tells which windows retention concerns.
     report = at_a_cut(lambda cut: count.report(cut, bounded=bounded))
     proving = partial(

@@ -32,7 +32,7 @@ _PAUSE_MS, _PAUSE_FACTOR = 60_000, 10
 
 
 class Entries:
-    """The part of a continuous audit that concerns the journal. ``recount`` (a released name) returns its count.
+    """The part of a continuous audit that concerns the journal. ``count`` returns its present count.
 
     ``on_period`` holds a statement against the digests of the windows. With ``is_indexed``, a proof reads only what can
     concern its entries.
@@ -42,14 +42,14 @@ class Entries:
         self,
         pipeline: Pipeline,
         log: Log,
-        recount: Callable[[], RunningCount],
+        count: Callable[[], RunningCount],
         on_period: Callable[[Close], Proven] = lambda _: Proven(),
         *,
         is_indexed: bool = False,
         subtotals: Subtotals | None = None,
     ) -> None:
         self._subtotals = subtotals
-        self._pipeline, self._log, self._count = pipeline, log, recount
+        self._pipeline, self._log, self._count = pipeline, log, count
         self._on_period, self._is_indexed = on_period, is_indexed
 
     def check(self, versions: Callable[[], Mapping[str, Sequence[ConfigVersion]]], now_ms: int) -> list[str]:

@@ -8,7 +8,6 @@ spool still commits, or has marked its stop.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -36,21 +35,19 @@ from surecount.history.log import KafkaLog, Reader
 from surecount.history.scope import moved, since
 
 if TYPE_CHECKING:
-    from surecount.model.config import Kafka, Pipeline
+    from surecount.model.config import Pipeline
 
 _POLL_S = 1.0
 _LEAST_WAIT_MS = 2 * HEARTBEAT_MS
 """A spool whose last commit looks old may only have a clock that is behind."""
 
 Numbers = npt.NDArray[np.int64]
-OpenReader = Callable[["Kafka", Ranges], Reader]
 
 
 def audit_spools(
     pipeline: Pipeline,
     *,
     timeout_s: float,
-    open_reader: OpenReader | None = None,
     since_ms: int = 0,
     subtotals: Subtotals | None = None,
 ) -> Report | None:
@@ -65,14 +62,14 @@ def audit_spools(
         return None
     # The spools' records were committed before these offsets.
     clusters = [(kafka, topics.offsets(kafka, names)) for kafka, names in raw_topics(pipeline)]
-    make = open_reader or (lambda kafka, ranges: KafkaLog(kafka, timeout_s=timeout_s).reader(ranges))
     count = SpoolCount(spools, copies_are_removed=pipeline.source.event_id is not None, silent=silent)
     for kafka, kept in clusters:
         ranges = since(KafkaLog(kafka), kept, since_ms)
         store = subtotals if kafka is pipeline.kafka and not pipeline.has_ingest else None
+        log = KafkaLog(kafka, timeout_s=timeout_s)
         count.begin_cluster(ranges)
         with rare_garbage_collection():
-            for numbers in _numbers(ranges, moved(kept, ranges), store, partial(make, kafka)):
+            for numbers in _numbers(ranges, moved(kept, ranges), store, log.reader):
                 count.add_numbers(numbers)
     books, differences = count.books(), count.differences
     notes = tuple(note for spool in spools.values() for note in notes_on(spool))

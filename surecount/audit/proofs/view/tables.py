@@ -110,7 +110,6 @@ class _Reading:
 
 Open = Callable[[], AbstractContextManager[Contents]]
 """Opens a database. Each call sees its contents at that moment."""
-Take = Callable[[RowKey, Numbers], None]
 
 
 class TableAudit:
