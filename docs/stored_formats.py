@@ -54,7 +54,7 @@ FORMATS = (
     Format("[entry of the journal](../contracts/journal.md#an-entry)", _MEMBER, "history.journal.entries"),
     Format("[statement](../contracts/statement.md)", f"{_MEMBER} in its first line", "history.periods.statement"),
     Format("[list of dropped records](../contracts/dropped.md)", "`v`", "history.dropped"),
-    Format("[tables of the view](../contracts/tables.md)", f"{_MEMBER} in `_view`", "answers.view.layout"),
+    Format("[tables of the view](../contracts/tables.md)", f"{_MEMBER} in `_view`", "answers.view.migrations"),
     Format("report of a view", f"{_MEMBER} in its commit's metadata", "answers.view.reports"),
     Format("state of `audit --follow`", f"{_MEMBER} in its head", "audit.count.state"),
     Format("status of `audit --follow`", _MEMBER, "audit.count.state", "_STATUS_VERSION"),

@@ -194,7 +194,7 @@ class Adjusting:
         entry, windows, all_keys = self._entry, self._tables.windows(self._entry), self._tables.all_keys(self._entry)
         columns: dict[str, ColumnElement[Any]] = {name: windows.c[name] for name in (START, END)}
         columns |= {name: func.sum(windows.c[name]) for name in (COUNT, LATE)}
-        columns[str(entry.partial)] = is_any(windows.c[str(entry.partial)]) == literal_column("1")
+        columns[entry.partial] = is_any(windows.c[entry.partial]) == literal_column("1")
         for role, name in [*(("sum", name) for name in entry.sums), *self._mergeable]:
             column = str(entry.column(role, name))
             time = windows.c[entry.parts[timed, name]] if (timed := TIMES[role]) else None

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from surecount.answers.view.database import Database, RefusedDataError, TooLongError, UnavailableError
 from surecount.answers.view.former import read_former
 from surecount.answers.view.layout import read_entries
+from surecount.answers.view.migrations import readable
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.snapshots import (
@@ -158,10 +159,11 @@ class Answers:
         threading.Thread(target=run, name=f"view probe {member.name}", daemon=True).start()
 
     def _run(self, member: _Member, work: Work, fresh_s: float) -> Answer | AsOf:
-        database, tables = member.database, member.tables
+        database = member.database
         with database.snapshot() as connection:
             try:
                 with database.errors():
+                    tables = readable(connection, member.tables)
                     as_of = read_as_of(member.name, connection, tables)
             except TooLongError as error:  # these few rows are slow only if the database is locked or overloaded
                 raise UnavailableError(error.message) from None

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import Connection, Table
+from sqlalchemy import Column, Connection, Table
+from sqlalchemy.schema import SetColumnComment
 
 from surecount.answers.view.database import is_pooled
 from surecount.answers.view.key_types import rank
@@ -125,6 +126,14 @@ def execute(connection: Connection, statement: str) -> None:
     """Run a statement without parameters. Names in it may have percent signs, which SQLAlchemy would interpret."""
     driver: Any = connection.connection.driver_connection
     driver.execute(statement)
+
+
+def add_column(connection: Connection, table: Table, column: Column[Any]) -> None:
+    """Add a column to a table that exists. Its rows get NULL, or false if the column takes no NULL."""
+    kind = column.type.compile(connection.dialect) + ("" if column.nullable else " NOT NULL DEFAULT false")
+    execute(connection, f"ALTER TABLE {quoted(table.schema, table.name)} ADD COLUMN {quoted(column.name)} {kind}")
+    if connection.dialect.supports_comments:
+        connection.execute(SetColumnComment(column))
 
 
 def _list(names: Sequence[str]) -> str:

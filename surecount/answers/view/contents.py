@@ -8,10 +8,11 @@ from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
-from sqlalchemy import Connection, Table, func, inspect, select
+from sqlalchemy import Connection, Table, func, select
 
 from surecount.answers.view.database import Database
 from surecount.answers.view.layout import read_entries
+from surecount.answers.view.migrations import readable
 from surecount.answers.view.places import located, stores_of
 from surecount.answers.view.positions import read_missing, read_positions
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
@@ -37,11 +38,9 @@ def databases_of(pipeline: config.Pipeline, file: Path, between: tuple[int, int]
 def read_contents(pipeline: str, store: str, setting: config.Store, scope: Scope | None = None) -> Iterator[Contents]:
     """Read a database, or the rows of a scope, in one transaction while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
-    tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
     with closing(database), database.snapshot() as connection:
-        knows_adjustments = inspect(connection).has_table(tables.adjusted.name, schema=tables.namespace.schema)
-        about = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
-        rounded = tables.positions.c["topic", "partition", "next_offset" if about.version < 5 else "rounded_until"]
+        tables = readable(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres)))
+        rounded = tables.positions.c["topic", "partition", "rounded_until"]
         yield Contents(
             store=store,
             database=str(database),
@@ -50,14 +49,14 @@ def read_contents(pipeline: str, store: str, setting: config.Store, scope: Scope
                 Missing((one.topic, one.partition), one.first_offset, one.last_offset, one.reason, one.is_before_start)
                 for one in read_missing(connection, tables)
             ],
-            kept_since=about.kept_since or "",
+            kept_since=connection.scalar(select(tables.about.c.kept_since)) or "",
             rows=_rows(connection, tables, scope),
             books={
                 ((row.topic, row.partition), row.name): row.records
                 for row in connection.execute(select(*tables.books.c["topic", "partition", "name", "records"]))
             },
-            adjusted=_adjusted(connection, tables) if knows_adjustments else {},
-            unshown=_unshown(connection, tables) if knows_adjustments else {},
+            adjusted=_adjusted(connection, tables),
+            unshown=_unshown(connection, tables),
             rounded_until={(row[0], row[1]): row[2] or 0 for row in connection.execute(select(*rounded))},
         )
 
@@ -96,7 +95,7 @@ def _of_table(
     """The rows of a table. ``at`` are columns at the beginning of a row key, ``key`` those of key fields."""
     names = [name for name, _ in entry.shape.key][: len(key)]
     numbers = {COUNT: COUNT} | ({LATE_BY: LATE_BY} if at else {LATE: LATE})
-    numbers |= {".".join(column.info["part"]): column.name for column in table.c if column.info}
+    numbers |= {".".join(part): column for part, column in entry.measure_columns.items() if column in table.c}
     about = entry.adjustment if at else ()
     chosen = select(*(table.c[column] for column in (*at, *key, START, END, *numbers.values(), *about)))
     if scope is not None:

@@ -39,12 +39,12 @@ class RunningNames(NamedTuple):
 class Entry:
     """The tables of an aggregate: their name, and the column of each field.
 
-    - ``partial``: the column that marks incomplete windows; None in tables of version 1.
+    - ``partial``: the column that marks incomplete windows.
     - ``identity``: if keys may be null, the unique index that takes the place of the primary key.
     - ``types``: type and scale of the measured fields, as the last pipeline file with this aggregate had them.
     - ``parts``: the columns of the measures besides sums, and of marks.
     - ``calendar``: the aggregate's windows in that file, if they follow a calendar; the zone by its name.
-    - ``adjustment``: the columns of corrections with id and reason of an adjustment; none before version 4.
+    - ``adjustment``: the columns of corrections with id and reason of an adjustment.
     - ``running``: None until the aggregate has running totals.
     """
 
@@ -52,7 +52,7 @@ class Entry:
     shape: Shape
     key: tuple[str, ...]
     sums: Mapping[str, str]
-    partial: str | None = None
+    partial: str = ""
     identity: str | None = None
     types: Mapping[str, tuple[str, int]] = field(default_factory=dict)
     parts: Mapping[Part, str] = field(default_factory=dict)
@@ -64,6 +64,11 @@ class Entry:
     def table_names(self) -> tuple[str, ...]:
         """The names of all its tables."""
         return (*names_of(self.name), *([self.running.table] if self.running else []))
+
+    @property
+    def measure_columns(self) -> dict[Part, str]:
+        """The columns of all sums and parts. A sum has the role ``sum``."""
+        return {("sum", field): column for field, column in self.sums.items()} | dict(self.parts)
 
     def column(self, role: str, name: str) -> str | None:
         """The column of a part, or with the role ``sum`` that of a sum. None if the tables lack it."""
@@ -79,17 +84,22 @@ class Entry:
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
     @classmethod
-    def of_json(cls, name: str, text: str) -> Entry:
-        """Read the output of :meth:`to_json`, also that of earlier versions."""
-        content, classes = json.loads(text), {kind.__name__: kind for kind in BY_CLASS}
-        shape = Shape(content["aggregate"], tuple((field, classes[kind]) for field, kind, _ in content["key"]))
-        types = {field: (kind, scale) for field, (kind, scale) in content.get("types", {}).items()}
-        key = tuple(column for *_, column in content["key"])
-        parts = {(role, field): column for role, field, column in content.get("parts", ())}
-        partial, identity, calendar = map(content.get, ("partial", "identity", "calendar"))
-        adjustment = tuple(content.get("adjustment", ()))
-        running = RunningNames(*content["running"]) if "running" in content else None
-        return cls(name, shape, key, content["sum"], partial, identity, types, parts, calendar, adjustment, running)
+    def of_json(cls, name: str, content: Mapping[str, Any]) -> Entry:
+        """Read the parsed output of :meth:`to_json`."""
+        classes = {kind.__name__: kind for kind in BY_CLASS}
+        return cls(
+            name=name,
+            shape=Shape(content["aggregate"], tuple((field, classes[kind]) for field, kind, _ in content["key"])),
+            key=tuple(column for *_, column in content["key"]),
+            sums=content["sum"],
+            partial=content["partial"],
+            identity=content["identity"],
+            types={field: (kind, scale) for field, (kind, scale) in content["types"].items()},
+            parts={(role, field): column for role, field, column in content["parts"]},
+            calendar=content["calendar"],
+            adjustment=tuple(content["adjustment"]),
+            running=RunningNames(*content["running"]) if "running" in content else None,
+        )
 
     def described(self, aggregate: Aggregate) -> Entry:
         """Return the entry with what only the pipeline file tells of an aggregate."""
@@ -103,7 +113,7 @@ class Entry:
         wanted, sums, parts = [*names], dict(self.sums), dict(self.parts)
 
         def free(name: str) -> str:
-            own = [*_OWN_COLUMNS, self.partial or COUNT, *self.adjustment, *(self.running or ())[1:]]
+            own = [*_OWN_COLUMNS, self.partial, *self.adjustment, *(self.running or ())[1:]]
             return _free(name, [*self.key, *sums.values(), *parts.values(), *own])
 
         for one in wanted:
@@ -120,16 +130,10 @@ class Entry:
                 parts[one] = free(f"{role}_{name}")
         return replace(self, sums=sums, parts=parts)
 
-    def with_partial(self) -> Entry:
-        """Return the entry with a column for the mark. A field that is called ``partial`` keeps that column."""
-        return replace(
-            self, partial=self.partial or _free(PARTIAL, [*self.key, *self.sums.values(), *self.parts.values()])
-        )
-
-    def with_adjustment(self) -> Entry:
-        """Return the entry with columns for id and reason of adjustments. Fields of these names keep their columns."""
+    def with_own_columns(self) -> Entry:
+        """Return the entry with columns for the mark, and for adjustments. Fields of these names keep their columns."""
         taken = [*self.key, *self.sums.values(), *self.parts.values()]
-        return replace(self, adjustment=self.adjustment or (_free(ADJUSTMENT, taken), _free(REASON, taken)))
+        return replace(self, partial=_free(PARTIAL, taken), adjustment=(_free(ADJUSTMENT, taken), _free(REASON, taken)))
 
     def with_running(self, tables: Collection[str]) -> Entry:
         """Return the entry with a table of running totals, whose name is none of ``tables``."""
@@ -175,7 +179,7 @@ def new_entry(shape: Shape, sums: Iterable[Wanted], taken: Collection[str]) -> E
     name = _free(f"view_{shape.aggregate}" if is_reserved else shape.aggregate, used)
     while used & {*names_of(name)}:
         name = _free(f"{name}_2", used)
-    return Entry(name, shape, tuple(columns), {}).with_sums(sums).with_partial().with_adjustment()
+    return Entry(name, shape, tuple(columns), {}).with_sums(sums).with_own_columns()
 
 
 def names_of(windows: str) -> tuple[str, str, str]:

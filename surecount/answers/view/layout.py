@@ -6,27 +6,19 @@ import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from types import NoneType
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from sqlalchemy import Column, Connection, Table, func, insert, inspect, select, update
-from sqlalchemy.schema import CreateSchema, SetColumnComment
+from sqlalchemy import Connection, Table, func, insert, inspect, select, update
+from sqlalchemy.schema import CreateSchema
 
-from surecount.answers.view.bulk import execute, identity, quoted
+from surecount.answers.view import migrations
+from surecount.answers.view.bulk import add_column, execute, identity, quoted
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.handover import Handover, TableSet
 from surecount.answers.view.records import Shape, Wanted
 from surecount.answers.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
 from surecount.errors import SurecountError
 from surecount.model.spec import Aggregate
-
-VERSION = 5
-"""The version of the tables.
-
-2 adds ``partial``, and null and boolean keys; 3 the other measures; 4 adjustments; 5 exact float sums, and
-the times of missing offsets.
-"""
-_REBUILT_VERSION = 6
-"""Adds ``_generation``, from the second one on. Earlier releases refuse it: they would add the first one's outputs."""
 
 
 class Generation(NamedTuple):
@@ -41,8 +33,7 @@ FIRST = Generation()
 
 def read_generation(connection: Connection, tables: Tables) -> Generation:
     """The generation of tables that exist. Raises SurecountError if they are of a later version."""
-    check_version(version := connection.scalar(select(tables.about.c.version)) or 0)
-    if version < _REBUILT_VERSION:
+    if migrations.read_version(connection, tables) != migrations.REBUILT_VERSION:
         return FIRST
     return Generation(*connection.execute(select(*tables.generation.c["generation", "lacks_until"])).one())
 
@@ -72,64 +63,25 @@ def prepare(connection: Connection, tables: Tables, pipeline: str, generation: G
             if not inspect(connection).has_schema(schema):
                 connection.execute(CreateSchema(schema))
         tables.metadata.create_all(connection)
-    found = connection.execute(select(*tables.about.c["id", "pipeline", "version"])).first()
-    if found is None:
-        found_id = _token()
-        version = VERSION if generation == FIRST else _REBUILT_VERSION
-        connection.execute(insert(tables.about), {"id": found_id, "pipeline": pipeline, "version": version})
+    owner = connection.scalar(select(tables.about.c.pipeline))
+    if owner is None:
+        version = migrations.VERSION if generation == FIRST else migrations.REBUILT_VERSION
+        connection.execute(insert(tables.about), {"id": _token(), "pipeline": pipeline, "version": version})
         if generation != FIRST:
             tables.generation.create(connection)
             connection.execute(insert(tables.generation).values(generation))
-        return found_id
-    if found.pipeline != pipeline:
+    elif owner != pipeline:
         raise SurecountError(
-            f"the database holds the view of pipeline {found.pipeline!r}, not of {pipeline!r}",
+            f"the database holds the view of pipeline {owner!r}, not of {pipeline!r}",
             "set view.store to another one",
         )
-    check_version(found.version)
-    if found.version < VERSION:
-        return _migrate(connection, tables, found.version)
-    return str(found.id)
-
-
-def check_version(version: int) -> None:
-    """Raise SurecountError if a later surecount has written the tables."""
-    if version > _REBUILT_VERSION:
-        raise SurecountError(
-            f"the view's tables have version {version}, and this surecount knows versions up to {_REBUILT_VERSION}",
-            "use the surecount that has written them, or set view.store to another database",
-        )
-
-
-def _migrate(connection: Connection, tables: Tables, version: int) -> str:
-    """Bring older tables to this version, and return their new id. No row is rewritten.
-
-    An older view that still runs would ignore new measures, adjustments and remainders. It stops at its next write,
-    because the id has changed.
-    """
-    about = tables.about
-    if connection.dialect.name == POSTGRES:  # in the order of a view that writes, which may be waited for
-        execute(connection, f"LOCK TABLE {_where(tables.positions)}")
-    # A second view waits here, and finds it done.
-    if connection.execute(update(about).where(about.c.version < VERSION).values(version=VERSION, id=_token())).rowcount:
-        if version < 4:
-            tables.adjusted.create(connection)
-            for column in tables.books.c["adjusted", "voided"]:
-                _add_column(connection, tables.books, column)
-        for column in tables.missing.c["ended_by", "started_by"]:
-            _add_column(connection, tables.missing, column)
-        _add_column(connection, tables.positions, tables.positions.c.rounded_until)
-        connection.execute(update(tables.positions).values(rounded_until=tables.positions.c.next_offset))
-        for old in read_entries(connection, tables).values():
-            _change(connection, tables, old, old.with_partial().with_adjustment())
-    return str(connection.scalar(select(about.c.id)))
+    migrations.migrate(connection, tables, new_id=_token())
+    return str(connection.scalar(select(tables.about.c.id)))
 
 
 def read_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:
     """The tables of aggregates, by the shape of their records."""
-    rows = connection.execute(select(*tables.entries.c["name", "content"]))
-    found = [Entry.of_json(row.name, row.content) for row in rows]
-    return {entry.shape: entry for entry in found}
+    return {entry.shape: entry for entry in migrations.stored_entries(connection, tables)}
 
 
 def grow(
@@ -230,21 +182,14 @@ def _change(connection: Connection, tables: Tables, old: Entry, entry: Entry) ->
 
 
 def _add_columns(connection: Connection, before: Iterable[Table], after: Iterable[Table]) -> None:
-    """Add columns, and rename those of parts. In earlier windows, a new measure is NULL, and ``partial`` false."""
+    """Add columns, and rename those of parts. In earlier windows, a new measure is NULL."""
     for old, table in zip(before, after, strict=True):
         names = {column.info["part"]: column.name for column in old.c if column.info}
         for column in table.c:
             if (was := names.get(column.info.get("part"), column.name)) != column.name:
                 execute(connection, f"ALTER TABLE {_where(table)} RENAME COLUMN {quoted(was)} TO {quoted(column.name)}")
             elif column.name not in old.c:
-                _add_column(connection, table, column)
-
-
-def _add_column(connection: Connection, table: Table, column: Column[Any]) -> None:
-    kind = column.type.compile(connection.dialect) + ("" if column.nullable else " NOT NULL DEFAULT false")
-    execute(connection, f"ALTER TABLE {_where(table)} ADD COLUMN {quoted(column.name)} {kind}")
-    if connection.dialect.supports_comments:
-        connection.execute(SetColumnComment(column))
+                add_column(connection, table, column)
 
 
 def _alter_keys(connection: Connection, tables: Tables, old: Entry, entry: Entry) -> None:

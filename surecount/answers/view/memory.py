@@ -39,11 +39,12 @@ def _memory(pipeline: Pipeline, witness: str, database: Database) -> ViewMemory:
     from sqlalchemy import select
 
     from surecount.answers.view.layout import read_generation
+    from surecount.answers.view.migrations import readable
     from surecount.answers.view.positions import read_positions
     from surecount.answers.view.tables import Namespace, Tables
 
-    tables = Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres))
     with database.snapshot() as connection:
+        tables = readable(connection, Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres)))
         positions = read_positions(connection, tables)
         generation = read_generation(connection, tables).number
         adjusted = connection.execute(select(tables.adjusted.c.name).limit(1)).first()

@@ -65,7 +65,7 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     else:
         pipeline = of_generation(pipeline, seen, None)
     switch = seen.switch if close.generation < seen.current else None
-    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after, seen.current))
+    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after))
     remarks = [*continuous.remarks(seen, close, span.aggregate)]
     if since.is_another:
         problem = problem or (
@@ -157,13 +157,12 @@ def _has_key(query: Query, key: Mapping[str, Any]) -> bool:
     return has_key_of(query.aggregate, key) and (not query.key or query.key.items() <= key_of(key).items())
 
 
-def _place(after: str | None, current: int) -> Place | None:
-    """The positions of earlier releases have no generation."""
+def _place(after: str | None) -> Place | None:
     if after is None:
         return None
-    if (match := re.fullmatch(r"(-?\d{1,18})(?:_(\d{1,18}))?_(-?\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
+    if (match := re.fullmatch(r"(-?\d{1,18})_(\d{1,18})_(-?\d{1,18})_(\d{1,18})", after, re.ASCII)) is None:
         raise BadQueryError("after: not a position in these rows", "copy `next` from the page before")
-    return int(match[1]), int(match[2] or current), int(match[3]), int(match[4])
+    return int(match[1]), int(match[2]), int(match[3]), int(match[4])
 
 
 def _listed(output: Row, times: Mapping[str, str]) -> Row:

@@ -11,7 +11,8 @@ from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false
 
 from surecount.answers.view.database import Database
 from surecount.answers.view.entries import home_of, shape_of
-from surecount.answers.view.layout import check_version, read_entries
+from surecount.answers.view.layout import read_entries
+from surecount.answers.view.migrations import readable
 from surecount.answers.view.positions import Position, read_missing, read_positions
 from surecount.answers.view.records import Missing, shown_key
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
@@ -44,7 +45,7 @@ class Source:
         if (entry := self._entry(aggregate)) is not None:
             for stored in self._stored(self._tables.windows(entry), begin, end):
                 total = _total(aggregate, entry, stored)
-                total.is_partial = bool(entry.partial and stored[entry.partial])
+                total.is_partial = stored[entry.partial]
                 yield _identity(aggregate, entry, stored) | total.members() | {LATE: stored[LATE]}
 
     def corrections(self, aggregate: Aggregate, begin: int, end: int, ranges: Ranges) -> Iterator[dict[str, Any]]:
@@ -58,7 +59,7 @@ class Source:
         )
         for stored in self._stored(table, begin, end, or_(false(), *within)):
             row, total = _identity(aggregate, entry, stored), _total(aggregate, entry, stored)
-            if entry.adjustment and (adjustment := stored[entry.adjustment[0]]):
+            if adjustment := stored[entry.adjustment[0]]:
                 about = {"id": adjustment, "reason": shown_text(stored[entry.adjustment[1]])}
                 row |= total.differences() | {LATE_BY: stored[LATE_BY], "adjustment": about}
             else:
@@ -81,9 +82,8 @@ class Source:
         """The ids of the entries whose adjustments it has."""
         ids: set[str] = set()
         for entry in read_entries(self._connection, self._tables).values():
-            if entry.adjustment:
-                column = self._tables.corrections(entry).c[entry.adjustment[0]]
-                ids.update(self._connection.scalars(select(column).where(column.is_not(None)).distinct()))
+            column = self._tables.corrections(entry).c[entry.adjustment[0]]
+            ids.update(self._connection.scalars(select(column).where(column.is_not(None)).distinct()))
         return ids
 
     def _entry(self, aggregate: Aggregate) -> Entry | None:
@@ -98,10 +98,9 @@ class Source:
 def opened(pipeline: str, setting: config.Store) -> Iterator[Source]:
     """Read a database in one transaction, while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
-    tables = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
     with closing(database), database.snapshot() as connection:
-        version, kept_since = connection.execute(select(*tables.about.c["version", "kept_since"])).one()
-        check_version(version)
+        tables = readable(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres)))
+        kept_since = connection.scalar(select(tables.about.c.kept_since))
         positions, missing = read_positions(connection, tables), read_missing(connection, tables)
         yield Source(positions, missing, ms_of(kept_since) if kept_since else 0, connection, tables)
 

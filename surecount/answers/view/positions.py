@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
-from sqlalchemy import Connection, Table, inspect, literal_column, select
+from sqlalchemy import Connection, Table, inspect, select
 
 from surecount.answers.view.database import Database
+from surecount.answers.view.migrations import readable
 from surecount.answers.view.records import Missing
 from surecount.answers.view.tables import POSTGRES, Namespace, Tables
 from surecount.cluster.kafka.partition import TopicPartition
@@ -54,8 +54,7 @@ def _positions_in(connection: Connection, table: Table) -> dict[TopicPartition, 
 
 def read_missing(connection: Connection, tables: Tables) -> list[Missing]:
     """The offsets that are not in the tables."""
-    rows: Any = select(literal_column("*")).select_from(tables.missing)  # earlier versions have fewer columns
-    return [Missing(**row._mapping) for row in connection.execute(rows)]
+    return [Missing(**row._mapping) for row in connection.execute(select(tables.missing))]
 
 
 def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartition, Position], list[Missing]]:
@@ -64,6 +63,7 @@ def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartitio
     with database.snapshot() as connection:
         if not inspect(connection).has_table(tables.positions.name, schema=tables.namespace.schema):
             return {}, []
+        tables = readable(connection, tables)
         return read_positions(connection, tables), read_missing(connection, tables)
 
 

@@ -5,25 +5,24 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from typing import Any
 
-from sqlalchemy import Connection, literal_column, select
+from sqlalchemy import Connection, select
 
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fitting import check_range
 from surecount.answers.view.layout import read_generation
+from surecount.answers.view.migrations import sample_age
 from surecount.answers.view.open_windows import with_open
 from surecount.answers.view.positions import read_clock, read_missing, read_positions, read_running_positions
 from surecount.answers.view.queries import HOW_TO_ASK, BadQueryError, Query
-from surecount.answers.view.records import Shape, format_ms, moment
+from surecount.answers.view.records import Shape, format_ms
 from surecount.answers.view.spans import Run, runs
 from surecount.answers.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
 from surecount.answers.view.tables import LATE, Entry, Tables
 from surecount.answers.view.windows import Windows
-from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
@@ -263,26 +262,16 @@ def read_books(snapshot: Snapshot) -> Answer:
     """How many records were counted or rejected, by topic and name."""
     table = snapshot.tables.books
     found: dict[tuple[str, str], dict[str, Any]] = {}
-    # Tables of earlier versions have fewer columns.
-    rows: Any = select(literal_column("*")).select_from(table).order_by(table.c.topic, table.c.name)
-    for row in snapshot.connection.execute(rows):
+    for row in snapshot.connection.execute(select(table).order_by(table.c.topic, table.c.name)):
         entry = found.setdefault(
             (row.topic, row.name), {"topic": row.topic, "name": row.name, "records": 0, "samples": []}
         )
         entry["records"] += row.records
         for name in ("adjusted", "voided"):
-            if records := getattr(row, name, None):
+            if records := getattr(row, name):
                 entry[name] = entry.get(name, 0) + records
         if row.sample is not None:
             entry["samples"].append(json.loads(row.sample))
     for entry in found.values():  # each partition has its own last reject
-        entry["samples"].sort(key=_age, reverse=True)
+        entry["samples"].sort(key=sample_age, reverse=True)
     return Answer([*found.values()], snapshot.as_of)
-
-
-def _age(sample: dict[str, Any]) -> tuple[int, str]:
-    """Sort samples of rejects, the oldest first. Those of earlier versions have only the rejected record's time."""
-    when = ""
-    with suppress(RejectedError):
-        when = moment(sample["when"])
-    return sample.get("written_ms", 0), when

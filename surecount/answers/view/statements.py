@@ -170,9 +170,7 @@ def _parts(query: Query, table: Table, entry: Entry, runs: Sequence[Run]) -> tup
     start: ColumnElement[Any] = table.c[START]
     measures = selected(query.aggregate, table, is_grouped=query.is_grouped)
     if not query.is_grouped:
-        numbers: Columns = {COUNT: table.c[COUNT], LATE: table.c[LATE], **measures}
-        if entry.partial is not None:
-            numbers["partial"] = table.c[entry.partial]
+        numbers: Columns = {COUNT: table.c[COUNT], LATE: table.c[LATE], **measures, "partial": table.c[entry.partial]}
         return {"start": start, **_keys(table, entry), "end": table.c[END]}, numbers
     groups: Columns = {}
     if needs_runs(query):
@@ -182,8 +180,7 @@ def _parts(query: Query, table: Table, entry: Entry, runs: Sequence[Run]) -> tup
     for name in query.fields:
         groups[f"key.{name}"] = _keys(table, entry)[f"key.{name}"]
     totals: Columns = {COUNT: Total(table.c[COUNT]), LATE: Total(table.c[LATE]), **measures}
-    if entry.partial is not None:
-        totals["partial"] = is_any(table.c[entry.partial])
+    totals["partial"] = is_any(table.c[entry.partial])
     if query.span:
         totals[_LAST_END] = func.max(table.c[END])
     return groups, totals
@@ -197,7 +194,7 @@ def corrections_of(
         **_keys(table, entry), "start": table.c[START], "end": table.c[END], COUNT: table.c[COUNT],
         LATE_BY: table.c[LATE_BY], **selected(query.aggregate, table, is_grouped=False),
         "partition": table.c.partition, "offset": table.c.kafka_offset,
-        **{name: table.c[column] for name, column in zip((ADJUSTMENT, REASON), entry.adjustment, strict=False)},
+        **{name: table.c[column] for name, column in zip((ADJUSTMENT, REASON), entry.adjustment, strict=True)},
     }  # fmt: skip
     order = ("start", "partition", "offset")
     sorting = [columns[name] for name in order]

@@ -444,7 +444,7 @@ class Store:
             windows = [((*key, start, end), total) for (key, start, end), total in totals]
             yield self._stage_windows(entry, self.tables.windows(entry), entry.key, windows)
             names = ["partition", "kafka_offset", *entry.key, START, END, COUNT, LATE_BY]
-            names += [*entry.sums.values(), *entry.parts.values(), str(entry.partial), *entry.adjustment]
+            names += [*entry.sums.values(), *entry.parts.values(), entry.partial, *entry.adjustment]
             corrections = [
                 (
                     *at, *one.key, one.start, one.end, one.count, one.late_by_ms, *map(one.sums.get, entry.sums),
@@ -463,7 +463,6 @@ class Store:
     def _stage_windows(
         self, entry: Entry, table: Table, key: Sequence[str], totals: Iterable[tuple[tuple[Any, ...], Total]]
     ) -> Staged:
-        assert entry.partial is not None
         parts = {part: column for part, column in entry.parts.items() if column in table.c}
         names = [*key, START, END, COUNT, LATE, entry.partial, *entry.sums.values(), *parts.values()]
         rows = [

@@ -34,7 +34,7 @@ class StoredTotals:
     def __init__(self, connection: Connection, tables: Tables, entry: Entry) -> None:
         self._connection, self._tables, self._entry = connection, tables, entry
         self._by = [*entry.key, START, END]
-        self.numbers = [COUNT, LATE, str(entry.partial), *entry.sums.values(), *entry.parts.values()]
+        self.numbers = [COUNT, LATE, entry.partial, *entry.sums.values(), *entry.parts.values()]
         self._parts = [(part, ROLES[part[0]].holds, (GUARDS[part[0]], part[1])) for part in entry.parts]
 
     def corrections(self, wanted: Sequence[Sequence[Any]]) -> dict[int, list[Correction]]:

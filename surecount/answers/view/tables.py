@@ -263,16 +263,14 @@ def _key_columns(entry: Entry, *, primary_key: bool) -> list[Column[Any]]:
 
 
 def _window_columns(entry: Entry, *, primary_key: bool, of_all_keys: bool = False) -> list[Column[Any]]:
-    columns: list[Column[Any]] = [
+    partial = "whether the aggregate was added or removed during the window, so that records may be left out"
+    return [
         *_time_columns(primary_key=primary_key),
         Column(COUNT, BigInteger, nullable=False, comment="number of records, corrections included"),
         Column(LATE, BigInteger, nullable=False, comment="the part of count that came in corrections"),
         *_measure_columns(entry, "corrections included", of_all_keys=of_all_keys),
+        Column(entry.partial, Boolean, nullable=False, server_default=false(), comment=partial),
     ]
-    if entry.partial is not None:
-        text = "whether the aggregate was added or removed during the window, so that records may be left out"
-        columns.append(Column(entry.partial, Boolean, nullable=False, server_default=false(), comment=text))
-    return columns
 
 
 def _running_columns(entry: Entry) -> list[Column[Any]]:
@@ -287,7 +285,7 @@ def _running_columns(entry: Entry) -> list[Column[Any]]:
 
 
 def _correction_columns(entry: Entry) -> list[Column[Any]]:
-    columns: list[Column[Any]] = [
+    return [
         Column("partition", Integer, primary_key=True, autoincrement=False, comment="partition"),
         Column("kafka_offset", BigInteger, primary_key=True, autoincrement=False, comment="offset"),
         *_key_columns(entry, primary_key=False),
@@ -295,15 +293,10 @@ def _correction_columns(entry: Entry) -> list[Column[Any]]:
         Column(COUNT, BigInteger, nullable=False, comment="number of late records, or an adjustment's difference"),
         Column(LATE_BY, BigInteger, nullable=False, comment="how far the watermark was past the window"),
         *_measure_columns(entry, "of the late records"),
+        Column(entry.partial, Boolean, nullable=False, server_default=false(), comment="as for windows"),
+        Column(entry.adjustment[0], Text, comment="id of the recount or void; NULL for late records"),
+        Column(entry.adjustment[1], Text, comment="the reason that was given for it"),
     ]
-    if entry.adjustment:
-        assert entry.partial is not None
-        columns += [
-            Column(entry.partial, Boolean, nullable=False, server_default=false(), comment="as for windows"),
-            Column(entry.adjustment[0], Text, comment="id of the recount or void; NULL for late records"),
-            Column(entry.adjustment[1], Text, comment="the reason that was given for it"),
-        ]
-    return columns
 
 
 def _time_columns(*, primary_key: bool) -> list[Column[Any]]:
@@ -313,12 +306,11 @@ def _time_columns(*, primary_key: bool) -> list[Column[Any]]:
 
 def _measure_columns(entry: Entry, what: str, *, of_all_keys: bool = False) -> list[Column[Any]]:
     """Each column has its part in ``info``."""
-    columns = {("sum", field): column for field, column in entry.sums.items()} | dict(entry.parts)
     return [
         Column(
             column, COLUMN_TYPES[ROLES[role].holds], comment=f"{ROLES[role].text.format(field)}, {what}",
             info={"part": (role, field)},
         )
-        for (role, field), column in columns.items()
+        for (role, field), column in entry.measure_columns.items()
         if not of_all_keys or is_mergeable((role, field))
     ]  # fmt: skip

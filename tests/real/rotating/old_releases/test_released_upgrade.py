@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from surecount.answers.view.answers import Answers
-from surecount.answers.view.layout import VERSION
+from surecount.answers.view.migrations import VERSION
 from surecount.answers.view.queries import parse
 from surecount.model.config import View
 from tests.released.checkout import PRESENT, extracted, has_commit

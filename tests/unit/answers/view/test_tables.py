@@ -23,7 +23,7 @@ def test_columns_are_unique(keys: list[str], sums: list[str]) -> None:
     entry = new_entry(Shape("a", tuple((name, str) for name in keys)), sums[:4], []).with_sums(sums)
     own = ["window_start", "window_end", "count", "late", "partition", "kafka_offset", "late_by_ms"]
     assert is_unique([*entry.key, *entry.sums.values(), *own])
-    assert Entry.of_json(entry.name, entry.to_json()) == entry
+    assert Entry.of_json(entry.name, json.loads(entry.to_json())) == entry
 
 
 @given(st.lists(st.from_regex(r"[a-b](_2|_corrections|_all_keys|_3){0,3}|c{62,63}", fullmatch=True), max_size=12))
