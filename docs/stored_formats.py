@@ -47,7 +47,7 @@ FORMATS = (
     Format("Flink state of windows", "in each window log", "engine.windowing.window_state", "VERSION"),
     Format("rules in Flink's state", "`v` in each bucket", "model.state_rules"),
     Format("partials in Flink's state", "in each partial", "engine.windowing.partials"),
-    Format("Flink state of event ids", "in each id log", "engine.dedup.id_log"),
+    Format("Flink state of event ids", "in each id log", "engine.dedup.id_migration"),
     Format("run ledger", f"{_MEMBER} in each file", "cluster.flink.run_ledger"),
     Format("notes on compaction, in the run ledger", f"{_MEMBER} in each file", "history.evidence.input.compaction"),
     Format("backup", f"{_MEMBER} in `backup.json`", "operate.lifecycle.backup", "WITH_JOURNAL"),

@@ -4,7 +4,7 @@ They are the rows of a :mod:`surecount.engine.state.page_tree` named ``a``. So a
 and the records of a day that is sent again share their pages. Untimed ids are at the last millisecond of their slice.
 
 A record that finds no near row in that page asks :mod:`surecount.engine.dedup.id_index` for the other times of its id.
-The archive of a log of version 4 has no index. Each span of it is indexed when a record first needs it.
+A migrated archive may have times without an index. Each span of them is indexed when a record first needs it.
 """
 
 from __future__ import annotations
@@ -74,8 +74,6 @@ class IdArchive:
         self._untimed: set[tuple[int, int]] = {(start, end) for start, end in state.get("untimed", ())}
         self._indexes = {horizon: IdIndex(store, horizon, its) for horizon, its in state.get("indexes", ())}
         self._unindexed: list[tuple[int, int]] = [(start, end) for start, end in state.get("unindexed", ())]
-        if "indexes" not in state and self._tree.size:
-            self._unindexed = [(self._tree.first, self._tree.last + 1)]
 
     def state(self) -> dict[str, Any]:
         """Return what the manifest has to keep. ``untimed`` slices and ``unindexed`` times have a start and an end."""

@@ -16,15 +16,14 @@ Records with one id whose event times are at most the horizon apart are one even
 A far copy is dropped because its id is held. Its own time is kept, or it would count if it were sent again later.
 
 The manifest is JSON: ``"v":5``, the fields of :class:`_Limits`, and the states of these four. The limits are stored
-because Flink's watermark starts again after a restore, and because the settings may change. Version 4 lacks the far
-copies, and the archive's index.
+because Flink's watermark starts again after a restore, and because the settings may change.
+:mod:`.id_migration` reads it, and converts earlier versions.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from dataclasses import dataclass, field
-from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -33,10 +32,10 @@ import orjson
 from surecount.engine.dedup import id_migration
 from surecount.engine.dedup.id_archive import IdArchive
 from surecount.engine.dedup.id_matching import FAR, NEW, Matches, are_near_first, match
-from surecount.engine.dedup.id_rows import IdRows
+from surecount.engine.dedup.id_rows import ENDLESS, IdRows
 from surecount.engine.dedup.id_sheets import SHEET_IDS, IdSheets
 from surecount.engine.fields.arrow_columns import distinct
-from surecount.engine.state.store import Store, UnknownVersionError
+from surecount.engine.state.store import Store
 
 Ids = npt.NDArray[np.uint64]
 """``(n, 2)`` words."""
@@ -44,13 +43,10 @@ Digests = npt.NDArray[np.uint32]
 Int64s = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
 
-PAGED_VERSION = 5
 UNKNOWN = np.uint32(0)
 """In place of a digest."""
 NO_WATERMARK = -(1 << 63)
 
-_PAGED_VERSIONS = (4, PAGED_VERSION)
-_NEVER = 1 << 62
 _SLICES = 8
 _LISTED_ENDS = 256
 
@@ -82,7 +78,7 @@ class _Limits:
 
     forgotten: int = 0
     lost: int = 0
-    earliest: int = _NEVER
+    earliest: int = ENDLESS
     ends: list[int] = field(default_factory=list)
     unlisted: int = 0
 
@@ -101,30 +97,23 @@ class _Limits:
 
 
 class PagedIdLog:
-    """The id log of one bucket. It must be the only writer of its store. A log of an older version is migrated."""
+    """The id log of one bucket. It must be the only writer of its store."""
 
     def __init__(self, store: Store, horizon_ms: int, remember_ms: int | None = None) -> None:
         self._store = store
         self._horizon_ms, self._remember_ms = horizon_ms, remember_ms
         self._width = max(1, horizon_ms // _SLICES)
         self._manifest = store.read_manifest()
-        content: dict[str, Any] = {"v": PAGED_VERSION} if self._manifest is None else orjson.loads(self._manifest)
-        if (version := content["v"]) not in (*id_migration.OLD_VERSIONS, *_PAGED_VERSIONS):
-            raise UnknownVersionError(
-                f"the id log has version {version}; this code reads versions 1 to {PAGED_VERSION}"
-            )
-        state = content if version in _PAGED_VERSIONS else {}
+        state = {} if self._manifest is None else id_migration.read_manifest(store, self._manifest)
         self._limits = _Limits(**state.get("limits", {}))
         self._ids = IdSheets(store, "i", state.get("ids"))
         self._far_copies = IdSheets(store, "c", state.get("far_copies"))
         self._void = IdSheets(store, "v", state.get("void"))
         self._archive = IdArchive(store, horizon_ms, state.get("archive"))
-        if version in id_migration.OLD_VERSIONS:
-            self._migrate(content)
 
     def void(self, ids: Ids) -> None:
         """Make every later record with one of these ids a duplicate, forever."""
-        rows = IdRows.of(ids, 0, _NEVER, UNKNOWN)
+        rows = IdRows.of(ids, 0, ENDLESS, UNKNOWN)
         known = self._void.find(rows.first)
         self._void.add(rows[_earliest(known, rows) == len(known) + np.arange(len(rows))])
         self._write_manifest()
@@ -213,16 +202,6 @@ class PagedIdLog:
         limits.note(distinct(rows.end))
         self._ids.add(rows)
 
-    def _migrate(self, old: dict[str, Any]) -> None:
-        self._limits.forgotten = self._limits.lost = old["forgotten"]
-        self._limits.earliest = min((start for start, _, _ in old["slices"]), default=_NEVER)
-        self._limits.note([end for _, end, _ in old["slices"]])
-        for rows in id_migration.take_ids(self._store, old):
-            self._ids.add(rows)
-        for rows in id_migration.take_void_ids(self._store, old, _NEVER):
-            self._void.add(rows)
-        self._write_manifest()
-
     def _write_manifest(self) -> None:
         states = {
             "ids": self._ids.state(),
@@ -230,7 +209,7 @@ class PagedIdLog:
             "void": self._void.state(),
             "archive": self._archive.state(),
         }
-        manifest = orjson.dumps({"v": PAGED_VERSION, "limits": self._limits} | states)
+        manifest = orjson.dumps({"v": id_migration.VERSION, "limits": self._limits} | states)
         if manifest != self._manifest:
             self._store.write_manifest(manifest)
             self._manifest = manifest

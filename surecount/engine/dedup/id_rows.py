@@ -17,6 +17,9 @@ Words = npt.NDArray[np.uint64]
 Int64s = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
 
+ENDLESS = 1 << 62
+"""Later than any event time. It is the end of a void id."""
+
 _HEADER = struct.Struct("<IqqBB2x")  # rows; the least time and end; the bytes of a time and of an end
 _FIRST, _SECOND, _TIME, _END, _DIGEST = range(5)
 
@@ -25,7 +28,7 @@ _FIRST, _SECOND, _TIME, _END, _DIGEST = range(5)
 class IdRows:
     """Rows of ids. ``words`` has the shape ``(5, rows)``.
 
-    An id from a log of version 1 to 3 is *untimed*: only its slice is known. Its ``time`` is ``~start``, below 0.
+    A migrated id may be *untimed*: only its slice is known. Its ``time`` is ``~start``, below 0.
     """
 
     words: Words
