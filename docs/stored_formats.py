@@ -50,7 +50,7 @@ FORMATS = (
     Format("Flink state of event ids", "in each id log", "engine.dedup.id_migration"),
     Format("run ledger", f"{_MEMBER} in each file", "cluster.flink.run_ledger"),
     Format("notes on compaction, in the run ledger", f"{_MEMBER} in each file", "history.evidence.input.compaction"),
-    Format("backup", f"{_MEMBER} in `backup.json`", "operate.lifecycle.backup", "WITH_JOURNAL"),
+    Format("backup", f"{_MEMBER} in `backup.json`", "operate.lifecycle.backup"),
     Format("[entry of the journal](../contracts/journal.md#an-entry)", _MEMBER, "history.journal.entries"),
     Format("[statement](../contracts/statement.md)", f"{_MEMBER} in its first line", "history.periods.statement"),
     Format("[list of dropped records](../contracts/dropped.md)", "`v`", "history.dropped"),

@@ -14,9 +14,6 @@ from surecount.model.config import Pipeline
 from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import Spec
 
-RELEASES = ("0.1.", "0.2.", "0.3.")
-"""How their versions begin."""
-
 
 class _TakingEmptyIds(Pipeline):
     def spec(self) -> Spec:

@@ -117,7 +117,7 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         pipeline = run.pipeline()
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
         remember = pipeline.source.remember if job.kind == pipeline.reading_job.kind else None
-        has_earlier_ids = bool(spec.event_id) and run.versions.get("surecount", "").startswith(earlier_ids.RELEASES)
+        has_earlier_ids = bool(spec.event_id) and run.has_earlier_ids
         if has_earlier_ids:
             pipeline = earlier_ids.taking_empty_ids(pipeline)
         is_recorded = run.adopted is None
@@ -148,7 +148,7 @@ def _is_mixed(runs: Sequence[Run]) -> bool:
 
 def _exact_from(runs: Sequence[Run]) -> int | None:
     """Since when only releases that write remainders have run. 0 if no other has written."""
-    rounding = [at for at, run in enumerate(runs) if run.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))]
+    rounding = [at for at, run in enumerate(runs) if not run.writes_remainders]
     if not (later := runs[max(rounding, default=-1) + 1 :]):
         return None
     if not rounding and later[0].snapshot is None:

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from surecount.cluster.breaker import State as BreakerState
 
 VERSION = 2
+"""Version 1 has no marker, and lacks ``missing`` and ``began_late``."""
 STORES = ("primary", "alternate")
 EVERY_S = 10.0
 SILENT_MS = 60_000
@@ -69,12 +70,8 @@ class Report:
     def to_metadata(self) -> str:
         """Write the report, without offsets, as metadata of a commit."""
         content = {name: value for name, value in vars(self).items() if name != "offsets"}
-        if self.missing or self.began_late:
-            content["version"] = VERSION
-        else:  # version 1, which has no marker: a monitor of 0.1.0 refuses unknown names
-            del content["missing"], content["began_late"]
         reason = self.reason.encode()[:_REASON_BYTES].decode(errors="ignore")
-        return json.dumps(content | {"reason": reason})
+        return json.dumps(content | {"reason": reason, "version": VERSION})
 
     @classmethod
     def of_partition(cls, topic_partition: TopicPartition, offset: int, metadata: str) -> Self | None:

@@ -46,10 +46,8 @@ from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import HASHED
 
 VERSION = 1
-_EVEN_RUN_VERSION = 2
-"""The version of a run with the even placement. Releases up to 0.3.0 refuse it; they would restore it as hashed."""
-_LINKED_RUN_VERSION = 3
-"""The version of a run with ``inherited`` or ``adopted``. Releases up to 0.4.0 would mistake its snapshots."""
+RUN_VERSION = 3
+"""The version of a run's file. 2 adds ``placement``, and 3 ``inherited`` and ``adopted``."""
 LEDGER = "surecount-ledger"
 
 _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]{32})\.json")
@@ -108,17 +106,14 @@ class Run:
     - ``accepted``: codes of the refusals that were overridden with ``--accept``.
     - ``topic_ids``, ``output_ids``: ids of the topics that the job reads and writes, by name, if known.
     - ``recovery_number``: counts recoveries of the topics from a backup before this run. Stored as ``generation``.
-    - ``limits``: the largest record in bytes of each output topic that allows less than the job could use. Not stored
-      if it is empty, so that earlier versions can read the run.
-    - ``zones``: the rules of each aggregate's time zone, with their versions of tzdata. Not stored if it is empty.
+    - ``limits``: the largest record in bytes of each output topic that allows less than the job could use.
+    - ``zones``: the rules of each aggregate's time zone, with their versions of tzdata.
     - ``ends``: for a bounded run, the ends of the source topics just before the start. It reads at least that far, and
-      may finish without a commit of its offsets. It is in a file of its own, which earlier versions ignore.
-    - ``placement``: that of the run's state, which ``config`` lacks. Not stored if it is ``hashed``.
+      may finish without a commit of its offsets. It is in a file of its own.
+    - ``placement``: that of the run's state, which ``config`` lacks.
     - ``inherited``: if an earlier run had the same job id, the names of its snapshots at the start.
-      Not stored if it is empty.
     - ``adopted``: set if the run only stands for a job without a ledger, whose snapshot at this path a later run has
       restored. Its ``config`` and code are assumed to be those of that run, and ``started_ms`` is 0.
-      Not stored if it is None.
 
     Added from later events:
 
@@ -150,7 +145,6 @@ class Run:
     stopped_ms: int | None = None
     moved: Moved | None = None
     refused: str | None = None
-    version: int = field(default=VERSION, repr=False)
     limits: dict[str, int] = field(default_factory=dict)
     zones: KeptRules = field(default_factory=dict, repr=False)
     ends: tuple[tuple[str, int, int], ...] = ()
@@ -159,6 +153,16 @@ class Run:
     code: Code = field(default=NO_CODE, repr=False, compare=False)
     inherited: tuple[str, ...] = ()
     adopted: str | None = None
+
+    @property
+    def has_earlier_ids(self) -> bool:
+        """Whether its release had the rules for event ids of :mod:`surecount.history.earlier_ids`."""
+        return self.versions.get("surecount", "").startswith(("0.1.", "0.2.", "0.3."))
+
+    @property
+    def writes_remainders(self) -> bool:
+        """Whether its release is known to write the remainders of float sums."""
+        return not self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))
 
     def pipeline(self, present: Pipeline | None = None) -> Pipeline:
         """The pipeline of this run, with the ``properties``, ``security`` and registry of the ``present`` pipeline.
@@ -265,19 +269,10 @@ class Ledger:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""
         # Not only by file name: earlier versions used random job ids.
         taken = any(name.startswith(f"{run.number:06}-run-") for name in self._folder.files())
-        content = asdict(run)
+        content = {"version": RUN_VERSION, **asdict(run)}
         content["generation"] = content.pop("recovery_number")
         ends = content.pop("ends")
         del content["has_finished"], content["code"]
-        for name in ("limits", "zones", "inherited", "adopted"):
-            if not content[name]:
-                del content[name]
-        if run.placement == HASHED:
-            del content["placement"]
-        else:
-            content["version"] = _EVEN_RUN_VERSION
-        if run.inherited or run.adopted:
-            content["version"] = _LINKED_RUN_VERSION
         if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
         if ends:
@@ -376,7 +371,7 @@ class Ledger:
         path = f"{self._folder.uri}/{name}"
         try:
             content: dict[str, Any] = json.loads(self._folder.read(name))
-            version_of(content, _LINKED_RUN_VERSION if "-run-" in name else VERSION, path)
+            version_of(content, RUN_VERSION if "-run-" in name else VERSION, path)
             if "version" not in content:
                 raise ValueError("it has no version")
         except ValueError as error:
@@ -421,11 +416,11 @@ def _file(run: Run, kind: str) -> str:
 
 
 def _run(content: dict[str, Any], events: Mapping[str, dict[str, Any] | None]) -> Run:
+    """Read a run's file of any version, with its later events. A member that the file lacks gets its default."""
     refused, stopped, moved = events["refused"], events["stopped"], events["moved"]
     return Run(
         **{
-            **{name: value for name, value in content.items() if name != "generation"},
-            "version": VERSION,  # that of a file follows from the placement
+            **{name: value for name, value in content.items() if name not in ("version", "generation")},
             "recovery_number": content.get("generation", 0),
             "offsets": _offsets(content["offsets"]),
             "begins": _offsets(content.get("begins", ())),

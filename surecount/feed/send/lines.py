@@ -27,6 +27,7 @@ from surecount.feed.encoders.values import MisfitError
 HEAD_BYTES = 64 << 10
 
 _VERSION = 2
+"""The version of a position. Version 1 has no marker, and lacks ``converted_from``."""
 _BLOCK = 256 << 10
 _POLL_S = 0.1
 # A chunk is one transaction: small enough to be sent again, large enough to be worth a commit.
@@ -79,9 +80,9 @@ class Position:
 
     @property
     def metadata(self) -> str:
-        """The metadata of the committed offset; the offset itself is ``byte``. Without a version, it is 1."""
-        converted = {"version": _VERSION, "converted_from": self.converted_from} if self.converted_from else {}
-        return json.dumps({"line": self.line, "head": self.head.size, "blake2b": self.head.digest, **converted})
+        """The metadata of the committed offset; the offset itself is ``byte``."""
+        content = {"version": _VERSION, "line": self.line, "head": self.head.size, "blake2b": self.head.digest}
+        return json.dumps(content | {"converted_from": self.converted_from})
 
     @classmethod
     def parse(cls, byte: int, metadata: str) -> Position:

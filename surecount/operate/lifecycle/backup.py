@@ -6,8 +6,7 @@ A backup is a folder with:
   consumer groups. Offsets have fingerprints, so that they can be translated to those of a copied topic.
 - ``pipeline/``: the pipeline file and the user's code beside it.
 - ``savepoints/``: the savepoints of the jobs, and the run ledger.
-- ``journal/``: the journal and the statements of closed periods, if there are any. Such a backup has version 2, so that
-  a release that would lose them refuses it.
+- ``journal/``: the journal and the statements of closed periods, if there are any.
 """
 
 from __future__ import annotations
@@ -19,10 +18,11 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import TypeAdapter
 
 from surecount import __version__
 from surecount._util.clock import now_ms
+from surecount._util.versions import version_of
 from surecount.cluster.flink.code import kept_files
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import LEDGER, run_of
@@ -46,9 +46,8 @@ from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import Fingerprint, take_fingerprints
 from surecount.operate.lifecycle.upgrade import Upgrade
 
-VERSION = 1
-WITH_JOURNAL = 2
-"""The version of a backup that has a journal."""
+VERSION = 2
+"""Version 1 lacks ``journal``."""
 CONTENTS = "backup.json"
 PIPELINE, SAVEPOINTS = "pipeline", "savepoints"
 
@@ -104,17 +103,14 @@ def folder_of(folder: Folder, name: str) -> Folder:
 
 
 def load(folder: Folder) -> Backup:
-    """Read ``backup.json``. Raises SurecountError if it is missing, invalid, or of another version."""
+    """Read ``backup.json``. Raises SurecountError if it is missing, invalid, or of a later version."""
     if CONTENTS not in folder.files():
         raise SurecountError(f"{folder.uri}: no {CONTENTS}: this is not a backup, or it was interrupted")
     content = folder.read(CONTENTS)
     try:
-        if (version := json.loads(content).get("version")) not in (VERSION, WITH_JOURNAL):
-            raise SurecountError(
-                f"{folder.uri}/{CONTENTS} has version {version}; this surecount reads up to {WITH_JOURNAL}"
-            )
+        version_of(json.loads(content), VERSION, f"{folder.uri}/{CONTENTS}")
         found = _CONTENT.validate_json(content)
-    except (ValidationError, ValueError, AttributeError) as error:
+    except ValueError as error:
         raise SurecountError(f"{folder.uri}/{CONTENTS}: not a backup: {error}") from error
     _check_names(folder, found)
     return found
@@ -347,7 +343,6 @@ class BackupRun:
                 for group, topic_partitions in groups.items()
             },
             sendings=tuple(sendings),
-            version=WITH_JOURNAL if journal.entries else VERSION,
             journal=backup_journal.keep(pipeline, journal, self.target),
         )
         self.on_step("copying savepoints")
@@ -355,8 +350,7 @@ class BackupRun:
             Folder(path).copy(self.target.folder(SAVEPOINTS).folder(jobs[job.short_name].savepoint), private=True)
         for name, content in files.items():
             folder_of(self.target, name).write(Path(name).name, content)
-        content = _CONTENT.dump_json(backup, indent=2, exclude=None if backup.journal else {"journal"})
-        self.target.write(CONTENTS, content + b"\n")
+        self.target.write(CONTENTS, _CONTENT.dump_json(backup, indent=2) + b"\n")
         return backup
 
     def _pipeline_files(self) -> dict[str, bytes]:

@@ -144,7 +144,7 @@ def _offsets(
     retired: Collection[str],
 ) -> Iterator[Refusal]:
     own = pipeline.written
-    # Empty in ledgers of earlier versions. Partitions that were added later began at offset 0.
+    # A partition that the run does not list began at offset 0.
     begins = {(topic, partition): low for topic, partition, low in snapshot.run.begins}
     read_now = {topic for topic, _ in available}
     for (topic, partition), offset in snapshot.offsets.items():

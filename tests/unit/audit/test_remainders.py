@@ -2,14 +2,15 @@
 
 import json
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
 from surecount.audit.count.output_columns import WindowReader
 from surecount.audit.records.plans import plan
 from surecount.history.ledger import versions
+from surecount.model.config.stored import config_of
 from tests.support.journaled_job import JournaledJob, use
+from tests.support.runs import a_run
 from tests.support.topics_in_memory import MINUTE, T0, dump
 
 FLOATS = {"sum": ["n", "weight"], "avg": ["weight"]}
@@ -95,10 +96,6 @@ def test_a_wrong_remainder_of_an_adjustment_is_found(fault):
 )
 def test_the_ledger_tells_since_when_outputs_have_remainders(releases, snapshot, exact_from_ms):
     pipeline = JournaledJob(ingest=False).pipeline
-    same = {"pipeline": lambda: pipeline, "limits": {}, "zones": {}, "offsets": [], "recovery_number": 0, "moved": None}
-    same |= {"adopted": None, "code": SimpleNamespace(digest="")}
-    runs = [
-        SimpleNamespace(versions={"surecount": release}, started_ms=100 + at, snapshot=snapshot, **same)
-        for at, release in enumerate(releases)
-    ]
+    run = replace(a_run(snapshot=snapshot), config=config_of(pipeline))
+    runs = [replace(run, versions={"surecount": release}, started_ms=100 + at) for at, release in enumerate(releases)]
     assert [version.exact_from_ms for version in versions(pipeline.aggregate_job, runs)] == [exact_from_ms]

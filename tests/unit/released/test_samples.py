@@ -24,6 +24,7 @@ from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount._util.versions import NewerFormatError
 from surecount.answers.view import records
+from surecount.answers.view.contents import read_contents
 from surecount.answers.view.reports import Report
 from surecount.audit.count.state import Store, status_of
 from surecount.audit.dedup.events import id_digests
@@ -452,6 +453,7 @@ def newer_position(folder: Path, group: str) -> tuple[int, str]:
 
 NEWER: dict[str, Callable[[Path], object]] = {
     "ledger": newer_ledger,
+    "backup": lambda folder: backup.load(Folder(rewrite(folder / "backup" / backup.CONTENTS).parent.as_uri())),
     "stack": lambda folder: load_stack(rewrite(folder / "stack.json")),
     "supervisor": lambda folder: load_observed(rewrite(folder / "state.json")),
     "spool": newer_spool,
@@ -475,13 +477,13 @@ def test_a_newer_format_is_refused(name: str, copy: Path) -> None:
         NEWER[name](copy)
 
 
-def test_a_newer_backup_view_and_result_are_refused(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
-    with pytest.raises(SurecountError, match="version 99"):
-        backup.load(Folder(rewrite(copy / "backup" / backup.CONTENTS).parent.as_uri()))
+def test_a_newer_view_and_result_are_refused(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
     with closing(sqlite3.connect(copy / "shop.db")) as database, database:
         database.execute("UPDATE _view SET version = 99")
     with pytest.raises(SurecountError, match="version 99"):
         fill(pipeline, pipeline.view, [])
+    with pytest.raises(SurecountError, match="version 99"), read_contents("shop", "primary", pipeline.view):
+        pass
     result = kept_topic(scenario, "shop.results")[0][0]
     value = result["value"][:-1] + b',"version":2}'
     with pytest.raises(records.UnreadableError, match="newer version"):

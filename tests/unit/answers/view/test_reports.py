@@ -41,9 +41,9 @@ def test_gaps_that_any_view_knows_are_reported():
     assert (both.missing, both.began_late) == (7, True)
 
 
-def test_a_report_without_gaps_has_the_released_format():
+def test_a_report_of_version_1_has_no_gaps():
     released = (
         '{"store": "primary", "database": "sqlite:///shop.db", "state": "down", "since_ms": 1, "at_ms": 2, '
         '"complete_ms": 3, "reason": "disk full", "view": "host:7"}'
     )
-    assert REPORT.to_metadata() == released and Report.of_partition(("shop.results", 0), 5, released) == REPORT
+    assert Report.of_partition(("shop.results", 0), 5, released) == REPORT

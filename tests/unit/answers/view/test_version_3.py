@@ -7,11 +7,24 @@ from pathlib import Path
 
 import pytest
 
+from surecount.answers.view import period_source
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.contents import read_contents
+from surecount.answers.view.database import Database
+from surecount.answers.view.memory import memories_of
 from surecount.answers.view.queries import parse
+from surecount.answers.view.store import Store
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import ask, encoded
+
+SHARD = {"field": "shard", "type": "int"}
+AGGREGATES = {
+    1: {"sum": ["partial"]},
+    2: {"key": [{"field": "customer", "optional": True}, SHARD]},
+    3: {"key": ["customer"], "sum": ["reason"], "max": ["reason"]},
+}
+"""The settings by which the tables of each version were filled."""
+ALL_TIME = 0, 4_000_000_000_000
 
 
 def load(version, view, request):
@@ -22,6 +35,32 @@ def load(version, view, request):
     else:
         with closing(sqlite3.connect(view["store"].removeprefix("sqlite:///"))) as connection:
             connection.executescript((kept / "sqlite.sql").read_text())
+
+
+def read_by_all(pipeline):
+    """The results of questions, of the audit's reader, of that of periods, and of the evidence on input."""
+    answers, [aggregate] = Answers(pipeline), pipeline.spec().aggregates
+    read = [ask(pipeline), ask(pipeline, group_by=["day"]), answers.corrections(parse(pipeline, None)).rows]
+    read.append(answers.books().rows)
+    with read_contents("shop", "primary", pipeline.view) as contents:
+        read += [dict(contents.rows), contents.books, contents.adjusted, contents.unshown, contents.rounded_until]
+    with period_source.opened("shop", pipeline.view) as source:
+        read.append(sorted(map(str, source.windows(aggregate, *ALL_TIME))))
+        read.append([*source.corrections(aggregate, *ALL_TIME, {("shop.corrections", 0): (0, 9)})])
+        assert source.adjusting_entries() == set() and source.missing == []
+    return [*read, memories_of(pipeline)]
+
+
+@pytest.mark.parametrize("version", AGGREGATES)
+def test_each_reader_gets_the_same_before_and_after_the_migration(view, request, version):
+    load(version, view, request)
+    pipeline = shop(view, **AGGREGATES[version])
+    before = read_by_all(pipeline)
+    assert all(before)
+
+    with closing(Database("shop", pipeline.view)) as database:
+        Store(database, "shop", {}).close()
+    assert read_by_all(pipeline) == before
 
 
 def test_a_field_keeps_the_column_reason(view, request):

@@ -191,7 +191,7 @@ def test_the_recovery_number_is_stored_as_generation(tmp_path: Path) -> None:
     assert "recovery_number" not in file.read_text()
 
 
-def test_the_ends_of_a_bounded_run_leave_its_file_readable_for_earlier_versions(tmp_path: Path) -> None:
+def test_the_ends_of_a_bounded_run_are_in_a_file_of_their_own(tmp_path: Path) -> None:
     run = replace(a_run(), bounded=True, ends=(("in", 0, 9),))
     ledger(tmp_path).add(run)
 
@@ -200,10 +200,10 @@ def test_the_ends_of_a_bounded_run_leave_its_file_readable_for_earlier_versions(
     assert "ends" not in json.loads(file.read_text())
 
 
-@pytest.mark.parametrize(("placement", "stored"), [("hashed", (1, None)), ("even", (2, "even"))])
-def test_only_an_even_run_has_a_version_that_earlier_releases_refuse(tmp_path: Path, placement, stored) -> None:
+@pytest.mark.parametrize("placement", ["hashed", "even"])
+def test_a_run_keeps_its_placement(tmp_path: Path, placement) -> None:
     run = replace(a_run(), placement=placement)
     ledger(tmp_path).add(run)
     [content] = (json.loads(path.read_text()) for path in tmp_path.rglob("*.json"))
-    assert (content["version"], content.get("placement")) == stored
+    assert (content["version"], content["placement"]) == (3, placement)
     assert ledger(tmp_path).runs() == [run]

@@ -340,7 +340,7 @@ def test_a_converted_file_is_resumed_from_every_position_and_only_with_its_optio
 def test_positions_have_a_version():
     released = '{"line": 2, "head": 8, "blake2b": "f71d668fb51f4a7d2bf58c5f080db5f5"}'
     assert Position.parse(8, released).converted_from is None
-    assert Position.parse(8, released).metadata == released
+    assert Position.parse(8, Position.parse(8, released).metadata) == Position.parse(8, released)
     with pytest.raises(SurecountError, match="a newer version"):
         Position.parse(8, released.replace("{", '{"version": 3, '))
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import random
 from dataclasses import replace
 
 import pytest
 
 from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, LAUNCHER
-from surecount.cluster.flink.run_ledger import LEDGER, Ledger, Run, run_of
+from surecount.cluster.flink.run_ledger import Ledger, Run, run_of
 from surecount.cluster.flink.snapshots import job_id_in, lineage, made_by
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
@@ -101,14 +100,11 @@ def test_the_job_id_in_a_path(path, job_id):
     assert job_id_in(path) == job_id
 
 
-def test_only_a_run_that_earlier_releases_would_mistake_has_version_3(tmp_path):
+def test_a_run_keeps_what_it_has_adopted_and_inherited(tmp_path):
     ledger = Ledger(Folder(tmp_path.as_uri()), "shop.aggregate")
     runs = [run(1, OTHER, adopted=SAVEPOINT), run(2, snapshot=SAVEPOINT), run(3, inherited=("chk-7",))]
     for one in runs:
         ledger.add(one)
     ledger.stopped(runs[1], "file:///s/savepoint-aaaaaa-2")
-    stored = [json.loads(file.read_text()) for file in sorted((tmp_path / LEDGER).glob("*/*-run-*"))]
-    assert [content["version"] for content in stored] == [3, 1, 3]
-    assert not {"inherited", "adopted"} & stored[1].keys()
     assert [replace(one, stopped_with=None, stopped_ms=None) for one in ledger.runs()] == runs
     assert run_of(ledger.runs(), OURS) == runs[2]
