@@ -9,10 +9,10 @@ from collections.abc import Sequence
 import numpy as np
 
 from benchmarks.tables import MarkdownTable
+from surecount._workers import pyflink_patches
 from surecount.cli.console import out
+from surecount.datastream import schedule
 from surecount.errors import SurecountError
-from surecount.jobs import schedule
-from surecount.udfs import pyflink_patches
 from tests.support.meter_events import START_MS, draw, pipeline
 from tests.support.meter_subtasks import STEPS, Subtasks
 

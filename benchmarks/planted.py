@@ -63,7 +63,7 @@ PLANTED = {
     "nothing": None,
     "at-least-once": Planted(
         "the sinks are at-least-once",
-        "surecount/jobs/sinks.py", '_GUARANTEE = "EXACTLY_ONCE"', '_GUARANTEE = "AT_LEAST_ONCE"',
+        "surecount/datastream/sinks.py", '_GUARANTEE = "EXACTLY_ONCE"', '_GUARANTEE = "AT_LEAST_ONCE"',
     ),
     "closed-through-off": Planted(
         "buckets forget which windows they have closed, and use only the watermark",
@@ -79,7 +79,7 @@ PLANTED = {
     ),
     "prefix-reused": Planted(
         "all sinks of both jobs share one transactional id prefix",
-        "surecount/jobs/sinks.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
+        "surecount/datastream/sinks.py", "job.transactional_id_prefix(kind)", '"one-for-all"',
     ),
     "duplicates-pass": Planted(
         "duplicates are not removed",

@@ -27,7 +27,7 @@ from pyflink.datastream import StreamExecutionEnvironment
 
 from surecount import datastream
 from surecount.datastream.parts import bundles
-from surecount.jobs.submission import run
+from surecount.datastream.submission import run
 from surecount.model.config import Pipeline
 
 

@@ -19,7 +19,7 @@ from pyflink.datastream import ProcessFunction, RuntimeContext, StreamExecutionE
 
 from surecount._util.private_parts import java_of
 from surecount.audit.tasks.work import Work
-from surecount.jobs.submission import run
+from surecount.datastream.submission import run
 from surecount.model.config import Pipeline
 from surecount.udfs.rows import BYTES
 

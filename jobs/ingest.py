@@ -19,11 +19,11 @@ from pyflink.datastream import DataStream, StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
+from surecount.datastream.connectors import decode_batches, event_times, read_batches, split_blocks, watermarks
+from surecount.datastream.keyed import Shuffle
+from surecount.datastream.sinks import largest_record, sink
+from surecount.datastream.submission import Bundle, job_rules, known_void_ids, run
 from surecount.engine.decoding.arrivals import sources
-from surecount.jobs.connectors import decode_batches, event_times, read_batches, split_blocks, watermarks
-from surecount.jobs.keyed import Shuffle
-from surecount.jobs.sinks import largest_record, sink
-from surecount.jobs.submission import Bundle, job_rules, known_void_ids, run
 from surecount.model.config import Pipeline
 from surecount.udfs.bucket_state import SETTINGS
 from surecount.udfs.decode import DecodeAndIdentify, DecodeReplayed

@@ -24,17 +24,17 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
+from surecount._workers.pyflink_patches import bundled
+from surecount.datastream.connectors import batcher, record_batch_properties, split_blocks
+from surecount.datastream.keyed import Shuffle
+from surecount.datastream.sinks import largest_record, producer_properties
+from surecount.datastream.submission import Bundle, run
 from surecount.engine.decoding.arrivals import sources
 from surecount.engine.recount.candidates import CLEAN, RAW, WITNESS
 from surecount.engine.recount.task import VARIABLE, Range, Task, layers
 from surecount.engine.state import placement
-from surecount.jobs.connectors import batcher, record_batch_properties, split_blocks
-from surecount.jobs.keyed import Shuffle
-from surecount.jobs.sinks import largest_record, producer_properties
-from surecount.jobs.submission import Bundle, run
 from surecount.model.config import LARGEST_RECORD, Pipeline
 from surecount.model.spec import EVEN, SourceTopic
-from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.recount import AddUp, DecodeAndSelect, DecodeReplayedAndSelect, KeepOneCopy
 from surecount.udfs.rows import BYTES, DECODED, MERGED
 

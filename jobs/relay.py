@@ -12,9 +12,9 @@ from argparse import Namespace
 
 from pyflink.datastream import StreamExecutionEnvironment
 
-from surecount.jobs.connectors import read_pathway
-from surecount.jobs.sinks import sink
-from surecount.jobs.submission import run
+from surecount.datastream.connectors import read_pathway
+from surecount.datastream.sinks import sink
+from surecount.datastream.submission import run
 from surecount.model.config import Pipeline
 
 _SETTINGS = {

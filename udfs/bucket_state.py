@@ -9,13 +9,13 @@ from pyflink.common import Row, Types
 from pyflink.datastream import KeyedProcessFunction, RuntimeContext
 from pyflink.datastream.state import MapStateDescriptor, ValueStateDescriptor
 
+from surecount._workers.preparation import freeze_loaded_objects, limit_memory, register_versions
+from surecount._workers.pyflink_patches import prepare_worker
 from surecount.engine.state.store import RecentSegments
 from surecount.engine.state.stored_rules import JobRules, MisfitError
 from surecount.model import state_rules
 from surecount.model.state_rules import StateRules
-from surecount.udfs.pyflink_patches import prepare_worker
 from surecount.udfs.rows import BYTES, REFUSAL
-from surecount.udfs.worker import freeze_loaded_objects, limit_memory, register_versions
 
 SETTINGS = {"python.map-state.read-cache-size": "1"}
 """Flink settings for these functions. PyFlink would keep the last 1,000 segments of each bucket, of any size."""

@@ -10,6 +10,8 @@ import pyarrow as pa
 from pyflink.common import Row
 from pyflink.datastream import ProcessFunction, RuntimeContext
 
+from surecount._workers.preparation import freeze_loaded_objects, limit_memory, names_limit
+from surecount._workers.pyflink_patches import prepare_worker
 from surecount.engine.decoding import event_times, flows, rejected
 from surecount.engine.decoding.arrivals import REPLAY, Arrived, ReadTopics, arrive, arrive_again, read_topics
 from surecount.engine.decoding.batches import BatchDecoder
@@ -22,9 +24,7 @@ from surecount.engine.fields.record_batches import Batch, Int64s, SourceRecords,
 from surecount.engine.windowing import combine
 from surecount.model.spec import MAIN_PATHWAY, SourceTopic, Spec
 from surecount.udfs.metrics import Flows
-from surecount.udfs.pyflink_patches import prepare_worker
 from surecount.udfs.rows import END, REJECTS
-from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
 
 
 class Decode(ProcessFunction):

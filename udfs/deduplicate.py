@@ -9,6 +9,7 @@ import numpy as np
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
+from surecount._workers.preparation import names_limit
 from surecount.engine.decoding import flows, rejected
 from surecount.engine.decoding.accepted import Records
 from surecount.engine.dedup import copies, void_markers
@@ -18,7 +19,6 @@ from surecount.engine.fields import reasons
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows
 from surecount.udfs.rows import CLEAN, DUPLICATE, TOO_OLD
-from surecount.udfs.worker import names_limit
 
 
 class IdState(BucketState):

@@ -10,6 +10,7 @@ import numpy as np
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
+from surecount._workers.preparation import names_limit
 from surecount.engine.decoding import flows, rejected
 from surecount.engine.decoding.arrivals import Arrived
 from surecount.engine.decoding.columns import Columns
@@ -21,7 +22,6 @@ from surecount.model.spec import MAIN_PATHWAY, Spec
 from surecount.udfs.decode import Decode, ReadsReplays
 from surecount.udfs.deduplicate import IdState
 from surecount.udfs.rows import MORE, REJECTS
-from surecount.udfs.worker import names_limit
 
 DROPPED = -3
 """In place of a bucket: the bytes are entries for the list of dropped records."""

@@ -8,6 +8,8 @@ from typing import Any, Protocol
 from pyflink.common import Row
 from pyflink.datastream import KeyedProcessFunction, RuntimeContext
 
+from surecount._workers.preparation import freeze_loaded_objects, limit_memory, names_limit
+from surecount._workers.pyflink_patches import prepare_worker
 from surecount.engine.decoding import event_times
 from surecount.engine.decoding.arrivals import Arrived, arrive_again
 from surecount.engine.decoding.decode import Columns
@@ -23,9 +25,7 @@ from surecount.engine.recount.totals import RecountedWindows
 from surecount.engine.recount.unique import Unique
 from surecount.model.spec import SourceTopic, Spec
 from surecount.udfs.decode import Decode
-from surecount.udfs.pyflink_patches import prepare_worker
 from surecount.udfs.rows import END, RESULT
-from surecount.udfs.worker import freeze_loaded_objects, limit_memory, names_limit
 
 _LAST_WATERMARK = (1 << 63) - 1
 _STEP_BYTES = 1 << 20

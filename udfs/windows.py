@@ -9,6 +9,7 @@ from typing import Any
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext, TimeDomain
 
+from surecount._workers.preparation import names_limit
 from surecount.engine.decoding import flows
 from surecount.engine.windowing import result_blocks
 from surecount.engine.windowing.aggregate_changes import NO_CHANGES, AggregateChanges
@@ -19,7 +20,6 @@ from surecount.model.state_rules import StateRules
 from surecount.udfs.bucket_state import BucketState
 from surecount.udfs.metrics import Flows, now_ms, register_waiting
 from surecount.udfs.rows import CORRECTION, LIMIT, RESULT, RUNNING
-from surecount.udfs.worker import names_limit
 
 _LAST_WATERMARK = (1 << 63) - 1
 """The watermark that Flink sends at the end of a bounded input."""

@@ -22,20 +22,20 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
+from surecount._workers.pyflink_patches import bundled
 from surecount.datastream import inline, own_streams
+from surecount.datastream.connectors import read_batches, split_blocks
+from surecount.datastream.keyed import Shuffle
 from surecount.datastream.parts import SOURCE, Part, bundles, watermarks_of
+from surecount.datastream.sinks import largest_record, sink
+from surecount.datastream.submission import job_rules
 from surecount.engine.decoding.event_times import EventTimes, OfRecords, of_ingest
 from surecount.engine.windowing.aggregate_changes import AggregateChanges
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import read_batches, split_blocks
-from surecount.jobs.keyed import Shuffle
-from surecount.jobs.sinks import largest_record, sink
-from surecount.jobs.submission import job_rules
 from surecount.model import config
 from surecount.model.spec import SourceTopic
 from surecount.udfs import bucket_state
 from surecount.udfs.decode import Decode, DecodeAndCombine
-from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import DECODED, MERGED
 from surecount.udfs.windows import Windows
 

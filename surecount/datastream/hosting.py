@@ -21,8 +21,8 @@ from surecount.cluster.flink.job_jars import CONNECTOR, OURS, SURECOUNT_JAR, ZST
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local.layout import FLINK_JARS, how_to_install
+from surecount.datastream.submission import UNALIGNED
 from surecount.errors import SurecountError
-from surecount.jobs.submission import UNALIGNED
 from surecount.model.config import LARGEST_RECORD, Pipeline
 from surecount.model.config.units import format_size
 

@@ -14,16 +14,16 @@ from pyflink.datastream import DataStream
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
+from surecount._workers.pyflink_patches import bundled
+from surecount.datastream.connectors import event_times
+from surecount.datastream.keyed import Shuffle
 from surecount.datastream.parts import Part, bundles
+from surecount.datastream.submission import known_void_ids
 from surecount.engine.decoding.arrivals import REPLAY
-from surecount.jobs.connectors import event_times
-from surecount.jobs.keyed import Shuffle
-from surecount.jobs.submission import known_void_ids
 from surecount.model.config import Pipeline
 from surecount.model.spec import Spec
 from surecount.udfs import bucket_state
 from surecount.udfs.inline import DecodeById, DecodeReplayedById, DeduplicateAndCombine
-from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import DECODED
 
 

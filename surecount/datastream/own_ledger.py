@@ -10,9 +10,9 @@ from typing import Any
 from pyflink.common import Configuration
 
 from surecount._util.private_parts import java_of
+from surecount.datastream import own_start
+from surecount.datastream.submission import parse_arguments, pipeline_to_run
 from surecount.errors import SurecountError
-from surecount.jobs import own_start
-from surecount.jobs.submission import parse_arguments, pipeline_to_run
 from surecount.model.config import Pipeline
 
 _JOB_NAME = "pipeline.name"

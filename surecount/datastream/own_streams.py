@@ -12,13 +12,13 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
+from surecount._workers.pyflink_patches import configured
+from surecount.datastream.connectors import batcher, record_batch_properties
 from surecount.datastream.parts import SOURCE, Part
+from surecount.datastream.submission import Bundle
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import batcher, record_batch_properties
-from surecount.jobs.submission import Bundle
 from surecount.model import config
 from surecount.udfs.pickles import Unpickle
-from surecount.udfs.pyflink_patches import configured
 from surecount.udfs.rows import BYTES
 
 _OF_PICKLES = Bundle(256, 50)

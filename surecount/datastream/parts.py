@@ -13,9 +13,9 @@ from pyflink.datastream import DataStream
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
+from surecount.datastream.connectors import IdleClock, watermarks
+from surecount.datastream.submission import Bundle, keep_rocksdb_logs_in_place
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import IdleClock, watermarks
-from surecount.jobs.submission import Bundle, keep_rocksdb_logs_in_place
 from surecount.model import config
 
 SOURCE = "1_kafka"

@@ -39,7 +39,7 @@ _TRANSACTIONS = "life/test_transactions.py::test_a_restart_tells_committed_trans
 FAULTS = {
     "sink-early": Fault(
         "the sinks write outside of transactions",
-        "jobs/sinks.py",
+        "surecount/datastream/sinks.py",
         '_GUARANTEE = "EXACTLY_ONCE"',
         '_GUARANTEE = "AT_LEAST_ONCE"',
         _TRANSACTIONS,
@@ -55,7 +55,7 @@ FAULTS = {
     ),
     "source-aborted": Fault(
         "the source reads aborted records",
-        "jobs/connectors.py",
+        "surecount/datastream/connectors.py",
         '"read_committed"',
         '"read_uncommitted"',
         "records/test_rejects.py::test_every_bad_record_is_rejected_unchanged_and_the_books_balance",
@@ -87,7 +87,7 @@ FAULTS = {
     ),
     "rescale": Fault(
         "the job that was built before the stop does not get the savepoint",
-        "jobs/submission.py",
+        "surecount/datastream/submission.py",
         '{"execution.state-recovery.path": json.loads(line)}',
         "{}",
         "life/test_life.py::test_books_balance_after_a_rescale_and_a_crash_under_load",

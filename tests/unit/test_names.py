@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 
 from surecount.audit.outputs.results import OutputReader
 from surecount.audit.records.truth import Truth
+from surecount.datastream.connectors import record_batch_properties
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import record_batch_properties
 from surecount.model import config
 from surecount.model.config import Pipeline
 from tests.support.examples import examples

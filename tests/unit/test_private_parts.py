@@ -12,10 +12,10 @@ from pyflink.datastream import DataStream
 
 from surecount._util import private_parts
 from surecount._util.private_parts import listed
+from surecount._workers import pyflink_patches
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local.layout import FLINK_JARS, PROJECT, flink_home
 from surecount.errors import SurecountError
-from surecount.udfs import pyflink_patches
 from tests.support.class_files import private_uses
 
 JAVA = {path.name: path.read_text() for path in (PROJECT / "java/src/main").rglob("*.java")}

@@ -18,8 +18,8 @@ from benchmarks.peers.flink_sql import formats
 from benchmarks.peers.on_flink import FlinkPeer, FlinkRun, running
 from benchmarks.peers.peer import DEFAULTS, EVERYTHING, SURECOUNTS, About, Peer
 from benchmarks.peers.work import Work
+from surecount.datastream.connectors import FETCHES, GATHERED_FETCHES
 from surecount.errors import SurecountError
-from surecount.jobs.connectors import FETCHES, GATHERED_FETCHES
 
 _STOP_S = 10
 _LOG_CHARS = 3_000

@@ -27,7 +27,7 @@ _SHIPPED = (
     "client.py",  # it only works where surecount is installed, but a module with the user's functions may import it
     *("_util/*.py", "_util/private_parts.txt"),
     *("model/**/*.py", "engine/**/*.py"),
-    *("jobs/*.py", "udfs/*.py", "datastream/*.py"),
+    *("jobs/*.py", "udfs/*.py", "datastream/*.py", "_workers/*.py"),
     *("cluster/__init__.py", "cluster/kafka/__init__.py", "cluster/kafka/security.py"),
 )
 _SHIPPED_FOR_AUDITS = ("audit/**/*.py", "history/**/*.py", "cluster/**/*.py")

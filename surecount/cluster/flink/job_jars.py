@@ -33,7 +33,7 @@ SHIPPED = "shipped jars"
 _OF_CODE = (OURS, CONNECTOR, ZSTD)
 """The jars that belong to a version of surecount. flink-python belongs to the version of Flink."""
 _IN_ARCHIVE = ".jars"
-_VARIABLE = "SURECOUNT_JARS"  # read by jobs/submission.py
+_VARIABLE = "SURECOUNT_JARS"  # read by surecount/datastream/submission.py
 
 
 def has(jars: Iterable[str], kind: str) -> bool:

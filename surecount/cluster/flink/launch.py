@@ -26,7 +26,7 @@ JOB_ID = "$internal.pipeline.job-id"
 
 _SHOWN_LINES = 12
 
-_WAITING = "waiting for the savepoint"  # printed by jobs/submission.py
+_WAITING = "waiting for the savepoint"  # printed by surecount/datastream/submission.py
 # If a version of Flink ignored the path that follows, the job would fail on this one, and not start without state.
 _NO_SAVEPOINT = "file:///the-savepoint-was-not-passed-to-flink"
 

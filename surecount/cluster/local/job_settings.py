@@ -2,7 +2,7 @@
 
 flink-conf/config.yaml has their values and reasons. For each setting, the first of these counts:
 
-1. the job itself (``jobs/submission.py``): the pipeline file, and restarts without an end;
+1. the job itself (``surecount/datastream/submission.py``): the pipeline file, and restarts without an end;
 2. the ``config.yaml`` of Flink's command line, which a local stack writes from flink-conf/ and ``--set``;
 3. the cluster's ``config.yaml``, unless its value would make results inexact, or let a job end or be unrestorable;
 4. flink-conf/config.yaml.

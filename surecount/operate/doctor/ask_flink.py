@@ -25,7 +25,7 @@ from surecount.operate.doctor.facts import Flow, Installed, JobFacts, Slots, Unk
 from surecount.operate.doctor.flink_rules import PACKAGES
 
 WORKER_METRIC = "surecount_worker"
-"""The metric group in which Python workers report their versions: see udfs/worker.py."""
+"""The metric group in which Python workers report their versions: see surecount/_workers/preparation.py."""
 
 _BANNER = re.compile(r"Version: ([\w.-]+), Scala: ")
 # Whole lines only: the part of a log that is read may end within one.

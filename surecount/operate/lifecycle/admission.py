@@ -1,7 +1,7 @@
 """Do for a job that ``surecount submit`` has not prepared what ``submit`` would: check its start, and record its run.
 
-The job's ``main()`` runs this module as a process (``jobs/own_start.py``), since the code that travels with a job has
-no commands. It reads a :class:`Request` as JSON, and writes an :class:`Answer` into the request's folder.
+The job's ``main()`` runs this module as a process (``datastream/own_start.py``), since the code that travels with
+a job has no commands. It reads a :class:`Request` as JSON, and writes an :class:`Answer` into the request's folder.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ ANSWER = "answer.json"
 _OUTAGE_S = 900.0
 """How long a start waits for the storage, and an application for Kafka. Nothing repeats a failed main()."""
 _EXACT = {"execution.checkpointing.mode": "EXACTLY_ONCE"}
-"""jobs/own_start.py sets this."""
+"""surecount/datastream/own_start.py sets this."""
 _RETAINED = {"execution.checkpointing.externalized-checkpoint-retention": "RETAIN_ON_CANCELLATION"}
 """By default, Flink removes the checkpoints of a job that ends. The next run needs the newest."""
 _SAME_START = ("job_id", "snapshot", "config_hash", "code_hash", "parallelism", "bounded", "accepted")

@@ -17,7 +17,7 @@ from pyflink.common import WatermarkStrategy
 from pyflink.common.typeinfo import PrimitiveArrayTypeInfo, RowTypeInfo
 
 from surecount import datastream
-from surecount.jobs import connectors, keyed, submission
+from surecount.datastream import connectors, keyed, submission
 from surecount.model.config import Pipeline
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink import blocks, inline

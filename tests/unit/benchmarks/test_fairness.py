@@ -8,7 +8,7 @@ from benchmarks.compare import table
 from benchmarks.driver import Run
 from benchmarks.fairness import BestSettings
 from benchmarks.peers.flink_sql.peer import FlinkSql
-from surecount.jobs.connectors import record_batch_properties
+from surecount.datastream.connectors import record_batch_properties
 from tests.support.meter_events import pipeline
 
 

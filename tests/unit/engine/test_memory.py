@@ -23,7 +23,7 @@ from surecount.engine.decoding.event_times import OfRecords
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
 from tests.support.record_batches import Sent, process, batch
 from surecount.udfs.decode import DecodeAndCombine
-from surecount.udfs.worker import MEMORY
+from surecount._workers.preparation import MEMORY
 
 NOW = 1_769_904_000_000
 SPEC = Spec((Aggregate("a", (Field("k", "int"),), (), 10),), EventTime(), 1000, 1 << 20, 1, "__main__:decode")

@@ -6,8 +6,8 @@ from argparse import Namespace
 
 import pytest
 
-from surecount.jobs import connectors
-from surecount.jobs.sinks import producer_properties
+from surecount.datastream import connectors
+from surecount.datastream.sinks import producer_properties
 from surecount.model import config
 
 SHOP = {

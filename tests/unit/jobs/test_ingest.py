@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from surecount.datastream.connectors import event_times
 from surecount.engine.decoding.event_times import OfRecords
-from surecount.jobs.connectors import event_times
 from surecount.model import config
 
 FAR = {"bootstrap_servers": "far:9092"}

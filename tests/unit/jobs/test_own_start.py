@@ -9,7 +9,7 @@ import pytest
 
 from surecount import __version__
 from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, FLINK_RUN, SESSION_JOB
-from surecount.jobs import own_start
+from surecount.datastream import own_start
 from surecount.operate.lifecycle.admission import Answer, Request
 
 ARGUMENTS = Namespace(pipeline=Path("shop.toml"), parallelism=None, accept=[], bounded=False, recovery_number=0)

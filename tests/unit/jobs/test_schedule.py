@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from surecount.datastream import schedule
 from surecount.engine.windowing import window_bounds
-from surecount.jobs import schedule
 from surecount.model import config
 
 

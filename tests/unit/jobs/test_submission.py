@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from surecount.cluster.local.flink import flink_home, jars
-from surecount.jobs.submission import default_name
+from surecount.datastream.submission import default_name
 from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import RELAYED
 
@@ -18,7 +18,7 @@ _PROGRAM = """
 import sys
 
 from surecount.jobs import aggregate, ingest, relay
-from surecount.udfs import pyflink_patches
+from surecount._workers import pyflink_patches
 
 pyflink_patches.plan_without_beam()
 from pyflink.fn_execution import flink_fn_execution_pb2
@@ -38,7 +38,7 @@ _STEPS = """
 from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
-from surecount.jobs.submission import Bundle, execute
+from surecount.datastream.submission import Bundle, execute
 from surecount.errors import SurecountError
 
 def refused(uid, bundles):
@@ -78,7 +78,7 @@ from pathlib import Path
 from pyflink.datastream import StreamExecutionEnvironment
 
 from surecount.jobs import aggregate, ingest
-from surecount.jobs.submission import _configure_operators, configuration, transformations
+from surecount.datastream.submission import _configure_operators, configuration, transformations
 from surecount.model.config import parse
 
 settings = {"replace_internals": sys.argv[1] == "true"}

@@ -37,7 +37,7 @@ def test_a_ledger_whose_settings_fail_todays_rules_does_not_lock_its_pipeline_ou
 
 
 def test_the_program_of_a_job_reads_the_settings_of_that_run(tmp_path: Path) -> None:
-    from surecount.jobs.submission import _pipelines
+    from surecount.datastream.submission import _pipelines
 
     [run] = Ledger(Folder(SAMPLES.as_uri()), "shop.aggregate").runs()
     (tmp_path / "earlier.json").write_text(f"[{settings_for(run.pipeline())}]")

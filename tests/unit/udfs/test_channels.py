@@ -16,8 +16,8 @@ from apache_beam.runners.worker.data_plane import GrpcClientDataChannel
 from apache_beam.runners.worker.sdk_worker import GrpcStateHandler
 
 from surecount._util.waiting import wait_until
-from surecount.udfs import channels
-from surecount.udfs.pyflink_patches import prepare_worker
+from surecount._workers import channels
+from surecount._workers.pyflink_patches import prepare_worker
 
 DIED = "lost a channel to the Python worker: its thread in the worker died: "
 NO_MEMORY = "the Python worker got no more memory from its machine or container"

@@ -20,8 +20,8 @@ from pyflink.fn_execution.beam.beam_coders import FlinkCoder
 from pyflink.fn_execution.coders import from_type_info
 from pyflink.fn_execution.state_impl import CachedMapState, CachingMapStateHandler, RemoteKeyedStateBackend
 
-from surecount.udfs import pyflink_patches
-from surecount.udfs.pyflink_patches import SWITCH, prepare_worker
+from surecount._workers import pyflink_patches
+from surecount._workers.pyflink_patches import SWITCH, prepare_worker
 from surecount.udfs.rows import BYTES
 from tests.support.examples import full_suite_only
 
@@ -162,7 +162,7 @@ print(*(name for name in sys.modules if name == "apache_beam"))
 @full_suite_only
 @pytest.mark.parametrize(
     ("plans", "loaded"),
-    [("from surecount.udfs import pyflink_patches; pyflink_patches.plan_without_beam()", ""), ("", "apache_beam")],
+    [("from surecount._workers import pyflink_patches; pyflink_patches.plan_without_beam()", ""), ("", "apache_beam")],
 )
 def test_a_client_loads_beam_only_without_the_patch(plans: str, loaded: str) -> None:
     """Run a new process, because other tests may have imported Beam in this one."""

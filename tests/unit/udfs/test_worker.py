@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 from pyflink.common import Row
 
+from surecount._workers import preparation as worker
 from surecount.engine.decoding.memory import LIMIT, WorkerMemoryError
-from surecount.udfs import worker
 
 
 class Step:

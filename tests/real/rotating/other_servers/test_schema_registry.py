@@ -308,7 +308,6 @@ def both_audits_balance(shop: Shop, folder: Path) -> None:
 @pytest.mark.parametrize("kind", ["avro", "protobuf"])
 def test_job_and_audit_read_what_confluents_deserializer_reads(registry, kind):
     make_orders = getattr(random_schemas, kind)
-    four_seeds = range(seeds.SEED, seeds.SEED + 4)
     orders = [
         one for seed in range(seeds.SEED, seeds.SEED + 4) for one in make_orders(random.Random(seed), f"{kind}{seed}")
     ]

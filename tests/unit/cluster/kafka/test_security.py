@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from surecount._util.credentials import checked_ca_file
 from surecount.cluster.kafka import clients, reader
 from surecount.cluster.kafka import security as translation
+from surecount.datastream import connectors
+from surecount.datastream.sinks import producer_properties
 from surecount.errors import SurecountError
-from surecount.jobs import connectors
-from surecount.jobs.sinks import producer_properties
 from surecount.model.config import Kafka
 from tests.support.secured import SECRET, pipeline, sasl
 

@@ -151,7 +151,7 @@ public final class ChannelWatch {
         return note.toFile().exists() ? Optional.of(Files.readString(note)) : worker.loss();
     }
 
-    /** A stream stays open if its thread in the worker dies. Then {@code udfs/channels.py} writes this file. */
+    /** A stream stays open if its thread in the worker dies. Then {@code surecount/_workers/channels.py} writes this file. */
     private Path note(PythonWorker worker) {
         TaskInfo info = environment.getTaskInfo();
         return Path.of(worker.folder, "surecount-lost-" + info.getIndexOfThisSubtask() + "-" + info.getAttemptNumber());

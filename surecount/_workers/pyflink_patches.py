@@ -19,7 +19,7 @@ from pyflink.datastream import DataStream, KeyedStream
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of, listed, load, replace, require
-from surecount.udfs.channels import report_dead_threads
+from surecount._workers.channels import report_dead_threads
 
 SWITCH = "surecount.replace-internals"
 """The job parameter that disables the patches if it is "false".

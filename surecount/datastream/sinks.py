@@ -10,8 +10,8 @@ from typing import Any
 from pyflink.java_gateway import get_gateway
 
 from surecount.cluster.kafka.security import for_java
+from surecount.datastream.uids import start_properties, with_recovery_number
 from surecount.engine.decoding.sizes import room, room_of_results
-from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import LARGEST_RECORD, Job, Pipeline
 
 

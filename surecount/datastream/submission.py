@@ -17,14 +17,14 @@ from pyflink.datastream import StreamExecutionEnvironment
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of
+from surecount._workers.preparation import MEMORY
+from surecount._workers.pyflink_patches import SWITCH, plan_without_beam
+from surecount.datastream import own_start
 from surecount.engine.state.stored_rules import JobRules
 from surecount.errors import SurecountError
-from surecount.jobs import own_start
 from surecount.model.config import Job, JobKind, Pipeline, load, parse
 from surecount.model.config.kept_rules import following
 from surecount.model.config.rules_of_state import rules_of
-from surecount.udfs.pyflink_patches import SWITCH, plan_without_beam
-from surecount.udfs.worker import MEMORY
 
 
 @dataclass(frozen=True)

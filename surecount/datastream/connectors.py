@@ -17,15 +17,15 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
+from surecount._workers.pyflink_patches import bundled
 from surecount.cluster.kafka.security import for_java
+from surecount.datastream import schedule
+from surecount.datastream.uids import start_properties, with_recovery_number
 from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.fields import record_batches, tokens
-from surecount.jobs import schedule
-from surecount.jobs.uids import start_properties, with_recovery_number
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.retired import retired
 from surecount.udfs.decode import Decode
-from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
 
 _RELAY_TIMEOUT_MS = 600_000

@@ -15,11 +15,11 @@ from pyflink.datastream.data_stream import KeyedStream
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of
+from surecount._workers.pyflink_patches import bundled
+from surecount.datastream.schedule import closing_ms
 from surecount.engine.state import placement
-from surecount.jobs.schedule import closing_ms
 from surecount.model.config import Pipeline
 from surecount.model.spec import EVEN, HASHED
-from surecount.udfs.pyflink_patches import bundled
 from surecount.udfs.rows import BYTES, DECODED
 
 

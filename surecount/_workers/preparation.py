@@ -12,8 +12,8 @@ from typing import Any, Concatenate, ParamSpec
 from pyflink.common import Row
 from pyflink.datastream import RuntimeContext
 
+from surecount._workers.pyflink_patches import SWITCH
 from surecount.engine.decoding.memory import LIMIT
-from surecount.udfs.pyflink_patches import SWITCH
 
 MEMORY = "surecount.worker-memory"
 """The job parameter with ``performance.worker_memory`` in bytes, if it is set."""
