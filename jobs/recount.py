@@ -24,9 +24,9 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
-from surecount._workers.pyflink_patches import bundled
 from surecount.datastream.connectors import batcher, record_batch_properties, split_blocks
 from surecount.datastream.keyed import Shuffle
+from surecount.datastream.python_operators import bundled
 from surecount.datastream.sinks import largest_record, producer_properties
 from surecount.datastream.submission import Bundle, run
 from surecount.engine.decoding.arrivals import sources

@@ -22,11 +22,11 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
-from surecount._workers.pyflink_patches import bundled
 from surecount.datastream import inline, own_streams
 from surecount.datastream.connectors import read_batches, split_blocks
 from surecount.datastream.keyed import Shuffle
 from surecount.datastream.parts import SOURCE, Part, bundles, watermarks_of
+from surecount.datastream.python_operators import bundled
 from surecount.datastream.sinks import largest_record, sink
 from surecount.datastream.submission import job_rules
 from surecount.engine.decoding.event_times import EventTimes, OfRecords, of_ingest

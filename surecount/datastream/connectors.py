@@ -17,9 +17,9 @@ from pyflink.datastream.connectors.base import Source
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
-from surecount._workers.pyflink_patches import bundled
 from surecount.cluster.kafka.security import for_java
 from surecount.datastream import schedule
+from surecount.datastream.python_operators import bundled
 from surecount.datastream.uids import start_properties, with_recovery_number
 from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.fields import record_batches, tokens

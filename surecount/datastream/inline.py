@@ -14,10 +14,10 @@ from pyflink.datastream import DataStream
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_of
-from surecount._workers.pyflink_patches import bundled
 from surecount.datastream.connectors import event_times
 from surecount.datastream.keyed import Shuffle
 from surecount.datastream.parts import Part, bundles
+from surecount.datastream.python_operators import bundled
 from surecount.datastream.submission import known_void_ids
 from surecount.engine.decoding.arrivals import REPLAY
 from surecount.model.config import Pipeline

@@ -15,7 +15,7 @@ from pyflink.datastream.data_stream import KeyedStream
 from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of
-from surecount._workers.pyflink_patches import bundled
+from surecount.datastream.python_operators import bundled
 from surecount.datastream.schedule import closing_ms
 from surecount.engine.state import placement
 from surecount.model.config import Pipeline

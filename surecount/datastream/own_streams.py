@@ -12,9 +12,9 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
-from surecount._workers.pyflink_patches import configured
 from surecount.datastream.connectors import batcher, record_batch_properties
 from surecount.datastream.parts import SOURCE, Part
+from surecount.datastream.python_operators import configured
 from surecount.datastream.submission import Bundle
 from surecount.errors import SurecountError
 from surecount.model import config

@@ -18,8 +18,9 @@ from pyflink.java_gateway import get_gateway
 
 from surecount._util.private_parts import java_class, java_of
 from surecount._workers.preparation import MEMORY
-from surecount._workers.pyflink_patches import SWITCH, plan_without_beam
+from surecount._workers.pyflink_patches import SWITCH
 from surecount.datastream import own_start
+from surecount.datastream.python_operators import plan_without_beam
 from surecount.engine.state.stored_rules import JobRules
 from surecount.errors import SurecountError
 from surecount.model.config import Job, JobKind, Pipeline, load, parse

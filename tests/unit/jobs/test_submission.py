@@ -18,9 +18,9 @@ _PROGRAM = """
 import sys
 
 from surecount.jobs import aggregate, ingest, relay
-from surecount._workers import pyflink_patches
+from surecount.datastream import python_operators
 
-pyflink_patches.plan_without_beam()
+python_operators.plan_without_beam()
 from pyflink.fn_execution import flink_fn_execution_pb2
 
 assert flink_fn_execution_pb2.UserDefinedDataStreamFunction.KEYED_PROCESS

@@ -162,7 +162,10 @@ print(*(name for name in sys.modules if name == "apache_beam"))
 @full_suite_only
 @pytest.mark.parametrize(
     ("plans", "loaded"),
-    [("from surecount._workers import pyflink_patches; pyflink_patches.plan_without_beam()", ""), ("", "apache_beam")],
+    [
+        ("from surecount.datastream import python_operators; python_operators.plan_without_beam()", ""),
+        ("", "apache_beam"),
+    ],
 )
 def test_a_client_loads_beam_only_without_the_patch(plans: str, loaded: str) -> None:
     """Run a new process, because other tests may have imported Beam in this one."""
