@@ -21,7 +21,7 @@ from surecount.engine.windowing.combine import Combined
 from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.result_blocks import Emitted, Marks
 from surecount.engine.windowing.set_pages import SetPage
-from surecount.engine.windowing.window_migration import WindowMigration
+from surecount.engine.windowing.window_migration import WindowMigration, is_current, read_manifest
 from surecount.engine.windowing.window_pages import WindowFormat, WindowPage
 from surecount.engine.windowing.window_state import NO_WATERMARK, FamilyTrees, WindowState
 from surecount.model.spec import Spec
@@ -66,8 +66,8 @@ class BucketWindows:
     def migrate(self) -> None:
         """Bring the state of earlier runs up to date. Call it once after each start, before all else."""
         if (data := self._store.read_manifest()) is not None:
-            state = WindowState.decode(data)
-            if state.former or state.measures != self._measures or not state.trees.keys() <= self._families.keys():
+            state = read_manifest(data)
+            if not is_current(state, self._families.keys(), self._measures):
                 WindowMigration(self._store, state, self._families.values(), self._changes.first).run()
                 self._write(state)
 
@@ -180,7 +180,7 @@ class BucketWindows:
         data = self._store.read_manifest()
         if data is None:
             return WindowState(measures=dict(self._measures))
-        return self._written.pop(data, None) or WindowState.decode(data)
+        return self._written.pop(data, None) or read_manifest(data)
 
     def _write(self, state: WindowState) -> None:
         self._store.write_manifest(data := state.encode())

@@ -1,7 +1,7 @@
-"""Move a bucket's open windows and sets into the trees of the present families, a page at a time.
+"""Read a bucket's window manifest, and move its open windows and sets into the trees of the present families.
 
-That is needed once for state of versions 1 and 2, and when an upgrade changes a family's members or measures. The state
-of an aggregate that the job does not know stays as it is, until a job knows it.
+They move a page at a time: once for state of versions 1 and 2, and when an upgrade changes a family's members or
+measures. The state of an aggregate that the job does not know stays as it is, until a job knows it.
 
 Versions 1 and 2 have a log for each window. A manifest's ``former`` has what they listed:
 
@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Set as AbstractSet
 from typing import Any
 
 import numpy as np
@@ -26,17 +27,40 @@ import pyarrow as pa
 
 from surecount.engine.fields.numbers import Int64s
 from surecount.engine.state.page_tree import NEVER
-from surecount.engine.state.store import Store
+from surecount.engine.state.store import Store, UnknownVersionError
 from surecount.engine.windowing import families, measures, partials
 from surecount.engine.windowing.aggregate_changes import added_measures, measure_name
 from surecount.engine.windowing.distinct_values import Values
 from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.set_pages import SetPage, SetTree
 from surecount.engine.windowing.window_pages import WindowPage
-from surecount.engine.windowing.window_state import NO_WATERMARK, WindowState
+from surecount.engine.windowing.window_state import NO_WATERMARK, VERSION, WindowState
 from surecount.model.spec import Aggregate
 
 _log = logging.getLogger(__name__)
+
+
+def read_manifest(data: bytes) -> WindowState:
+    """Decode a manifest of any version. Raises UnknownVersionError."""
+    content = orjson.loads(data)
+    if (version := content.pop("v")) == VERSION:
+        return WindowState.from_json(content)
+    if version not in (1, 2):
+        raise UnknownVersionError(f"the window manifest has version {version}; this code reads versions 1 to {VERSION}")
+    kept = content.get("kept", {})
+    return WindowState(
+        closed=max(content["closed"].values(), default=NO_WATERMARK),
+        forgotten=kept.get("forgotten", NO_WATERMARK),
+        measures=content.get("measures", {}),
+        started=content.get("started", {}),
+        added=content.get("added", {}),
+        former={"open": content["open"], "kept": kept.get("pages", [])},
+    )
+
+
+def is_current(state: WindowState, signatures: AbstractSet[str], listed: Mapping[str, list[list[str]]]) -> bool:
+    """Whether all of a state is in the trees of some families, and has their measures."""
+    return not state.former and state.measures == listed and state.trees.keys() <= signatures
 
 
 class WindowMigration:

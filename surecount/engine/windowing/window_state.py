@@ -8,7 +8,7 @@
 - ``measures``: ``{aggregate:[[kind,field,type]]}``, as the bucket has last seen them.
 - ``started``: ``{aggregate:[earlier runs,ms]}`` after an upgrade: the newest event time from before the aggregate.
 - ``added``: ``{aggregate:{"kind field":[earlier runs,ms]}}``, the same for measures that an upgrade has added.
-- ``former``: windows and sets of versions 1 and 2 that are not migrated yet
+- ``former``: windows and sets that are not migrated yet
   (:mod:`surecount.engine.windowing.window_migration`).
 """
 
@@ -21,7 +21,7 @@ from typing import Any
 import orjson
 
 from surecount.engine.state.page_tree import NEVER, PageTree, Root
-from surecount.engine.state.store import Store, UnknownVersionError
+from surecount.engine.state.store import Store
 from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.set_pages import SetTree
 from surecount.engine.windowing.window_pages import WindowFormat, WindowPage
@@ -52,25 +52,10 @@ class WindowState:
     former: dict[str, Any] = field(default_factory=dict)
 
     @classmethod
-    def decode(cls, data: bytes) -> WindowState:
-        """Decode any version; raises UnknownVersionError."""
-        content = orjson.loads(data)
-        if (version := content.pop("v")) == VERSION:
-            trees = {name: (n, [*map(Root.from_json, roots)]) for name, (n, *roots) in content.pop("trees").items()}
-            return cls(trees=trees, **content)
-        if version not in (1, 2):
-            raise UnknownVersionError(
-                f"the window manifest has version {version}; this code reads versions 1 to {VERSION}"
-            )
-        kept = content.get("kept", {})
-        return cls(
-            max(content["closed"].values(), default=NO_WATERMARK),
-            kept.get("forgotten", NO_WATERMARK),
-            measures=content.get("measures", {}),
-            started=content.get("started", {}),
-            added=content.get("added", {}),
-            former={"open": content["open"], "kept": kept.get("pages", [])},
-        )
+    def from_json(cls, content: dict[str, Any]) -> WindowState:
+        """Read the parsed output of :meth:`encode`, without its ``v``."""
+        trees = {name: (n, [*map(Root.from_json, roots)]) for name, (n, *roots) in content["trees"].items()}
+        return cls(**content | {"trees": trees})
 
     def encode(self) -> bytes:
         """Drop the families that have nothing, and encode it."""

@@ -326,12 +326,6 @@ class GenerationChanges:
         """The same for all windows."""
         return self.of_windows(Span(aggregate, *_ALL_TIME))
 
-    def of_statement(self, close: Close, aggregate: str) -> Changed:
-        """What may explain a difference from the rows that a statement of any generation has frozen."""
-        if aggregate not in close.rules:  # closed by an earlier release
-            return Changed(self.of_windows(Span(aggregate, close.begin, close.end)).parts, False)
-        return Changed(self._since(close.rules, aggregate).names, _has_one_set(close))
-
     def _since(self, parts: Mapping[str, Parts], aggregate: str) -> Difference:
         return compare(parts.get(aggregate), self._rules.parts[aggregate])
 

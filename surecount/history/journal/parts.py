@@ -48,11 +48,6 @@ class ByteRange(NamedTuple):
         return range(self.begin // PART_BYTES, (self.end - 1) // PART_BYTES + 1)
 
 
-def keys_of(close: Stored) -> list[bytes]:
-    """The keys of a statement's parts, in order."""
-    return [_key(close.digest, number) for number in range(close.parts["count"])]
-
-
 def write_statement(pipeline: Pipeline, text: IO[bytes], digest: str) -> dict[str, Any]:
     """Write a statement, and return the ``parts`` of its entry. Raises SurecountError."""
     topic = pipeline.journal_topics.periods
