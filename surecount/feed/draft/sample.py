@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
@@ -76,7 +77,7 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
         sample = _of_form(form, reading)
         if not sample.is_table:
             return sample
-        for complete in (table_options.with_dates, table_options.completed):
+        for complete in (table_options.with_dates, partial(table_options.completed, delimiter=form.delimiter)):
             better, notes = complete(sample.columns, sample.reading)
             if notes:
                 with form_of(content, better, Expected()) as (again, _):

@@ -59,7 +59,7 @@ def with_dates(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tu
     return reading, ()
 
 
-def completed(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tuple[str, ...]]:
+def completed(columns: Sequence[Column], reading: Reading, delimiter: str | None) -> tuple[Reading, tuple[str, ...]]:
     """Add the options without which records would be rejected or misread, each with its reason.
 
     Raises SurecountError if nothing shows what the digits of an amount mean.
@@ -67,7 +67,7 @@ def completed(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tup
     notes: list[str] = []
     numeric = [*filter(None, map(_numbers, columns))]
     chosen = {*reading.numbers, *reading.comma_numbers}
-    reading = _with_numbers([one for one in numeric if one.column.name not in chosen], reading, notes)
+    reading = _with_numbers([one for one in numeric if one.column.name not in chosen], reading, notes, delimiter)
     for column in (one.column for one in numeric):
         for word in sorted(NULL_WORDS.intersection(column.counts) - {*reading.nulls}):
             reading = replace(reading, nulls=(*reading.nulls, word))
@@ -131,13 +131,13 @@ def _numbers(column: Column) -> _Numbers | None:
     return numbers if 2 * count > sum(map(column.counts.__getitem__, texts)) else None
 
 
-def _with_numbers(numeric: list[_Numbers], reading: Reading, notes: list[str]) -> Reading:
+def _with_numbers(numeric: list[_Numbers], reading: Reading, notes: list[str], delimiter: str | None) -> Reading:
     numeric = [one for one in numeric if not measures.is_label(one.column)]
     points: dict[Column, str | None]
     if reading.decimal_comma:  # these texts are converted already
         points = {one.column: "," for one in numeric if one.formatted and one.point != "."}
     else:
-        points = {one.column: _point(one, numeric, reading) for one in numeric}
+        points = {one.column: _point(one, numeric, reading, delimiter) for one in numeric}
         shown = next((one for one in numeric if one.point == "," and one.speaks_for_all), None)
         if shown and "." not in points.values():
             reading = replace(reading, decimal_comma=True)
@@ -156,7 +156,7 @@ def _with_numbers(numeric: list[_Numbers], reading: Reading, notes: list[str]) -
     return reading
 
 
-def _point(numbers: _Numbers, numeric: list[_Numbers], reading: Reading) -> str | None:
+def _point(numbers: _Numbers, numeric: list[_Numbers], reading: Reading, delimiter: str | None) -> str | None:
     """The decimal point of a column. It is empty if either fits, and None if the column has to stay as it is."""
     if numbers.points and numbers.commas and numbers.unclear:
         raise _question(numbers)
@@ -168,7 +168,9 @@ def _point(numbers: _Numbers, numeric: list[_Numbers], reading: Reading) -> str 
         return numbers.point
     if len(shown) == 1:
         return shown.pop()
-    if not numbers.formatted and not any(one.commas for one in numeric):
+    # Spreadsheets write semicolons where the comma is the decimal point, and there 1.500 is 1500.
+    has_comma_signs = delimiter == ";" or any(one.commas for one in numeric)
+    if not numbers.formatted and not has_comma_signs:
         return "."
     if numbers.column.is_numeric or measures.is_amount(numbers.column):
         raise _question(numbers)

@@ -79,6 +79,7 @@ class Form:
     tally: Counter[str] | None = None
     warnings: Sequence[str] = ()
     utc_column: str | None = None
+    delimiter: str | None = None
 
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
@@ -249,7 +250,7 @@ class _Detection:
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
         warnings: list[str] = []
         form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, warnings))
-        return replace(form, tally=tally, warnings=warnings)
+        return replace(form, tally=tally, warnings=warnings, delimiter=layout.delimiter)
 
     def _unknown(self) -> Form:
         # A first line that is longer than the sample tells nothing about the others.

@@ -153,6 +153,10 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
             fits.append((sum(below) / len(below) if below else 0.0, named))
     best = max((share for share, _ in fits), default=0.0)
     chosen = [layout for share, layout in fits if share == best]
+    if best:
+        # A delimiter that occurs only within cells takes a row for its header, and the real header for a title.
+        highest = min(layout.title for layout in chosen)
+        chosen = [layout for layout in chosen if layout.title == highest]
     if chosen and (best > 0.5 or (is_table and (len(chosen) == 1 or not best))):
         tabs = [layout for layout in chosen if layout.delimiter == "\t" and suffix in (".tsv", ".tab")]
         if len(chosen) > 1 and best and not tabs:

@@ -55,7 +55,6 @@ def table(**columns):
         ({"amount": ["1.500", "2"], "price": ["0,25", "1"]}, "1502"),
         ({"amount": ["1.250", "2.375", "0.500"], "phases": ["1", "2,3", "3"]}, "4.125"),
         ({"amount": ["1.250", "0.500"], "price": ["2,30", "1"]}, "1.75"),
-        ({"amount": ["1.250", "2.375"]}, "3.625"),
         ({"amount": ["1", "2", "4"], "EventId": ["a", "a", "a"]}, "7"),
         ({"amount": ["1", "1", "4"], "EventId": ["a", "a", "b"]}, "5"),
     ],
@@ -72,6 +71,13 @@ def test_an_unclear_decimal_point_is_a_question(totals, columns):
         totals(table(**columns))
     answers = Reading(numbers=("amount",)), Reading(comma_numbers=("amount",))
     assert {totals(table(**columns), answer).total() for answer in answers} == {1502, Decimal("3.5")}
+
+
+def test_three_digits_after_a_point_are_decimals_unless_the_table_has_semicolons(totals):
+    content = table(amount=["1.250", "2.375"])
+    assert totals(content.replace(";", ",")).total() == Decimal("3.625")
+    with pytest.raises(SurecountError, match="--comma-number amount for 1250"):
+        totals(content)
 
 
 def test_two_currencies_are_not_added_up(totals):

@@ -186,6 +186,7 @@ def test_compressed_files_are_read_and_truncated_ones_refused(records, packing):
         ('"a","b","c"\n"NULL","x"",NULL\ny",NULL\n', {}, [{"a": "NULL", "b": 'x",NULL\ny', "c": None}]),
         (',a,b\n0,x,y\n', {}, [{"column_1": "0", "a": "x", "b": "y"}]),
         ('a\tb\n"x" y\t1\nz\t2\n', {}, [{"a": '"x" y', "b": "1"}, {"a": "z", "b": "2"}]),
+        ("k;v\nAcme, Inc.;1\nZeta, Ltd.;2\n", {}, [{"k": "Acme, Inc.", "v": "1"}, {"k": "Zeta, Ltd.", "v": "2"}]),
         ("ts\n1\n2\n", {"name": "one.csv.gz"}, [{"ts": "1"}, {"ts": "2"}]),
         ("k,v\nShell,1\nTotal,2\n", {}, [{"k": "Shell", "v": "1"}, {"k": "Total", "v": "2"}]),
         (HEADER, {"name": "empty.csv"}, []),

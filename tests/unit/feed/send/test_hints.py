@@ -125,6 +125,8 @@ HINTS = {
     "a line to reject": (ACCENTED.encode("cp1252"), ["--encoding utf-8"], 120),
     "thousands": ("day;amount\n2022-03-01;1,500\n", ["--number amount"], 1500),
     "decimals": ("day;amount\n2022-03-01;1,500\n", ["--comma-number amount"], Decimal("1.5")),
+    "points between thousands": ("day;amount\n2022-03-01;1.500\n2022-03-02;20\n", ["--comma-number amount"], 1520),
+    "three decimals": ("day;amount\n2022-03-01;1.500\n", ["--number amount"], Decimal("1.5")),
     "the day first": ("day,amount\n01/03/2022,100\n02/03/2022,20\n", ["--time-format '%d/%m/%Y'"], 120),
     "the month first": ("day,amount\n03/01/2022,100\n03/02/2022,20\n", ["--time-format '%m/%d/%Y'"], 120),
     "two arrays": (f'{{"rows":[{OBJECTS}],"next":[{OBJECTS},{OBJECTS}]}}', ["--each rows"], 120),
