@@ -151,7 +151,7 @@ class Client:
         from surecount.operate.lifecycle.clusters import flink_url
 
         names = {job.name for job in self._pipeline.jobs}
-        listed = [job for job in health.of_jobs(Flink(flink_url(self._directory, self._flink))) if job.name in names]
+        listed = health.of_jobs(Flink(flink_url(self._directory, self._flink)), names)
         newest = {job.name: job for job in reversed(listed)}
         is_running = {name for name, job in newest.items() if job.state == "RUNNING"} == names
         return Status(tuple(newest.values()), is_running, tuple(text for job in listed for text in job.problems))

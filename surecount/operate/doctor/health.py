@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 
 from surecount._util import clock
@@ -13,9 +14,11 @@ from surecount.cluster.flink import metrics
 from surecount.cluster.flink.lost_channels import fix_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import Ledger, Run, run_of
-from surecount.cluster.flink.snapshots import Folders
+from surecount.cluster.flink.snapshots import Folders, kept_reader
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.cluster.kafka.topics import ids_of
+from surecount.cluster.local.own_client import environment_for
+from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Job, Kafka, Pipeline
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
@@ -47,12 +50,12 @@ class JobHealth:
     notes: tuple[str, ...] = ()
 
 
-def of_jobs(flink: Flink) -> list[JobHealth]:
-    """Check all jobs, the newest first. A failed job is no problem if a newer one has its name.
+def of_jobs(flink: Flink, names: Collection[str] | None = None) -> list[JobHealth]:
+    """Check all jobs, or those with some names, the newest first. A failed job is no problem if a newer has its name.
 
     A check that an error keeps from looking is tried again, and is then a problem, unless the job has another one.
     """
-    checked = confirmed(lambda: _check_all(flink), lambda jobs: any(is_blind(findings) for _, findings in jobs))
+    checked = confirmed(lambda: _check_all(flink, names), lambda jobs: any(is_blind(findings) for _, findings in jobs))
     return [_health(job, findings) for job, findings in checked]
 
 
@@ -63,12 +66,16 @@ def of_cluster(flink: Flink) -> tuple[list[str], list[JobHealth]]:
     return ([*problems, jobs.why], []) if isinstance(jobs, Unknown) else (problems, jobs)
 
 
-def _check_all(flink: Flink) -> list[tuple[FlinkJob, list[Finding]]]:
-    jobs = flink.jobs()
+def _check_all(flink: Flink, names: Collection[str] | None) -> list[tuple[FlinkJob, list[Finding]]]:
+    jobs = [job for job in flink.jobs() if names is None or job.name in names]
     newest = {job.name: job for job in reversed(jobs)}
     doubled = runs_twice(jobs)
     cluster = _Cluster(flink, or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink)))
-    return [(job, _check(cluster, job, doubled.get(job.id), replaced=newest[job.name] != job)) for job in jobs]
+    with ExitStack() as stack:
+        if any(job.state == "CANCELED" for job in newest.values()):
+            with suppress(SurecountError):  # each check that needs a snapshot reports it
+                stack.enter_context(kept_reader(environment_for(flink)))
+        return [(job, _check(cluster, job, doubled.get(job.id), replaced=newest[job.name] != job)) for job in jobs]
 
 
 def _health(job: FlinkJob, findings: Sequence[Finding]) -> JobHealth:

@@ -100,7 +100,7 @@ def test_doctor_reports_open_transactions_and_wrong_topic_settings(make: Callabl
         assert re.search(
             rf"log4j is {shipped['log4j-core']} here and at .*{server}", findings_of(rows["logging_versions"])
         )
-    assert all(not seen.problems for seen in health.of_jobs(run.flink) if seen.id == job)
+    assert all(not seen.problems for seen in health.of_jobs(run.flink, [run.job.name]) if seen.id == job)
 
     producer.abort_transaction(30)
 
@@ -163,7 +163,7 @@ def test_status_reports_the_restart_after_a_failed_commit(make: Callable[..., Ru
     take_checkpoint(run, job)
 
     def problems() -> tuple[str, ...]:
-        return next(seen.problems for seen in health.of_jobs(run.flink) if seen.id == job)
+        return next(seen.problems for seen in health.of_jobs(run.flink, [run.job.name]) if seen.id == job)
 
     restarted = re.compile(rf"{run.pipeline.name}\.aggregate restarted [1-9]\d* times?, the last ")
     wait_until(lambda: restarted.search("\n".join(problems())), 60, "the restart", seen=problems)
@@ -224,7 +224,8 @@ def test_status_reports_running_jobs_without_results(make: Callable[..., Running
         produce(waiting, 5, now - 600_000)
 
     def problems(job: str) -> list[str]:
-        return next([*seen.problems, *seen.notes] for seen in health.of_jobs(waiting.flink) if seen.id == job)
+        checked = health.of_jobs(waiting.flink, [rejecting.pipeline.ingest_job.name, waiting.job.name])
+        return next([*seen.problems, *seen.notes] for seen in checked if seen.id == job)
 
     with repeated(send_with_one_partition_behind):
         produce(rejecting, 100, now)

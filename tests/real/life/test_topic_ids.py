@@ -68,7 +68,7 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     wait_for_checkpoint(run, 100)
 
     def problems() -> list[str]:
-        seen = next(seen for seen in health.of_jobs(run.flink) if seen.id == job)
+        seen = next(seen for seen in health.of_jobs(run.flink, [run.job.name]) if seen.id == job)
         return [problem for problem in seen.problems if "recreated" in problem]
 
     def differences(number: int) -> list[tuple[str, str]]:

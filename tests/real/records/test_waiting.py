@@ -31,7 +31,7 @@ def sale(schema_id: int, ms: int) -> bytes:
 
 def wait_for_problem(run: Running, job_id: str, text: str) -> None:
     def problems() -> str:
-        return "\n".join(next(job.problems for job in health.of_jobs(run.flink) if job.id == job_id))
+        return "\n".join(next(job.problems for job in health.of_jobs(run.flink, [run.job.name]) if job.id == job_id))
 
     wait_until(lambda: text in problems(), PATIENCE_S, f"status to say {text!r}", poll_s=3, seen=problems)
 

@@ -58,7 +58,8 @@ def test_a_record_beyond_the_memory_limit_is_rejected_and_a_full_worker_is_repor
     send(run, 20, 100, keep=True)
 
     def problems() -> list[str]:
-        return [problem for one in health.of_jobs(run.flink) if one.id == job for problem in one.problems]
+        checked = health.of_jobs(run.flink, [run.job.name])
+        return [problem for one in checked if one.id == job for problem in one.problems]
 
     named = "reached its memory limit of 512 MiB: raise performance.worker_memory"
     wait_until(lambda: any(named in problem for problem in problems()), 120, "status to name the memory limit")
