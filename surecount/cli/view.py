@@ -22,9 +22,9 @@ from surecount.cli.generations import each_generation, followed
 from surecount.cli.page_health import Health
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
-from surecount.cluster.local.stack import DEFAULT_DIRECTORY
+from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.engine.fields.times import to_rfc3339
-from surecount.errors import SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
@@ -106,10 +106,27 @@ def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], objec
 
 
 def _left_unwritten(directory: Path, flink: str | None, pipeline: Pipeline) -> SurecountError | None:
-    """Until Kafka aborts the transactions that an ended job has left open, only its checkpoint tells of them."""
-    with suppress(SurecountError):  # there is no cluster
+    """Until Kafka aborts the transactions that an ended job has left open, only its checkpoint tells of them.
+
+    Returns the error if there are some, or if an error prevents the question. A view needs no Flink and no right to
+    transactions, so the lack of either is only a note.
+    """
+    try:
         return left_unwritten(pipeline, pipeline.aggregate_job, Flink(flink_url(directory, flink)))
+    except SurecountError as error:
+        unknown = f"whether {pipeline.aggregate_job.name} has committed all output is unknown"
+        if flink is None and not _runs_flink(Stack(directory)):
+            err.print(f"note: without --flink, {unknown}", style="yellow", soft_wrap=True)
+        elif isinstance(error, DeniedError):
+            err.print(f"note: {unknown}: {error.message}", style="yellow", soft_wrap=True)
+        else:
+            return error.saying(f"the view has the committed results, but {unknown}: {error.message}")
     return None
+
+
+def _runs_flink(stack: Stack) -> bool:
+    status = stack.status()
+    return status.running and status.flink_url is not None
 
 
 def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) -> None:

@@ -5,13 +5,18 @@ import json
 import pytest
 
 from surecount.cluster.flink import snapshots
+from surecount.cluster.local.layout import Layout
+from surecount.cluster.local.stack import Stack
+from surecount.cluster.local.status import read_status
 from surecount.history.cuts.aborted_results import aborted_results
 from surecount.operate.doctor import health
+from tests.simulation.flink import programs
 from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, Owner
 
 WAITING = "is waiting to be written again"
+UNKNOWN = "has committed all output is unknown"
 CUSTOMERS = [f"customer {number}" for number in range(12)]
 RECOUNT = ("recount", *JANUARY, "--reason", "an outage", "--yes")
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -64,6 +69,14 @@ class Outage(Owner):
         self.world.advance(HOUR)
         self.outlast_timeout("results", end)
         assert 0 < len(self.january()) < len(CUSTOMERS)
+
+    def cancel_between_two_commits(self):
+        self.world.advance(ms_of("2025-02-01T00:00:00Z") - self.world.now_ms - HOUR)
+        self.hold_at_commit("results", 2)
+        self.world.advance(HOUR)
+        while not any(job.is_held for job in self.cluster.running):
+            self.world.advance(5_000)
+        self.run.flink.cancel(self.run.flink.running("shop.aggregate").id)
 
     def continue_jobs(self, *arguments):
         self.cluster.release()
@@ -130,12 +143,7 @@ def test_the_view_is_not_complete_while_results_wait(simulate):
 @pytest.mark.parametrize("outage_ms", [0, 20 * MINUTE], ids=["open", "aborted"])
 def test_nothing_is_green_after_a_cancel_between_two_commits(simulate, outage_ms):
     owner = Outage(simulate)
-    owner.world.advance(ms_of("2025-02-01T00:00:00Z") - owner.world.now_ms - HOUR)
-    owner.hold_at_commit("results", 2)
-    owner.world.advance(HOUR)
-    while not any(job.is_held for job in owner.cluster.running):
-        owner.world.advance(5_000)
-    owner.run.flink.cancel(owner.run.flink.running("shop.aggregate").id)
+    owner.cancel_between_two_commits()
     owner.world.advance(outage_ms)
     assert len(owner.january()) < len(CUSTOMERS)
 
@@ -146,6 +154,35 @@ def test_nothing_is_green_after_a_cancel_between_two_commits(simulate, outage_ms
     owner.continue_jobs()
     owner.command("view", "--once")
     assert not any(job.problems for job in health.of_jobs(owner.run.flink))
+
+
+@pytest.mark.parametrize(
+    ("error", "status_code", "view_code"),
+    [("TimeoutException", 1, 2), ("TransactionalIdAuthorizationException", 0, 0)],
+    ids=["an error is an alarm", "a lacking right is a note"],
+)
+def test_kafka_does_not_tell_of_a_cancelled_jobs_transactions(simulate, monkeypatch, error, status_code, view_code):
+    owner = Outage(simulate)
+    owner.cancel_between_two_commits()
+    monkeypatch.setattr(programs, "_transactions", lambda *_: {"error": error})
+
+    for done, code in ((owner.status(), status_code), (owner.run.attempt("view", "--once"), view_code)):
+        said = " ".join((done.out + done.err).split())
+        assert done.code == code, said
+        assert UNKNOWN in said and error in said
+        assert code == 0 or "is complete" not in said
+
+
+def test_a_view_needs_no_flink_but_one_that_is_named_must_answer(simulate, tmp_path):
+    owner = Outage(simulate)
+    silent = owner.run.attempt("view", "--once", "--flink", "http://127.0.0.1:1")
+    assert silent.code == 2 and UNKNOWN in silent.err
+    assert owner.ask("query", "monthly")["as_of"]["complete_until"] > "2025-01-01"
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Stack, "status", lambda stack: read_status(Layout(stack.directory)))
+        without = owner.run.attempt("view", "--once", "--dir", tmp_path / "no stack")
+    assert without.code == 0 and UNKNOWN in without.err
 
 
 def test_the_continuous_audit_waits_for_aborted_results(simulate):

@@ -174,8 +174,8 @@ def _check_cancelled(cluster: _Cluster, job: FlinkJob, ledger: Ledger) -> list[F
         return [] if error is None else [Finding("fail", f"{error.message}; `surecount start` writes it")]
 
     findings = or_unknown(look)
-    if isinstance(findings, Unknown):  # no alarm: the brokers may require client properties
-        return [Finding("unknown", f"{job.name}: whether it has committed all output is unknown: {findings.why}")]
+    if isinstance(findings, Unknown):
+        return [unchecked(findings, f"{job.name}: whether it has committed all output is unknown")]
     return findings
 
 
