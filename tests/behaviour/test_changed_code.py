@@ -10,6 +10,7 @@ from surecount.audit.follow.follow import Follower
 from surecount.cluster.flink import run_ledger
 from surecount.cluster.flink.code import users_code
 from surecount.history.evidence.rules import GenerationChanges
+from surecount.history.journal.entries import Span
 from surecount.history.journal.reading import read_journal
 from surecount.model import config
 from tests.simulation.histories.rules import ms_of
@@ -261,7 +262,8 @@ def test_a_statement_tells_its_rules_without_the_run_ledger(simulate):
 
     def changes(date):
         code = users_code(biller.run.file, pipeline).digest
-        return GenerationChanges(pipeline, code, {}, journal).of_window("daily", ms_of(f"{date}T00:00:00Z"))
+        start = ms_of(f"{date}T00:00:00Z")
+        return GenerationChanges(pipeline, code, {}, journal).of_windows(Span("daily", start, start + 1))
 
     assert (changes("2025-01-01"), changes("2025-02-01")) == (((), True), ((), False))
     biller.write("factor.txt", "2")

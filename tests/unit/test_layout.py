@@ -25,9 +25,7 @@ def test_a_door_imports_nothing_and_names_files_that_exist(part):
     """Workers import the doors without the rest of a part, and the build backend without any library."""
     folder = PROJECT / "surecount" / part
     door = ast.parse((folder / "__init__.py").read_text())
-    imported = [node.module for node in door.body if isinstance(node, ast.ImportFrom)]
-    assert {*imported} <= {"importlib", "typing", "surecount"}
-    assert not any(isinstance(node, ast.Import) for node in door.body)
+    assert not any(isinstance(node, ast.Import | ast.ImportFrom) for node in ast.walk(door))
     words = (word.rstrip(".,:") for word in ast.get_docstring(door).split())
     files = [word for word in words if word.endswith(".py")]
     assert files and all((folder / file).is_file() for file in files)

@@ -82,10 +82,6 @@ class Totals:
         self.total = self.total.joined(other.total)
         return self
 
-    def is_sum(self, name: Name, total: int) -> bool:
-        """Whether these outputs have a sum, but for their rounding."""
-        return 2 * abs(self.sums.get(name, 0) - total) <= self.errors.get(name, 0)
-
     def differences(self, listed: Totals) -> Iterator[tuple[str, Any, Any]]:
         """Where these outputs differ from the totals of events: the figure, and both values."""
         if self.count != listed.count:

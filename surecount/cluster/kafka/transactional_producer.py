@@ -135,10 +135,6 @@ class TransactionalProducer:
         """Why Kafka refused a record of the last transaction; None if it did not."""
         return self._reports.refusal
 
-    @refusal.setter
-    def refusal(self, error: KafkaError | None) -> None:  # a released attribute
-        self._reports.refusal = error
-
     def connect(self) -> None:
         """Create a new client and register its transactional id. Call it again after a failure.
 

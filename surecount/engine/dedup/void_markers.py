@@ -46,13 +46,8 @@ class KnownVoids:
         return ids_in(self.by_bucket.get(key % self.buckets, b""))
 
 
-def take(batch: Batch) -> tuple[Batch | None, Ids]:
-    """Split a batch into its records, None if it has only markers, and the ids of its markers."""
-    return take_timed(batch)[:2]
-
-
 def take_timed(batch: Batch, generation: int = 1) -> tuple[Batch | None, Ids, Int64s]:
-    """Like :func:`take`, and also return the event time of each marker, or -1.
+    """Split a batch into its records (None if it has only markers), the ids of its markers, and their times or -1.
 
     Markers have no value, so the values of the records keep the places by which rejects refer to them in the JVM.
     """

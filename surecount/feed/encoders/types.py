@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple, Self
+from typing import Any, Literal, NamedTuple
 
-from surecount._util.named_tuples import WithAttributes
 from surecount.model.spec import SCHEMA_MEMBER
 
 Kind = Literal[
@@ -56,30 +55,13 @@ class Type:
             seen |= new
 
 
-class _MemberItems(NamedTuple):
+class Member(NamedTuple):
+    """A field of a record. A record ``may_lack`` it; an Avro field may have a ``default``, as its schema writes it."""
+
     type: Type
     may_lack: bool = False
     default: Any = NO_DEFAULT
-
-
-class Member(WithAttributes, _MemberItems):
-    """A field of a record. A record ``may_lack`` it; an Avro field may have a ``default``, as its schema writes it.
-
-    Its ``aliases`` are no item of the tuple.
-    """
-
     aliases: tuple[str, ...] = ()
-
-    def __new__(
-        cls,
-        type: Type,
-        may_lack: bool = False,
-        default: Any = NO_DEFAULT,
-        aliases: tuple[str, ...] = (),
-    ) -> Self:
-        member = super().__new__(cls, type, may_lack, default)
-        member.aliases = aliases
-        return member
 
 
 class Declared(NamedTuple):

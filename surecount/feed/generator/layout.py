@@ -54,11 +54,6 @@ class Layout:
         ]
         self._message_keys = _by_table(self._message_key, plan.keys)
 
-    @property
-    def first_key(self) -> spec.Field:
-        """The first key field of the first aggregate, if that has keys."""
-        return self.plan.spec.aggregates[0].key[0]
-
     def values(self, index: Ints) -> list[bytes]:
         """Return the JSON of each event."""
         values = self._by_shape(index, lambda shape, some: self._templates[shape].values(some))

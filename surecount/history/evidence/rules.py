@@ -318,14 +318,6 @@ class GenerationChanges:
             differences.append(self._since(newest, span.aggregate))
         return Changed(_names(differences), not unknown)
 
-    def of_window(self, aggregate: str, start: int) -> Changed:
-        """The same for one window."""
-        return self.of_windows(Span(aggregate, start, start + 1))
-
-    def of_aggregate(self, aggregate: str) -> Changed:
-        """The same for all windows."""
-        return self.of_windows(Span(aggregate, *_ALL_TIME))
-
     def _since(self, parts: Mapping[str, Parts], aggregate: str) -> Difference:
         return compare(parts.get(aggregate), self._rules.parts[aggregate])
 

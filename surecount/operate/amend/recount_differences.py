@@ -38,15 +38,11 @@ class Difference:
 
 @dataclass
 class Changes:
-    """The differences of one aggregate: how many keys and windows were compared and differ, and by how much in all.
-
-    ``changed_until`` is the end of the last window that differs.
-    """
+    """The differences of one aggregate: how many keys and windows were compared and differ, and by how much in all."""
 
     change: Total
     compared: int = 0
     adjustments: int = 0
-    changed_until: int | None = None
     first: list[Difference] = field(default_factory=list)
 
     def to_dict(self) -> dict[str, Any]:
@@ -107,7 +103,6 @@ def compare(
             changes.first.append(Difference(cell, before.total, after, change))
         if takes_away(before.total, after, before.lacking):
             found.lowered.setdefault(cell.aggregate, cell)
-        changes.changed_until = cell.end
     return found
 
 

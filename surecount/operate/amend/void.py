@@ -97,11 +97,6 @@ class Voided:
         return tuple(plan.entry for plan in self.plans)
 
     @property
-    def taken(self) -> int:
-        """The number of records that were taken out of the counts."""
-        return sum(len(entry.taken) for entry in self.entries)
-
-    @property
     def may_stay(self) -> tuple[str, ...]:
         """The ids that have become void, but that a record which Kafka has deleted may keep in a total."""
         return tuple(id_text(event_id) for plan in self.plans for event_id in plan.targets.may_stay)

@@ -74,7 +74,6 @@ def to_dict(account: Account) -> dict[str, Any]:
         "logs": account.logs,
         "notes": list(account.notes),
         "failure": account.failure,
-        "told": None,  # a released field
     }
 
 

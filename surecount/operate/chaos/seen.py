@@ -56,10 +56,6 @@ class Violation:
     detail: str
 
 
-LOST = {"lost", "rejected"}
-"""The kinds of violations that a lost commit causes: missing windows and rejects. A released name."""
-
-
 @dataclass(frozen=True)
 class Verdict:
     """The judge's findings: the first ``violations`` of each kind, and the ``count`` of all.
@@ -101,7 +97,6 @@ class Account:
     ``command`` repeats the run. ``happened`` has the events of the timeline. ``sent`` and ``results`` are pairs: a
     second since the load began, and the number of records sent or received in it. ``books`` is None if the run ended
     before the audit, for the reason in ``failure``. ``logs`` is the folder with the logs of a failed run.
-    ``doctor_findings`` is a released name, and decides nothing.
     """
 
     pipeline: str
@@ -118,7 +113,6 @@ class Account:
     logs: str | None = None
     notes: tuple[str, ...] = field(default=())
     failure: str | None = None
-    doctor_findings: tuple[str, ...] | None = None
 
     @property
     def faults(self) -> int:

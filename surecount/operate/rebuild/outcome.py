@@ -25,7 +25,7 @@ class FromOld:
 
 
 def from_old(differences: Iterable[Difference]) -> list[FromOld]:
-    """The closed windows that were compared, as release 0.4.0 has reported them."""
+    """The closed windows that were compared, in short."""
     return [
         FromOld(closed.aggregate, closed.compared, sum(closed.causes.values()), closed.before or {}, closed.after or {})
         for closed in differences

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Literal, NamedTuple, Self
+from typing import Literal, NamedTuple
 
-from surecount._util.named_tuples import WithAttributes
 from surecount.audit.measures import CLASSES
 from surecount.audit.proofs.adjustments.outputs import Adjustment, Shape, Stated, parse
 from surecount.audit.proofs.adjustments.tally import ADDITIVE, Name, Tally
@@ -46,30 +45,21 @@ def is_before(offsets: Sequence[int], partition: int, offset: int) -> bool:
     return partition < len(offsets) and offset < offsets[partition]
 
 
-class _MergedItems(NamedTuple):
-    answer: Stated
-    added: Tally
-    late: int
-    is_open: bool
-
-
-class Merged(WithAttributes, _MergedItems):
+class Merged(NamedTuple):
     """Some outputs together.
 
     - ``answer``: by the newest total and the outputs after it. It ``has`` the measures that all of these have.
     - ``added``: the count, sums and averages of a consumer that only adds up
     - ``late``: the part of the count from the corrections topic
     - ``is_open``: all are adjustments of a window that may be open
-    - ``is_shown``: it is in answers, as it has a count, and more than adjustments without a total. It is no item
-      of the tuple.
+    - ``is_shown``: it is in answers, as it has a count, and more than adjustments without a total
     """
 
-    is_shown: bool = True
-
-    def __new__(cls, answer: Stated, added: Tally, late: int, is_open: bool, is_shown: bool = True) -> Self:
-        merged = super().__new__(cls, answer, added, late, is_open)
-        merged.is_shown = is_shown
-        return merged
+    answer: Stated
+    added: Tally
+    late: int
+    is_open: bool
+    is_shown: bool
 
 
 def merged(outputs: Sequence[Output], horizon_ms: int) -> Merged:

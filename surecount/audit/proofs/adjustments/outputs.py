@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, NamedTuple, Self
+from typing import Any, NamedTuple
 
-from surecount._util.named_tuples import WithAttributes
 from surecount.audit.measures import KINDS, Measure
 from surecount.audit.measures.base import REMAINDER
 from surecount.audit.outputs.results import KEY_FORMATS, MalformedError, check_remainder, load, window_start
@@ -26,35 +25,15 @@ _OF_ADJUSTMENT = ["id", "reason", "open", "unsettled", "total", "as_of"]
 _NONE: frozenset[Name] = frozenset()
 
 
-class _StatedItems(NamedTuple):
+class Stated(NamedTuple):
+    """What an output, or the total of an adjustment, says: its tally, which measures it has, and its marks."""
+
     tally: Tally
     has: frozenset[Name]
     lower_bound: frozenset[Name] = _NONE
     unsettled: frozenset[Name] = _NONE
     is_partial: bool = False
-
-
-class Stated(WithAttributes, _StatedItems):
-    """What an output, or the total of an adjustment, says: its tally, which measures it has, and its marks.
-
-    ``partial_measures`` is no item of the tuple.
-    """
-
     partial_measures: frozenset[Name] = _NONE
-
-    def __new__(
-        cls,
-        tally: Tally,
-        has: frozenset[Name],
-        lower_bound: frozenset[Name] = _NONE,
-        unsettled: frozenset[Name] = _NONE,
-        is_partial: bool = False,
-        partial_measures: frozenset[Name] = _NONE,
-    ) -> Self:
-        stated = super().__new__(cls, tally, has, lower_bound, unsettled, is_partial)
-        if partial_measures:
-            stated.partial_measures = partial_measures
-        return stated
 
     @property
     def is_marked(self) -> bool:

@@ -17,7 +17,7 @@ from surecount.audit.outputs.copies import timestamps_of
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.adjustments.outputs import Window
-from surecount.audit.proofs.adjustments.tally import Fields, Tally, fields_of
+from surecount.audit.proofs.adjustments.tally import Fields, fields_of
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
@@ -109,17 +109,6 @@ class Events(NamedTuple):
     windows: list[Window]
     times: list[int]
     columns: list[list[Any]]
-
-    def tally(self, rows: list[int]) -> Tally:
-        """Count some of them."""
-        return Tally.of_events(self.fields, self.times, self.columns, rows)
-
-    def by_window(self) -> dict[Window, list[int]]:
-        """Their rows in each window."""
-        rows: dict[Window, list[int]] = {}
-        for row, window in enumerate(self.windows):
-            rows.setdefault(window, []).append(row)
-        return rows
 
 
 @dataclass

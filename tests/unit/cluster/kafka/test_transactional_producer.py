@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from confluent_kafka import KafkaError
 
 from surecount.cluster.kafka.transactional_producer import TransactionalProducer
 from surecount.errors import SurecountError
@@ -24,9 +23,3 @@ def test_a_property_that_does_not_go_with_transactions_is_named(monkeypatch) -> 
     monkeypatch.setattr(TransactionalProducer, "_servers", lambda _: "127.0.0.1:1")
     with pytest.raises(SurecountError, match=r"cannot use these kafka\.properties: .*max\.in\.flight"):
         producer({"max.in.flight": "6"}).connect()
-
-
-def test_the_released_attribute_refusal_can_be_set() -> None:
-    own = producer({})
-    own.refusal = error = KafkaError(KafkaError.MSG_SIZE_TOO_LARGE)
-    assert own.refusal is error

@@ -133,7 +133,6 @@ def test_added_events_take_nothing_away() -> None:
     found = topics.recount(events)
     assert found.adjustments
     assert not found.lowered
-    assert found.aggregates["a"].changed_until == 180_000
     # After a recovery, the totals of earlier entries are written again, once.
     assert topics.recount(events, "recount-1").adjustments == found.adjustments
     assert topics.recount(events, "recount-1").adjustments == 0

@@ -22,7 +22,6 @@ UNEVEN = replace(BOOKS, difference_count=1)
         ({"books": None}, False),
         ({"books": UNEVEN}, False),
         ({"verdict": LOST}, False),
-        ({"verdict": LOST, "books": UNEVEN, "doctor_findings": ("commits failed",)}, False),
     ],
 )
 def test_no_loss_passes(change: dict[str, Any], passed: bool) -> None:
