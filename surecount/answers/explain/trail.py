@@ -18,7 +18,7 @@ from surecount.answers.explain.search import Intervals, Search, Steps, turns
 from surecount.audit.records.plans import Key
 from surecount.audit.records.times import FOREVER, NEVER
 from surecount.cluster.kafka.reader import Ranges
-from surecount.history.journal.entries import Cut, EventId, Origin, Positions, offsets
+from surecount.history.journal.entries import Cut, EventId, Origin
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
@@ -92,15 +92,14 @@ class Trail:
         ids: Iterable[EventId] = (),
         origins: Iterable[Origin] = (),
         *,
-        since: Positions | None = None,
         between: tuple[int, int] | None = None,
         since_ms: int | None = None,
         only_counting: bool = False,
     ) -> Found:
         """The records with some ids or origins, and with the ids of those origins.
 
-        An origin may also be a position in the clean topic or in a relay's topic. With ``since``, ids are sought only
-        in the aggregate job's input from there on. With ``between``, they are sought only near these event times.
+        An origin may also be a position in the clean topic or in a relay's topic.
+        With ``between``, ids are sought only near these event times.
         With ``since_ms``, they are sought in all that can have events of that time or later.
         With ``only_counting``, filtered and rejected records of an id may be missing if it has others.
         """
@@ -121,10 +120,7 @@ class Trail:
                 topics.pipeline, reading.log, {**sources, **now.of([topics.rejects])}
             )
             rejects, scope = {at: [later[at]] for at in rejects}, {at: [later[at]] for at in scope}
-        if since is not None:
-            begins = offsets(since)
-            scope = {one: [(begins.get(one, 0), end)] for one, (_, end) in now.of(topics.inputs).items()}
-        elif between is not None:
+        if between is not None:
             slack = topics.pipeline.watermark_patience
             search = Search(reading.probe(now, collector.clock), self._steps)
             scope = search.find(sources, [(between[0] - slack, between[1] + slack)]) | replays
@@ -157,6 +153,6 @@ class Trail:
                 event.book("open", event.detail)
         firsts = {one: min(ranges)[0] for one, ranges in places.items()}
         if wanted or (origins and topics.pipeline.deduplicates):
-            firsts = dict.fromkeys(scope, 0) | (offsets(since) if since else {})
+            firsts = dict.fromkeys(scope, 0)
         gaps = [Gap(*one, begin) for one, (begin, _) in sorted(sources.items()) if firsts.get(one, begin) < begin]
         return Found(records, gaps + of_list)

@@ -192,12 +192,11 @@ def test_events_are_found_by_id_and_origin(ids: bool) -> None:
 def test_a_copy_that_slips_past_a_void_still_counts() -> None:
     world = World(ids=True)
     world.void(record := world.send(0, id="a", customer="ada", ts=T0, amount=1))
-    since = world.cut().inputs
     headers = [
         (f"surecount.{name}", value) for name, value in (("topic", b"raw"), ("partition", b"1"), ("offset", b"0"))
     ]
     world.log.append("p.clean", 0, world.log.records["raw", 0][0].value(), T0, headers=headers)
-    [slipped] = world.trail(cut=world.cut()).of_events([("a",)], since=since).records
+    [slipped] = [one for one in world.trail(cut=world.cut()).of_events([("a",)]).records if one.counted]
     assert (slipped.origin, slipped.position, len(slipped.counted)) == (
         Origin("main", "raw", 1, 0),
         ("p.clean", 0, 1),
