@@ -1,4 +1,4 @@
-"""Start a stack and submit jobs, in the Python of another checkout. It uses only names that 0.2.0 has.
+"""Start a stack and submit jobs, in the Python of another checkout. That may be of 0.2.0 or later.
 
 The arguments are the stack's folder and its slots. Each line of the input is a JSON array: pipeline file, job,
 parallelism, and whether the job is bounded. The start and each line are answered by a line that begins with ``done``.
@@ -10,12 +10,19 @@ import json
 import sys
 from pathlib import Path
 
-from surecount.flink.rest import Flink
-from surecount.local.stack import Stack
-from surecount.ops.submit import submit
-
-from surecount import config
 from surecount.cli.stack import start
+
+try:
+    from surecount.cluster.flink.rest import Flink
+    from surecount.cluster.local.stack import Stack
+    from surecount.model import config
+    from surecount.operate.lifecycle.submit import submit
+except ModuleNotFoundError:  # the places up to 0.4.0
+    from surecount.flink.rest import Flink
+    from surecount.local.stack import Stack
+    from surecount.ops.submit import submit
+
+    from surecount import config
 
 
 def serve(stack: Stack, slots: int) -> None:
