@@ -16,7 +16,9 @@ With ``deduplicate = "inline"``, records go by their event id first:
 The workers then need surecount installed. docs/guides/applications.md has the details.
 
 Its three steps are in surecount/datastream/__init__.py: read that next. Your own PyFlink job can use them, too.
-docs/internals/architecture.md explains each step, docs/about/glossary.md the terms.
+If you look for keyBy, a window assigner or an AggregateFunction, see the table in
+docs/internals/architecture.md#from-flinks-terms-to-ours. That page also explains each step.
+docs/about/glossary.md has our terms.
 """
 
 from __future__ import annotations
