@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import partial
 
 from surecount._util import clock
@@ -25,6 +24,14 @@ _CAUSE_TIMEOUT_S = 10.0
 _POLL_S = 0.5
 
 
+def wait_for_cause(flink: Flink, job_id: str) -> str:
+    """Return why a job fails, which Flink lists only after it has cancelled the other tasks. Empty if it does not."""
+    try:
+        return wait_until(partial(flink.cause, job_id), _CAUSE_TIMEOUT_S, "the cause")
+    except WaitTimeoutError:
+        return ""
+
+
 def wait_until_running(flink: Flink, job_id: str) -> float:
     """Wait until every operator of the job runs, and return the seconds that it took.
 
@@ -35,10 +42,7 @@ def wait_until_running(flink: Flink, job_id: str) -> float:
     def running() -> bool:
         state = flink.state(job_id)
         if state in ("FAILED", "RESTARTING", "FAILING"):
-            cause = ""
-            # Flink lists a failure only after it has cancelled the other tasks.
-            with suppress(WaitTimeoutError):
-                cause = wait_until(partial(flink.cause, job_id), _CAUSE_TIMEOUT_S, "the cause")
+            cause = wait_for_cause(flink, job_id)
             raise SurecountError(f"the job fails: {cause}", mend_of(cause), exit_code=1)
         if state in ("CANCELED", "CANCELLING"):
             raise TakenError(f"job {job_id} is {state}: another command has cancelled it")

@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from surecount._util.clock import now_ms
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import job_jars
+from surecount.cluster.flink.bounded import wait_for_cause
 from surecount.cluster.flink.client import versions
 from surecount.cluster.flink.code import check_decode, hash_of_code, package_for, users_code
 from surecount.cluster.flink.launch import UnsettledError
@@ -119,7 +120,7 @@ class Upgrade:
             if (state := self.flink.state(job_id)) in ("CANCELED", "FINISHED"):
                 raise TakenError(f"another command has stopped the new version of {job.name}, which is {state}")
             if state not in RUNNING_STATES or counts["restored"] > 1:
-                raise SurecountError(f"the new version of {job.name} fails: {self.flink.cause(job_id)}")
+                raise SurecountError(f"the new version of {job.name} fails: {wait_for_cause(self.flink, job_id)}")
             return int(counts["completed"]) >= _CHECKPOINTS
 
         wait_until(completed, within_s, f"{_CHECKPOINTS} checkpoints of the new {job.name}", poll_s=0.3)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -49,3 +50,14 @@ def test_the_time_that_a_job_has_run_is_no_downtime(
     monkeypatch.setattr(Flink, "get", lambda _, path: answers[path])
     upgrade = Upgrade(RELAYED, Path("shop.toml"), Flink("http://flink.invalid"), {})
     assert upgrade._downtime(FlinkJob("abc", AGGREGATE.name, "RUNNING", job_ms), Mock(started_ms=0)) == expected
+
+
+def test_a_new_version_that_fails_is_reported_with_its_cause():
+    causes = iter(["", "the state does not fit"])
+    flink = SimpleNamespace(
+        checkpoints=lambda _: {"counts": {"restored": 1, "completed": 0}},
+        state=lambda _: "FAILED",
+        cause=lambda _: next(causes),
+    )
+    with pytest.raises(SurecountError, match="fails: the state does not fit"):
+        Upgrade(None, None, flink, {})._await_checkpoints(SimpleNamespace(name="shop.aggregate"), "a", 60)
