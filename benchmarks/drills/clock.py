@@ -9,7 +9,7 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.local.flink import registered_taskmanagers
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.processes import find, kill, stack_environment
-from surecount.cluster.local.spec import load_stack
+from surecount.cluster.local.spec import load_stack, role_of
 from surecount.cluster.local.stack import Stack
 from tests.support.shifted_stack import shifted
 
@@ -24,7 +24,7 @@ def start_taskmanager(stack: Stack) -> None:
     """Start a TaskManager with one slot, whose clock is ahead. It ends with the stack."""
     spec = load_stack(Layout(stack.directory).stack_file)
     assert spec is not None
-    usual = next(process for process in spec.processes if process.role == "taskmanager")
+    usual = next(process for process in spec.processes if role_of(process.name) == "taskmanager")
     renamed = [part.replace(usual.name, NAME) for part in (*usual.argv, usual.scratch, usual.output)]
     *command, scratch, output = renamed
     Path(scratch).mkdir(parents=True)

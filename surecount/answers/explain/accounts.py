@@ -219,7 +219,6 @@ class Accountant:
         shown = {*map(_window, (*earlier, *(one for one in kept if one.counts)))}
         judged = [one for one in (*own, *near) if one.counts or _window(one) not in shown]
         for event in (*judged, *earlier):
-            event.recount = entry.id
             if event.account == "rejected" and story.reject and (story.reject.refusal or "").startswith(event.detail):
                 event.detail = story.reject.refusal or ""
         return [*kept, *earlier, *judged]
@@ -264,5 +263,5 @@ def _voided(void: Void) -> Outcome:
 def _booked(events: list[Event], account: Account, detail: str = "", *, source: Seen | None = None) -> list[Event]:
     for event in events:
         event.book(account, detail)
-        event.source, event.twin, event.recount = source, None, None
+        event.source, event.twin = source, None
     return events

@@ -25,7 +25,6 @@ class Event:
     - ``plan``: the aggregate in the configuration that judged the record
     - ``values``: the measured fields by name, as the audit has them: a decimal is the integer at its scale
     - ``counts``: whether it is in the totals, or in an open window
-    - ``recount``: the id of the recount that has judged it last
     - ``source``: the record that the job has counted. ``twin``: the job's event that a recount has counted again.
     """
 
@@ -39,7 +38,6 @@ class Event:
     account: Account = "unknown"
     detail: str = ""
     counts: bool = False
-    recount: str | None = None
     source: Seen | None = field(default=None, repr=False)
     twin: Event | None = field(default=None, repr=False)
 

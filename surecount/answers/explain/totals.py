@@ -60,10 +60,6 @@ class Totals:
         """Twice the rounding error that each float sum may have, in its units."""
         return {name: 2 * exact.float_units(rounding) for name, rounding in self.total.rounding.items()}
 
-    def add(self, event: Event) -> Totals:
-        """Add an event."""
-        return self.add_all([event])
-
     def add_all(self, events: Iterable[Event]) -> Totals:
         """Add events, each with the measures of its own configuration."""
         self._events += events

@@ -72,9 +72,9 @@ class Answers:
         """Answer a question about an aggregate. Raises UnavailableError, NotYetError or BadQueryError."""
         return self.run(lambda snapshot: read_rows(snapshot, query))
 
-    def corrections(self, query: Query, since_offsets: Sequence[int] = ()) -> Answer:
-        """The single corrections and adjustments of a question's windows, from an offset of each partition on."""
-        return self.run(lambda snapshot: read_corrections(snapshot, query, since_offsets))
+    def corrections(self, query: Query) -> Answer:
+        """The single corrections and adjustments of a question's windows."""
+        return self.run(lambda snapshot: read_corrections(snapshot, query))
 
     def books(self) -> Answer:
         """How many records were counted or rejected, by topic, and by aggregate or reason. Rejects have samples."""

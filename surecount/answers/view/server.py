@@ -13,7 +13,7 @@ from dataclasses import asdict, replace
 from itertools import groupby
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
@@ -53,10 +53,8 @@ _HEADERS = {
 _FILES = {"/": "index.html"} | {f"/{file.name}": file.name for file in PAGE.iterdir() if file.suffix in (".js", ".css")}
 
 
-class About(Protocol):
-    """Returns what the page shows beside answers: books, rejects, health. Each is JSON, or an error's text."""
-
-    def __call__(self) -> Mapping[str, Any]: ...
+About = Callable[[], Mapping[str, Any]]
+"""Returns what the page shows beside answers: books, rejects, health. Each is JSON, or an error's text."""
 
 
 class _DeniedError(SurecountError):

@@ -251,11 +251,11 @@ def _covered(snapshot: Snapshot, query: Query) -> Range:
     return Range(moved(query.since), moved(query.until))
 
 
-def read_corrections(snapshot: Snapshot, query: Query, since_offsets: Sequence[int] = ()) -> Answer:
-    """The single corrections and adjustments of a question's windows, from an offset of each partition on."""
+def read_corrections(snapshot: Snapshot, query: Query) -> Answer:
+    """The single corrections and adjustments of a question's windows."""
     entry = _entry(snapshot, query)
     table = snapshot.tables.corrections(entry)
-    return _page(snapshot, query, corrections_of(query, table, entry, snapshot.as_of.kept_since, since_offsets))
+    return _page(snapshot, query, corrections_of(query, table, entry, snapshot.as_of.kept_since))
 
 
 def read_books(snapshot: Snapshot) -> Answer:

@@ -186,10 +186,8 @@ def _parts(query: Query, table: Table, entry: Entry, runs: Sequence[Run]) -> tup
     return groups, totals
 
 
-def corrections_of(
-    query: Query, table: Table, entry: Entry, kept_since: str | None, since_offsets: Sequence[int] = ()
-) -> Selection:
-    """Select the newest corrections of the windows that a question is about, from an offset of each partition on."""
+def corrections_of(query: Query, table: Table, entry: Entry, kept_since: str | None) -> Selection:
+    """Select the newest corrections of the windows that a question is about."""
     columns: Columns = {
         **_keys(table, entry), "start": table.c[START], "end": table.c[END], COUNT: table.c[COUNT],
         LATE_BY: table.c[LATE_BY], **selected(query.aggregate, table, is_grouped=False),
@@ -199,10 +197,6 @@ def corrections_of(
     order = ("start", "partition", "offset")
     sorting = [columns[name] for name in order]
     found = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
-    if since_offsets:
-        found = found.where(
-            table.c.kafka_offset >= case(dict(enumerate(since_offsets)), value=table.c.partition, else_=0)
-        )
     if query.after is not None:
         found = found.where(tuple_(*sorting) < tuple_(*_read_position(query.after, [one.type for one in sorting])))
     return Selection(found.order_by(*(one.desc() for one in sorting)).limit(query.limit + 1), tuple(columns), order)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import socket
 import sys
 from collections.abc import Sequence
 
@@ -11,6 +10,7 @@ import requests
 
 from surecount.cluster.local import kafka
 from surecount.cluster.local.flink import registered_taskmanagers
+from surecount.cluster.local.zookeeper import ask
 
 TIMEOUT_S = 5.0
 
@@ -23,12 +23,8 @@ def broker(number: int, address: str) -> bool:
 
 def zookeeper(address: str) -> bool:
     """Whether ZooKeeper serves clients at ``host:port``."""
-    try:
-        with socket.create_connection(_parts(address), TIMEOUT_S) as connection:
-            connection.sendall(b"srvr")  # the only four-letter command that is allowed by default
-            return b"Mode: " in connection.makefile("rb").read()
-    except OSError:
-        return False
+    host, port = _parts(address)
+    return "Mode: " in ask(port, "srvr", TIMEOUT_S, host)  # the only four-letter command that is allowed by default
 
 
 def jobmanager(url: str) -> bool:

@@ -117,9 +117,7 @@ class Folders:
 
     def newest_checkpoint(self, job_id: str) -> Folder | None:
         """The complete checkpoint of a job with the highest number; None if there is none."""
-        made = self.checkpoints.folder(job_id).folders()
-        numbered = {int(match[1]): folder for folder in made if (match := _CHECKPOINT.fullmatch(folder.name))}
-        return next((numbered[n] for n in sorted(numbered, reverse=True) if is_complete(numbered[n])), None)
+        return next(filter(is_complete, reversed(checkpoints_in(self.checkpoints.folder(job_id)))), None)
 
     def begun(self, runs: Sequence[Run]) -> Sequence[Run]:
         """The runs without the refused ones at the end.
@@ -142,6 +140,12 @@ class Folders:
             own = (folder for folder in made if folder.name not in run.inherited)
             found.update({folder.uri: run for folder in own if is_complete(folder)})
         return found
+
+
+def checkpoints_in(of_job: Folder) -> list[Folder]:
+    """The folders of a job's checkpoints, complete or not, the oldest first."""
+    numbered = {int(match[1]): folder for folder in of_job.folders() if (match := _CHECKPOINT.fullmatch(folder.name))}
+    return [numbered[number] for number in sorted(numbered)]
 
 
 def uid_prefix_of(run: Run) -> str:

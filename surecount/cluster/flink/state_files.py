@@ -10,12 +10,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from surecount.cluster.flink.snapshots import is_complete
+from surecount.cluster.flink.snapshots import checkpoints_in, is_complete
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
 
 _UUID = re.compile(rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_CHECKPOINT = re.compile(r"chk-(\d+)")
 _MAX_LISTINGS = 20
 
 
@@ -34,7 +33,7 @@ def named_by(folder: Folder) -> Iterator[set[bytes]]:
         yield named
         return
     read: set[Folder] = set()
-    listed = _checkpoints(folder)
+    listed = checkpoints_in(folder)
     for _ in range(_MAX_LISTINGS):
         # The oldest first: if one is gone, a later one was complete before.
         for checkpoint in listed:
@@ -43,7 +42,7 @@ def named_by(folder: Folder) -> Iterator[set[bytes]]:
                 yield named
         if listed and listed[-1] in read:
             return
-        before, listed = listed, _checkpoints(folder)
+        before, listed = listed, checkpoints_in(folder)
         if listed == before:
             return
     raise SurecountError(
@@ -51,15 +50,6 @@ def named_by(folder: Folder) -> Iterator[set[bytes]]:
         "run the command again, or increase Flink's execution.checkpointing.num-retained",
         exit_code=1,
     )
-
-
-def _checkpoints(of_job: Folder) -> list[Folder]:
-    """The folders of a job's checkpoints, complete or not, the oldest first."""
-    by_number = {}
-    for folder in of_job.folders():
-        if match := _CHECKPOINT.fullmatch(folder.name):
-            by_number[int(match[1])] = folder
-    return [by_number[number] for number in sorted(by_number)]
 
 
 def _read(snapshot: Folder) -> set[bytes] | None:

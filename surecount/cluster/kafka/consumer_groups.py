@@ -64,27 +64,25 @@ def commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], met
     """Commit offsets, each with ``metadata``, for a group that has no members. Raises SurecountError."""
     if not offsets:
         return
-    outcome: list[Exception | None] = []
+    errors: list[Exception] = []
 
     def attempt() -> None:
         try:
             _commit(kafka, group, offsets, metadata)
         except Exception as error:  # noqa: BLE001 - the caller's thread raises it
-            outcome.append(error)
-        else:
-            outcome.append(None)
+            errors.append(error)
 
     # The client takes no timeout here, and waits forever for a broker that is frozen.
     thread = threading.Thread(target=attempt, name="commit", daemon=True)
     thread.start()
     thread.join(COMMIT_S)
-    if not outcome:
+    if thread.is_alive():
         raise SurecountError(
             f"the offsets of group {group!r} can't be set: Kafka has not answered in {COMMIT_S:g} s",
             "try again when its brokers answer",
         )
-    if outcome[0] is not None:
-        raise outcome[0]
+    if errors:
+        raise errors[0]
 
 
 def _commit(kafka: Kafka, group: str, offsets: Mapping[tuple[str, int], int], metadata: str) -> None:

@@ -49,15 +49,13 @@ class EndedError(Exception):
 
     - ``gave_up``: Kafka did not answer in time.
     - ``undecided``: Kafka may have committed the last transaction without confirming it.
-    - ``taken_over``: another producer has the name, or this one was paused for too long.
     """
 
-    def __init__(self, why: str, *, gave_up: bool = False, undecided: bool = False, taken_over: bool = False) -> None:
+    def __init__(self, why: str, *, gave_up: bool = False, undecided: bool = False) -> None:
         super().__init__(why)
         self.why = why
         self.gave_up = gave_up
         self.undecided = undecided
-        self.taken_over = taken_over
 
 
 class RecordRefusedError(EndedError):
@@ -195,7 +193,7 @@ class PositionedProducer:
             error, reason = failure.args[0], clients.reason(failure)
             if error.code() in FENCED:
                 why = f"{self._who} took over, or this one was paused for too long: {error.str()}"
-                raise self._ended(why, taken_over=True) from failure
+                raise self._ended(why) from failure
         refusal = self._producer.refusal
         # Whatever the failure was, a new producer aborts the open transaction. The committed position then tells
         # whether the transaction had been committed before.
@@ -207,7 +205,7 @@ class PositionedProducer:
         if known == end:
             return True
         if known != self._committed:
-            raise self._ended(f"{self._who} took over", taken_over=True)
+            raise self._ended(f"{self._who} took over")
         if refusal is not None:
             raise RecordRefusedError(refusal)
         self._check_deadline(reason)
@@ -239,5 +237,5 @@ class PositionedProducer:
         if now >= self._deadline:
             raise self._ended(reason or "no answer", gave_up=True)
 
-    def _ended(self, why: str, *, gave_up: bool = False, taken_over: bool = False) -> EndedError:
-        return EndedError(why, gave_up=gave_up, undecided=self._producer.is_undecided, taken_over=taken_over)
+    def _ended(self, why: str, *, gave_up: bool = False) -> EndedError:
+        return EndedError(why, gave_up=gave_up, undecided=self._producer.is_undecided)

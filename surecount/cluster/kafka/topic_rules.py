@@ -142,9 +142,8 @@ def _copies(pipeline: Pipeline) -> list[str]:
     return [*pipeline.copies, *([pipeline.topics.duplicates] if pipeline.topics.duplicates else [])]
 
 
-def wanted_raw(pipeline: Pipeline, names: Iterable[str], partitions: int, brokers: int | Cluster) -> list[Topic]:
-    """The raw topics with the settings to create them with. ``brokers`` is their cluster, or its number of brokers."""
-    cluster = Cluster(brokers, frozenset(), {}) if isinstance(brokers, int) else brokers
+def wanted_raw(pipeline: Pipeline, names: Iterable[str], partitions: int, cluster: Cluster) -> list[Topic]:
+    """The raw topics with the settings to create them with."""
     config = {"message.timestamp.type": "CreateTime", **_not_by_size(pipeline)}
     if pipeline.topics.retention is not None:
         config["retention.ms"] = str(pipeline.topics.retention)

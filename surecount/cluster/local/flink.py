@@ -294,13 +294,7 @@ def _process(
         *arguments,
         *("-D", f"io.tmp.dirs={scratch}"),
     ]
-    return ProcessSpec(
-        name=name,
-        argv=tuple(argv),
-        env={**_flink_variables(layout), "TMPDIR": str(scratch)},
-        output=str(layout.output(name)),
-        scratch=str(scratch),
-    )
+    return layout.process(name, argv, **_flink_variables(layout))
 
 
 def _classpath(layout: Layout) -> str:

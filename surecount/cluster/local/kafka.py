@@ -157,13 +157,7 @@ def process(java: Path, layout: Layout, node: Node, *, brokers: int, console: bo
     level = "ALL" if console else "OFF"
     options = ["-XX:+UseG1GC", "-XX:+ExitOnOutOfMemoryError", f"-Dconsole.log.level={level}"]
     argv = [*java_command(java, layout, node.name, heap, _JARS), *options, "kafka.Kafka"]
-    return ProcessSpec(
-        name=node.name,
-        argv=(*argv, str(_config(layout, node))),
-        env={"TMPDIR": str(layout.scratch(node.name))},
-        output=str(layout.output(node.name)),
-        scratch=str(layout.scratch(node.name)),
-    )
+    return layout.process(node.name, [*argv, str(_config(layout, node))])
 
 
 def java_command(java: Path, layout: Layout, name: str, heap: str, jars: Sequence[object]) -> list[str]:

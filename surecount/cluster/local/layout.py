@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import importlib.util
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from surecount._util.places import PACKAGE
 from surecount._util.places import PROJECT as PROJECT
+from surecount.cluster.local.spec import ProcessSpec
 from surecount.errors import SurecountError
 
 _BUNDLE = PACKAGE / "bundle"
@@ -132,3 +134,8 @@ class Layout:
     def output(self, name: str) -> Path:
         """The output of a process and its children, rolled by the supervisor."""
         return self.logs / f"{name}.out"
+
+    def process(self, name: str, argv: Sequence[str], **env: str) -> ProcessSpec:
+        """A process with its output and its temporary files in this folder."""
+        scratch = str(self.scratch(name))
+        return ProcessSpec(name, tuple(argv), {**env, "TMPDIR": scratch}, str(self.output(name)), scratch)

@@ -106,14 +106,8 @@ def processes(layout: Layout, stack: StackSpec) -> list[ProcessSpec]:
 
 
 def _process(layout: Layout, name: str, program: Path, port: int, arguments: Sequence[str]) -> ProcessSpec:
-    scratch = layout.scratch(name)
-    return ProcessSpec(
-        name=name,
-        argv=(str(program), *arguments, f"--web.listen-address={HOST}:{port}", f"--web.external-url={url(port)}"),
-        env={"TMPDIR": str(scratch)},
-        output=str(layout.output(name)),
-        scratch=str(scratch),
-    )
+    argv = [str(program), *arguments, f"--web.listen-address={HOST}:{port}", f"--web.external-url={url(port)}"]
+    return layout.process(name, argv)
 
 
 def in_service(port: int, timeout_s: float = 2.0) -> bool:

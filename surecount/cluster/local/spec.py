@@ -56,10 +56,6 @@ class ProcessSpec:
     scratch: str
     helper: tuple[str, ...] = ()
 
-    @property
-    def role(self) -> Role:
-        return role_of(self.name)
-
 
 @dataclass(frozen=True)
 class StackSpec:
@@ -79,9 +75,6 @@ class StackSpec:
     secure: bool = False
     prometheus_port: int | None = None
     alertmanager_port: int | None = None
-
-    def names(self, role: Role) -> tuple[str, ...]:
-        return tuple(process.name for process in self.processes if process.role == role)
 
     @property
     def jobmanagers(self) -> dict[str, int]:

@@ -52,13 +52,7 @@ def process(java: Path, layout: Layout) -> ProcessSpec:
     jars = [*logging, *flink_home().glob("lib/flink-dist-*.jar")]
     options = ["-XX:+UseSerialGC", "-XX:+ExitOnOutOfMemoryError", "-Dconsole.log.level=OFF"]
     argv = [*java_command(java, layout, ZOOKEEPER, heap="128m", jars=jars), *options, MAIN]
-    return ProcessSpec(
-        name=ZOOKEEPER,
-        argv=(*argv, str(_config(layout))),
-        env={"TMPDIR": str(layout.scratch(ZOOKEEPER))},
-        output=str(layout.output(ZOOKEEPER)),
-        scratch=str(layout.scratch(ZOOKEEPER)),
-    )
+    return layout.process(ZOOKEEPER, [*argv, str(_config(layout))])
 
 
 def _config(layout: Layout) -> Path:

@@ -30,7 +30,7 @@ from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options, parse_start
 from surecount.feed.generator.plan import Plan
 from surecount.feed.generator.rows import Batch, Batches, Headers, PathwayTopics, Row
-from surecount.feed.generator.stream import COPY, LATE, ON_TIME, Chances, Records, stream
+from surecount.feed.generator.stream import COPY, LATE, ON_TIME, Records, stream
 from surecount.feed.generator.tally import Tally
 from surecount.feed.generator.to_spool import ToSpool
 from surecount.model.config import Kafka, Pathway, Pipeline, format_duration
@@ -241,9 +241,8 @@ class _Pathways:
 
 def _paced(run: Plan, options: Options, poll: Callable[[float], None]) -> Iterator[Records]:
     """Yield slices of the records: at once, or with a rate those whose send times are in the last ``pace_ms``."""
-    chances = Chances.of(options)
     began = clock.monotonic()
-    for records in stream(run, chances):
+    for records in stream(run, options):
         if options.rate is None:
             yield from (records.cut(slice(i, i + _SLICE)) for i in range(0, len(records), _SLICE))
             continue

@@ -220,20 +220,13 @@ def _written(fields: Mapping[Path, T]) -> tuple[str, list[T]]:
     return re.sub("\0[0-9]+\0", "%s", text), [values[int(number)] for number in text.split("\0")[1::2]]
 
 
-def render(fields: Sequence[tuple[str | Path, str]], escape: Callable[[str], str] = str) -> str:
-    """Write a JSON object of (path, JSON text) pairs; duplicate paths are kept.
-
-    A path is dotted, or a tuple of names and indexes. Arrays are filled up with null.
-    """
-    return _nested([(tuple(path.split(".")) if isinstance(path, str) else path, text) for path, text in fields], escape)
-
-
-def _nested(fields: list[tuple[Path, str]], escape: Callable[[str], str]) -> str:
+def render(fields: Sequence[tuple[Path, str]]) -> str:
+    """Write a JSON object of (path, JSON text) pairs; duplicate paths are kept. Arrays are filled up with null."""
     members: list[tuple[str | int, str]] = []
     for name in dict.fromkeys(parts[0] for parts, _ in fields):
         members += [(name, text) for parts, text in fields if parts == (name,)]
         if inner := [(parts[1:], text) for parts, text in fields if parts[0] == name and len(parts) > 1]:
-            members.append((name, _nested(inner, escape)))
+            members.append((name, render(inner)))
     if items := {name: text for name, text in members if isinstance(name, int)}:
         return "[" + ",".join(items.get(number, NULL) for number in range(max(items) + 1)) + "]"
-    return "{" + ",".join(f"{escape(json.dumps(name, ensure_ascii=False))}:{text}" for name, text in members) + "}"
+    return "{" + ",".join(f"{json.dumps(name, ensure_ascii=False)}:{text}" for name, text in members) + "}"

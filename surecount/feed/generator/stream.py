@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
@@ -45,22 +44,7 @@ class Records(NamedTuple):
         return Records(self.event[which], self.send_ms[which], self.kind[which])
 
 
-@dataclass(frozen=True)
-class Chances:
-    """Fractions of late, bad and duplicate records, and the seed that selects them."""
-
-    seed: int
-    late: float
-    bad: float
-    duplicates: float
-
-    @classmethod
-    def of(cls, options: Options) -> Chances:
-        """Return the fractions of a run's options."""
-        return cls(options.seed, options.late, options.bad, options.duplicates)
-
-
-def stream(plan: Plan, chances: Chances) -> Iterator[Records]:
+def stream(plan: Plan, options: Options) -> Iterator[Records]:
     """Yield all records of a run in blocks; late events that are still held back at the end come last.
 
     Memory holds one block and the delayed records.
@@ -70,7 +54,7 @@ def stream(plan: Plan, chances: Chances) -> Iterator[Records]:
     waiting = _none()
     bad = 0
     for first in range(0, plan.events, BLOCK):
-        fresh, late = _block(plan, chances, first, min(first + BLOCK, plan.events), bad)
+        fresh, late = _block(plan, options, first, min(first + BLOCK, plan.events), bad)
         bad += int(np.count_nonzero(fresh.kind >= 0))
         if len(late):
             held.append(late)
@@ -87,25 +71,25 @@ def stream(plan: Plan, chances: Chances) -> Iterator[Records]:
         yield rest.cut(slice(first, first + BLOCK))
 
 
-def _block(plan: Plan, chances: Chances, first: int, last: int, bad: int) -> tuple[Records, Records]:
+def _block(plan: Plan, options: Options, first: int, last: int, bad: int) -> tuple[Records, Records]:
     """Return the records of some events: first those that are not late, unsorted, then the late ones by send time."""
     event = np.arange(first, last, dtype=np.int64)
     time = plan.times(event)
     send = time
     if plan.disorder_ms:
-        send = time + _random(chances, _DISORDER, first).integers(0, plan.disorder_ms, len(event))
-    late = _picked(chances, _LATE_CHOICE, chances.late, first, len(event))
+        send = time + _random(options, _DISORDER, first).integers(0, plan.disorder_ms, len(event))
+    late = _picked(options, _LATE_CHOICE, options.late, first, len(event))
     send = np.where(late, time + plan.hold_ms, send)
     parts = [_of_kind(event[~late], send[~late], ON_TIME)]
     held = [_of_kind(event[late], send[late], LATE)]
-    copied = _picked(chances, _COPY_CHOICE, chances.duplicates, first, len(event))
+    copied = _picked(options, _COPY_CHOICE, options.duplicates, first, len(event))
     if copied.any():
-        delay = _random(chances, _COPY_DELAY, first).integers(0, plan.copy_within_ms + 1, len(event))
+        delay = _random(options, _COPY_DELAY, first).integers(0, plan.copy_within_ms + 1, len(event))
         copies = _of_kind(event, send + delay, COPY)
         parts.append(copies.cut(copied & ~late))
         # A duplicate of a late event has the same delay, so that the queue stays sorted.
         held.append(_of_kind(event, send, COPY).cut(copied & late))
-    spoiled = _picked(chances, _BAD_CHOICE, chances.bad, first, len(event))
+    spoiled = _picked(options, _BAD_CHOICE, options.bad, first, len(event))
     if spoiled.any():
         numbers = np.arange(bad, bad + int(np.count_nonzero(spoiled)), dtype=np.int64)
         parts.append(Records(event[spoiled], time[spoiled], numbers))
@@ -122,14 +106,14 @@ def _released(held: deque[Records], until: int) -> Iterator[Records]:
         yield front.cut(slice(0, due))
 
 
-def _random(chances: Chances, purpose: int, block: int) -> np.random.Generator:
-    return np.random.default_rng((chances.seed, purpose, block))
+def _random(options: Options, purpose: int, block: int) -> np.random.Generator:
+    return np.random.default_rng((options.seed, purpose, block))
 
 
-def _picked(chances: Chances, purpose: int, fraction: float, block: int, count: int) -> NDArray[np.bool_]:
+def _picked(options: Options, purpose: int, fraction: float, block: int, count: int) -> NDArray[np.bool_]:
     if not fraction:
         return np.zeros(count, dtype=np.bool_)
-    return _random(chances, purpose, block).random(count) < fraction
+    return _random(options, purpose, block).random(count) < fraction
 
 
 def _of_kind(event: Ints, send: Ints, kind: int) -> Records:

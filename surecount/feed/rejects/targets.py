@@ -50,7 +50,7 @@ class Targets:
 
     def __init__(self, pipeline: Pipeline, raw_topic: Callable[[Reject], bytes] | None = None) -> None:
         self._raw_topic = None if pipeline.source.registry is None else raw_topic
-        self._clean, self._replay = pipeline.topics.clean, pipeline.topics.replay
+        self._replay = pipeline.topics.replay
         self._deduplicating = pipeline.reading_job.name if pipeline.deduplicates else None
         self._aggregate, self._aggregated = pipeline.aggregate_job.name, pipeline.aggregated_topics
         self._has_ingest = pipeline.has_ingest

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client import generate_latest
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
@@ -46,9 +46,7 @@ Samples = Mapping[SpoolMetric, Mapping[tuple[str, ...], float]]
 
 def text(samples: Samples) -> str:
     """Return samples in Prometheus' format."""
-    registry = CollectorRegistry()
-    registry.register(_Samples(samples))
-    return generate_latest(registry).decode()
+    return generate_latest(_Samples(samples)).decode()
 
 
 class _Samples(Collector):

@@ -132,7 +132,6 @@ def test_an_adjustment_is_listed_and_booked_and_closes_no_window(view: dict[str,
         (-1, "void-3", "sent twice"),
         (1, "recount-1", "sent\0 <b>again</b>"),
     ]
-    assert [one["adjustment"]["id"] for one in answers.corrections(query, [2]).rows] == ["void-3"]
     books = [(one["records"], one.get("adjusted"), one.get("voided")) for one in answers.books().rows]
     assert books == [(-1, -1, 2), (1, None, None)]
 

@@ -44,7 +44,7 @@ def large(name: str, **settings: str) -> Topic:
 @pytest.mark.parametrize(("brokers", "replicas", "in_sync"), [(1, 1, "1"), (2, 1, "1"), (3, 3, "2"), (5, 3, "2")])
 def test_the_replication_factor_fits_the_number_of_brokers(brokers: int, replicas: int, in_sync: str) -> None:
     shop = pipeline()
-    wanted = [*wanted_outputs(shop, cluster(brokers=brokers), []), *wanted_raw(shop, RAW, 4, brokers)]
+    wanted = [*wanted_outputs(shop, cluster(brokers=brokers), []), *wanted_raw(shop, RAW, 4, cluster(brokers=brokers))]
     assert {(t.replicas, t.config["min.insync.replicas"]) for t in wanted} == {(replicas, in_sync)}
 
 
@@ -128,7 +128,10 @@ def test_outputs_of_sources_that_do_not_exist_yet() -> None:
 
 
 def test_sources_keep_event_times_and_old_events() -> None:
-    by_field, by_kafka = wanted_raw(pipeline(), RAW, 4, 1), wanted_raw(pipeline(event_time="kafka"), RAW, 4, 1)
+    by_field, by_kafka = (
+        wanted_raw(pipeline(), RAW, 4, cluster(brokers=1)),
+        wanted_raw(pipeline(event_time="kafka"), RAW, 4, cluster(brokers=1)),
+    )
     assert [t.name for t in by_field] == ["shop.orders", "shop.returns"]
     assert {t.timestamp_type for t in (*by_field, *by_kafka)} == {"CreateTime"}
     assert {t.max_message_bytes for t in by_field} == {8 << 20}

@@ -14,7 +14,7 @@ from surecount.cluster.local import flink, monitoring, ports
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.prepare import Request, prepare
 from surecount.cluster.local.prerequisites import find_monitoring
-from surecount.cluster.local.spec import ProcessSpec, StackSpec, load_stack, save_stack
+from surecount.cluster.local.spec import ProcessSpec, StackSpec, load_stack, role_of, save_stack
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from tests.support.installed import needs_prometheus
@@ -88,7 +88,7 @@ def test_without_monitoring_flink_opens_no_port_for_prometheus(tmp_path: Path, m
     assert [line for line in text.splitlines() if line.startswith("metrics.")] == ["metrics.reporter.jmx.port: 1"]
     assert not reporter_ports(stack)
     assert not stack.monitoring
-    assert not stack.names("monitoring")
+    assert all(role_of(process.name) != "monitoring" for process in stack.processes)
     assert not layout.monitoring.exists()
 
 
@@ -99,8 +99,9 @@ def test_a_port_that_the_stack_chooses_cannot_be_set(tmp_path: Path, monkeypatch
 
 def test_prometheus_and_alertmanager_listen_on_the_loopback_interface_only(prepared: tuple[Layout, StackSpec]) -> None:
     _, stack = prepared
-    assert stack.names("monitoring") == ("prometheus", "alertmanager")
-    prometheus, alertmanager = (options(process) for process in stack.processes if process.role == "monitoring")
+    processes = [process for process in stack.processes if role_of(process.name) == "monitoring"]
+    assert [process.name for process in processes] == ["prometheus", "alertmanager"]
+    prometheus, alertmanager = map(options, processes)
     assert prometheus["web.listen-address"] == f"127.0.0.1:{stack.prometheus_port}"
     assert alertmanager["web.listen-address"] == f"127.0.0.1:{stack.alertmanager_port}"
     assert alertmanager["cluster.listen-address"] == ""

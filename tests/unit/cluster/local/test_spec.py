@@ -25,7 +25,6 @@ def test_the_processes_of_a_stack_are_read_back_as_written(tmp_path: Path) -> No
     stack = StackSpec("id", 2, (9092,), (8081, 8082), 2181, (process,))
     save_stack(tmp_path / "stack.json", stack)
     assert load_stack(tmp_path / "stack.json") == stack
-    assert stack.names("broker") == ("kafka-1",)
 
 
 def test_one_jobmanager_needs_no_number() -> None:

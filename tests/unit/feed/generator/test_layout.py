@@ -187,4 +187,4 @@ def test_a_cloudevent() -> None:
 
 
 def test_render_writes_a_repeated_path_twice() -> None:
-    assert render([("a.b", "1"), ("c", "2"), ("a.b", "3")]) == '{"a":{"b":1,"b":3},"c":2}'
+    assert render([(("a", "b"), "1"), (("c",), "2"), (("a", "b"), "3")]) == '{"a":{"b":1,"b":3},"c":2}'

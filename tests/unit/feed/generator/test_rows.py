@@ -13,7 +13,7 @@ from surecount.feed.generator.generate import Options
 from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.plan import Plan, plan
 from surecount.feed.generator.rows import Batches, PathwayTopics, Row
-from surecount.feed.generator.stream import Chances, stream
+from surecount.feed.generator.stream import stream
 from surecount.model import config
 from tests.support.generated import MINUTE, NOW, PATHWAYS, pipeline
 
@@ -23,7 +23,7 @@ def rows(shop: config.Pipeline, options: Options, **partitions: int) -> tuple[Pl
     layout = Layout(run, options.seed)
     made = Batches(shop, layout, bad.kinds(layout, huge=False), options)
     of_pathway = PathwayTopics(partitions or {"one": 3, "two": 2})
-    return run, [row for records in stream(run, Chances.of(options)) for row in of_pathway.rows(made.of(records))]
+    return run, [row for records in stream(run, options) for row in of_pathway.rows(made.of(records))]
 
 
 def test_a_key_stays_in_one_partition_and_all_partitions_are_used() -> None:

@@ -15,7 +15,7 @@ from surecount.feed.generator import bad, schemas
 from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options
 from surecount.feed.generator.rows import Batches
-from surecount.feed.generator.stream import Chances, stream
+from surecount.feed.generator.stream import stream
 from surecount.model.registry.schemas import Schema
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, pipeline
@@ -41,7 +41,7 @@ def test_events_mean_what_their_json_means(monkeypatch: pytest.MonkeyPatch, kind
     run = schemas.plan_for(orders, options, NOW, encoder)
     layout = Layout(run, 0)
     kinds = schemas.kinds_for(encoder, layout, bad.kinds(layout, huge=False))
-    batches, [records] = Batches(orders, layout, kinds, options, encoder), stream(run, Chances.of(options))
+    batches, [records] = Batches(orders, layout, kinds, options, encoder), stream(run, options)
     batch = batches.of(records)
 
     stamps = [ms or NOW for ms in batch.timestamps]

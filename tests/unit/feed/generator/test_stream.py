@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from surecount.feed.generator import stream as module
 from surecount.feed.generator.options import Options
 from surecount.feed.generator.plan import Plan, plan
-from surecount.feed.generator.stream import COPY, LATE, ON_TIME, Chances, Records, stream
+from surecount.feed.generator.stream import COPY, LATE, ON_TIME, Records, stream
 from surecount.model import config
 
 NOW = 1_900_000_000_000
@@ -30,7 +30,7 @@ def run_of(options: Options) -> Plan:
 def sent(options: Options, block: int = 128) -> Records:
     """All records of a run, generated in small blocks so that it needs several."""
     with patch.object(module, "BLOCK", block):
-        parts = [*stream(run_of(options), Chances.of(options))]
+        parts = [*stream(run_of(options), options)]
     return Records(*(np.concatenate(columns) for columns in zip(*parts, strict=True)))
 
 

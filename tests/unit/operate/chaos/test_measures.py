@@ -15,7 +15,7 @@ from surecount.feed.generator.answers import expected
 from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options
 from surecount.feed.generator.plan import plan
-from surecount.feed.generator.stream import Chances, stream
+from surecount.feed.generator.stream import stream
 from surecount.model import config
 from surecount.operate.chaos.judge import judge, unjudged
 from surecount.operate.chaos.request import Request, check, of_load
@@ -37,7 +37,7 @@ def ran():
     # So few events are held back for long. A horizon of about that time has corrections on both of its sides.
     horizon_ms = planned.hold_ms - planned.out_of_orderness_ms - 10_000
     spec = replace(METERS.spec(), horizon_ms=horizon_ms, buckets=1)
-    sent = [json.loads(value) for some in stream(planned, Chances.of(options)) for value in layout.values(some.event)]
+    sent = [json.loads(value) for some in stream(planned, options) for value in layout.values(some.event)]
     job = WindowsOperator(spec)
     for first in range(0, len(sent), 8):
         job.send(sent[first : first + 8])
