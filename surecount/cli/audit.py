@@ -33,6 +33,7 @@ from surecount.cli.console import (
     progress,
 )
 from surecount.cli.generations import each_generation, followed
+from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
@@ -46,7 +47,7 @@ from surecount.history.periods import bounds
 from surecount.history.versions import NO_PAST, History, Past
 from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
-from surecount.operate.lifecycle.clusters import cluster_and_history, flink_url
+from surecount.operate.lifecycle.clusters import cluster_and_history, cluster_if_any, flink_url
 
 
 def audit(
@@ -105,7 +106,7 @@ def audit(
             for present in each_generation(loaded, directory, flink):
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)
                 past_of = _Pasts(present, directory, flink)
-                cluster = _cluster(directory, flink)
+                cluster = cluster_if_any(directory, flink)
                 with suppress(_SwitchedError), keeping():
                     _follow(present, store, share, past_of, timeout_s, as_json=as_json, runner=runner, flink=cluster)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
@@ -114,7 +115,7 @@ def audit(
     bounds.optional_range(loaded, since, until, zone)  # wrong usage needs no Kafka
     loaded = followed(loaded, directory, flink)
     between = bounds.optional_range(loaded, since, until, zone)
-    cluster, known = cluster_and_history(loaded, directory, flink, _print_note)
+    cluster, known = cluster_and_history(loaded, directory, flink, print_wrapped_note)
     views = _views(loaded, pipeline, between) if with_view else []
     runner = runner_for(pipeline, directory, flink, parallelism)
     report = run_audit(
@@ -134,17 +135,6 @@ def _views(pipeline: Pipeline, file: Path, between: tuple[int, int] | None) -> l
     from surecount.answers.view.contents import databases_of  # other audits need no database
 
     return databases_of(pipeline, file, between)
-
-
-def _print_note(note: str) -> None:
-    err.print(f"note: {note}", style="yellow")
-
-
-def _cluster(directory: Path, flink: str | None) -> Flink | None:
-    """None if there is no local stack and no ``--flink``."""
-    with suppress(SurecountError):
-        return Flink(flink_url(directory, flink))
-    return None
 
 
 def _share(sample: float | None, shard: str | None) -> Share:
@@ -190,12 +180,11 @@ def _follow(
 ) -> NoReturn:
     """Audit the jobs until Ctrl-C, or until another generation is the current one."""
     if pipeline.has_ingest and share.sample < 1:
-        note = (
-            f"note: a sample leaves ingest out; `surecount audit` compares {pipeline.topics.clean} with the raw topics"
+        print_wrapped_note(
+            f"a sample leaves ingest out; `surecount audit` compares {pipeline.topics.clean} with the raw topics"
         )
-        err.print(note, style="yellow")
     elif pipeline.is_inline and share.sample < 1:
-        err.print(f"note: a sample believes {pipeline.dropped_topic}; `surecount audit` proves it", style="yellow")
+        print_wrapped_note(f"a sample believes {pipeline.dropped_topic}; `surecount audit` proves it")
 
     with err.status("looking for a checkpoint", refresh_per_second=1) as line:
         show = _print_line if as_json else _printer(line.update)
@@ -273,7 +262,7 @@ def run_audit(
             history=past,
             bounded=bounded,
             timeout_s=timeout_s,
-            on_progress=bar.both,
+            on_progress=bar,
             views=views,
             between=between,
             fresh=fresh,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from surecount.cli.console import err
+from surecount.cli.notes import print_note
 
 if TYPE_CHECKING:
     from surecount.audit.tasks.work import Runner
@@ -27,8 +27,4 @@ def runner_for(pipeline_file: Path, directory: Path, flink: str | None, parallel
     from surecount.operate.lifecycle.clusters import find_cluster
 
     cluster, environment = find_cluster(directory, flink)
-    return AuditJob(pipeline_file, cluster, environment, parallelism, _note)
-
-
-def _note(text: str) -> None:
-    err.print(f"note: {text}", style="yellow", soft_wrap=True)
+    return AuditJob(pipeline_file, cluster, environment, parallelism, print_note)

@@ -11,7 +11,8 @@ import typer
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
-from surecount.cli.life import Accept, print_note
+from surecount.cli.life import Accept
+from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.steps import noted
 from surecount.cluster.flink.storage import Folder, uri_of
@@ -43,7 +44,9 @@ def backup(
     target = folder_at(folder)
     began = clock.monotonic()
     with err.status("asking Flink") as status:
-        made = backups.BackupRun(loaded, pipeline, cluster, environment, target, status.update, print_note).run()
+        made = backups.BackupRun(
+            loaded, pipeline, cluster, environment, target, status.update, print_wrapped_note
+        ).run()
     if as_json:
         print_json(backups.to_dict(made, target))
         return
@@ -90,11 +93,11 @@ def recover(
             codes = [*(accept or ()), *(refusal.code for refusal in refusals)]
             lines = [*(f"would be refused: {one}" for one in refusals), "this is a dry run: nothing was restored"]
             with noted("\n".join(lines)):
-                recovery.rehearse(made, pipeline, environment, codes, print_note)
+                recovery.rehearse(made, pipeline, environment, codes, print_wrapped_note)
         elif not dry_run:
             recovery.bring(made, accept or ())
             with noted("the backup is restored; `surecount start` starts the jobs that do not run"):
-                control = Control(loaded, pipeline, cluster, environment, status.update, on_note=print_note)
+                control = Control(loaded, pipeline, cluster, environment, status.update, on_note=print_wrapped_note)
                 ids = control.start(loaded.jobs, accepted=accept or ())
     if as_json:
         print_json(

@@ -11,6 +11,7 @@ from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.cli.audit_runner import Parallelism, runner_for
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
+from surecount.cli.notes import print_note, print_warning
 from surecount.cli.periods import print_period
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -19,7 +20,8 @@ from surecount.history.evidence.proven import is_proven
 from surecount.history.periods import bounds
 from surecount.model import config
 from surecount.model.config import parse_duration
-from surecount.operate.amend.close import CODES, Closed, Closer
+from surecount.operate.amend.close import Closed, Closer
+from surecount.operate.amend.close_doubts import CODES
 from surecount.operate.lifecycle.clusters import cluster_and_history, with_past
 
 
@@ -63,9 +65,9 @@ def close(
             f"--audit {audit}: no such folder", "name the --state folder of `surecount audit --follow`"
         )
     check_decode(pipeline, loaded)
-    loaded = with_past(loaded, directory, flink, _note)
+    loaded = with_past(loaded, directory, flink, print_note)
     period = bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())
-    cluster, history = cluster_and_history(loaded, directory, flink, _note)
+    cluster, history = cluster_and_history(loaded, directory, flink, print_note)
     steps = ["reading the journal"]
     with err.status(steps[0]) as line:
 
@@ -75,21 +77,17 @@ def close(
 
         closed = Closer(
             pipeline=loaded, flink=cluster, history=history, accept=accept or (), dry_run=dry_run, timeout_s=timeout_s,
-            on_note=_note, on_step=on_step, audit_folder=audit or directory / "audit", fresh=fresh,
+            on_note=print_note, on_step=on_step, audit_folder=audit or directory / "audit", fresh=fresh,
             runner=runner_for(pipeline, directory, flink, parallelism),
             on_progress=lambda read, total: line.update(f"{steps[-1]}: {plural(read, 'offsets', of=total)}"),
         ).close(period, are_chosen=bool(aggregate))  # fmt: skip
     for warning in closed.warnings:
-        err.print(f"warning: {warning}", style="yellow", soft_wrap=True)
+        print_warning(warning)
     if as_json:
         print_json(closed.to_dict())
     else:
         print_period(closed.entry)
         out.print(_outcome(closed, pipeline), style="green" if is_proven(closed.entry) else "yellow", soft_wrap=True)
-
-
-def _note(text: str) -> None:
-    err.print(f"note: {text}", style="yellow", soft_wrap=True)
 
 
 def _outcome(closed: Closed, file: Path) -> str:

@@ -219,26 +219,18 @@ class Bar:
     def __init__(self, progress: Progress, task: Any) -> None:
         self._progress, self._task = progress, task
 
-    def __call__(self, done: int) -> None:
-        """Set the finished units."""
-        self._progress.update(self._task, completed=done)
-        self._log()
-
-    def both(self, done: int, total: int) -> None:
-        """Set the finished units and their total."""
+    def __call__(self, done: int, total: int | None = None) -> None:
+        """Set the finished units, and their total if it is given."""
         self._progress.update(self._task, completed=done, total=total)
-        self._log()
-
-    def _log(self) -> None:
         if self._progress.disable:
             [task] = self._progress.tasks
-            total = "" if task.total is None else f" of {task.total:,.0f}"
-            steps.set(f"{task.description}: {task.completed:,.0f}{total}")
+            of_total = "" if task.total is None else f" of {task.total:,.0f}"
+            steps.set(f"{task.description}: {task.completed:,.0f}{of_total}")
 
 
 @contextmanager
 def progress(unit: str, total: int | None) -> Iterator[Bar]:
-    """Show a progress bar on standard error, or log its numbers. :meth:`Bar.both` sets a ``total`` later."""
+    """Show a progress bar on standard error, or log its numbers. The bar also takes a ``total`` later."""
     columns = (TextColumn(unit), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     shown = Progress(*columns, console=err, transient=True, disable=not err.is_terminal)
     bar = Bar(shown, shown.add_task(unit, total=total))

@@ -59,10 +59,12 @@ def demo(
         file = _pipeline_file(folder, stack)
         pipeline = config.load(file)
         with _page(pipeline, stack) if keep else nullcontext():
+            flink = _submit(stack, pipeline, file)
             if spool:
-                demo_spool.run(stack, pipeline, file, folder)
+                demo_spool.run(stack, pipeline, flink, folder)
             else:
-                _run(stack, pipeline, file, seconds)
+                _run(stack, pipeline, flink, seconds)
+            _audit(pipeline)
             if keep:
                 _wait_for_a_look(file)
     except SurecountError:
@@ -113,16 +115,27 @@ def _pipeline_file(folder: Path, stack: Stack) -> Path:
     return file
 
 
-def _run(stack: Stack, pipeline: Pipeline, file: Path, seconds: int) -> None:
-    options = Options(
-        events=RATE * seconds, keys=KEYS, rate=RATE, late=0.01, bad=0.005, disorder_ms=1500, partitions=2, pace_ms=250
-    )
-    topics.ensure_source(pipeline, options.partitions)
+def _submit(stack: Stack, pipeline: Pipeline, file: Path) -> Flink:
+    """Create the topics, and start the job. Returns the cluster on which it runs."""
+    topics.ensure_source(pipeline, 2)
     topics.ensure_outputs(pipeline)
     flink = Flink(stack.flink_url)
     with err.status("submitting the job"):
-        job_id = submit(pipeline, file, flink, stack.flink_env())
-        wait_until_running(flink, job_id)
+        wait_until_running(flink, submit(pipeline, file, flink, stack.flink_env()))
+    return flink
+
+
+def _audit(pipeline: Pipeline) -> None:
+    report = run_audit(pipeline)
+    report.print(out)
+    if not report.balanced:
+        raise SurecountError("the books do not balance", exit_code=1)
+
+
+def _run(stack: Stack, pipeline: Pipeline, flink: Flink, seconds: int) -> None:
+    options = Options(
+        events=RATE * seconds, keys=KEYS, rate=RATE, late=0.01, bad=0.005, disorder_ms=1500, partitions=2, pace_ms=250
+    )
     out.print(
         marked(
             "✓",
@@ -147,10 +160,6 @@ def _run(stack: Stack, pipeline: Pipeline, file: Path, seconds: int) -> None:
         show(view, go_on)
     if failures:
         raise failures[0]
-    report = run_audit(pipeline)
-    report.print(out)
-    if not report.balanced:
-        raise SurecountError("the books do not balance", exit_code=1)
 
 
 def _generate(pipeline: Pipeline, options: Options, failures: list[BaseException]) -> None:

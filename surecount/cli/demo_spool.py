@@ -13,17 +13,13 @@ from pathlib import Path
 from surecount._util import clock
 from surecount._util.http_server import listen
 from surecount._util.wording import plural
-from surecount.cli.audit import run_audit
 from surecount.cli.console import err, marked, out
 from surecount.cli.watch import Watch, show
-from surecount.cluster.flink.bounded import wait_until_running
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.kafka import topics
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.feed.spool.run import Options, Spool
 from surecount.model.config import Pipeline
-from surecount.operate.lifecycle.submit import submit
 
 _REQUESTS, _EVENTS = 10, 1_000
 _SENT_S = 120.0
@@ -31,13 +27,8 @@ _SHOWN_S = 30.0
 """Windows last for 10 s. They close by the clock when no more events come."""
 
 
-def run(stack: Stack, pipeline: Pipeline, file: Path, folder: Path) -> None:
-    """Run the demo on a stack. Raises SurecountError if the books do not balance."""
-    topics.ensure_source(pipeline, 2)
-    topics.ensure_outputs(pipeline)
-    flink = Flink(stack.flink_url)
-    with err.status("submitting the job"):
-        wait_until_running(flink, submit(pipeline, file, flink, stack.flink_env()))
+def run(stack: Stack, pipeline: Pipeline, flink: Flink, folder: Path) -> None:
+    """Send the events, and show the results of the running job. Raises SurecountError."""
     listener = listen("127.0.0.1", 0)
     with Spool(
         pipeline, Options(folder / "spool", [listener]), lambda problem: err.print(problem, style="dim")
@@ -52,10 +43,6 @@ def run(stack: Stack, pipeline: Pipeline, file: Path, folder: Path) -> None:
         out.print(marked("✓", "green", "all events are in Kafka"))
     with Watch(pipeline, flink) as view:
         show(view, lambda elapsed: elapsed < _SHOWN_S)
-    report = run_audit(pipeline)
-    report.print(out)
-    if not report.balanced:
-        raise SurecountError("the books do not balance", exit_code=1)
 
 
 @contextmanager

@@ -14,6 +14,7 @@ import typer
 from surecount._util.wording import amount, plural
 from surecount.answers.view.spans import local_time
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
+from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -80,7 +81,7 @@ def explain(
     if not as_json:
         _print_totals(answer, to_error=as_csv, is_right=is_right)
     for note in answer["notes"]:
-        err.print(f"note: {note}", style="yellow", soft_wrap=True)
+        print_note(note)
     if not is_right:
         raise typer.Exit(1)
 
@@ -90,7 +91,7 @@ def _ask(file: Path, request: Request, directory: Path, flink: str | None) -> _A
     check_decode(file, pipeline)
     has_functions = pipeline.source.decode or pipeline.source.transform
     with progress("offsets", None) as bar, nullcontext() if has_functions else _without_pandas():
-        return explained(pipeline, request, directory, flink, on_progress=bar.both)
+        return explained(pipeline, request, directory, flink, on_progress=bar)
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from surecount.cli.console import err
+from surecount.cli.notes import print_note
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.model.config import Pipeline
@@ -14,9 +14,7 @@ from surecount.operate.lifecycle.clusters import current_pipeline, with_zones
 
 def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | None = None) -> Pipeline:
     """The current generation, with a note if the file describes another one. Raises SurecountError."""
-    return current_pipeline(
-        pipeline, directory, flink, lambda note: err.print(f"note: {note}", style="yellow", soft_wrap=True)
-    )
+    return current_pipeline(pipeline, directory, flink, print_note)
 
 
 def each_generation(pipeline: Pipeline, directory: Path, flink: str | None) -> Iterator[Pipeline]:

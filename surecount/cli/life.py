@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
+from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.model import config
@@ -112,18 +113,13 @@ def rescale(
         _print(ids, "job", "runs as", as_json=False)
 
 
-def print_note(note: str) -> None:
-    """Print a warning on standard error."""
-    err.print(f"note: {note}", style="yellow")
-
-
 @contextmanager
 def opened(file: Path, directory: Path, flink: str | None) -> Iterator[tuple[Pipeline, Control]]:
     """Load a pipeline and connect to its jobs; show the current step on standard error."""
     loaded = config.load(file)
     client, environment = find_cluster(directory, flink)
     with err.status("asking Flink") as status:
-        yield loaded, Control(loaded, file, client, environment, status.update, on_note=print_note)
+        yield loaded, Control(loaded, file, client, environment, status.update, on_note=print_wrapped_note)
 
 
 def _print_unchanged(jobs: Iterable[Job], changed: Collection[Job], state: str) -> None:

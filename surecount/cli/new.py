@@ -14,9 +14,9 @@ from typing import Annotated, Any
 import typer
 from pydantic import ValidationError
 
-from surecount.cli import file_options as files
 from surecount.cli import templates
 from surecount.cli.console import Directory, Trimmed, err, out, table
+from surecount.cli.file_options import with_reading
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
@@ -39,8 +39,10 @@ def _login(name: str, metavar: str, text: str) -> Any:
     return typer.Option(name, metavar=metavar, help=text, rich_help_panel="Avro, Protobuf and JSON Schema")
 
 
+@with_reading
 def new(
     name: Annotated[str, typer.Argument(help="Name the pipeline and its files.")],
+    *,
     folder: Annotated[Path, typer.Option(help="Write the files to this folder.")] = Path(),
     file: Annotated[
         Path | None, typer.Option("--from", metavar="FILE|-", help="Draft the pipeline from the records of this file.")
@@ -65,13 +67,7 @@ def new(
     event_id: Annotated[
         list[str] | None, _choice("--event-id", "FIELD", "Remove duplicates by this field. Repeatable.")
     ] = None,
-    file_format: files.Format = None,
-    each: files.Each = None,
-    null: files.Null = None,
-    columns: files.Columns = None,
-    delimiter: files.Delimiter = None,
-    decimal_comma: files.DecimalComma = False,
-    encoding: files.Encoding = None,
+    reading: Reading,
     registry: Annotated[str | None, _login("--registry", "URL", "Read the topic's schemas from this registry.")] = None,
     username: Annotated[
         str | None, _login("--registry-username", "NAME", "Log in to the registry as this user.")
@@ -90,15 +86,6 @@ def new(
     ] = None,
     cert_file: Annotated[Path | None, _login("--registry-cert-file", "FILE", "Show this client certificate.")] = None,
     key_file: Annotated[Path | None, _login("--registry-key-file", "FILE", "Use this key of the certificate.")] = None,
-    numbers: files.Numbers = None,
-    comma_numbers: files.CommaNumbers = None,
-    join: files.Join = None,
-    short_rows: files.ShortRows = False,
-    header_line: files.HeaderLine = None,
-    skip_lines: files.SkipLines = None,
-    keep_lines: files.KeepLines = None,
-    trim: files.Trim = False,
-    first_date: files.FirstDate = None,
 ) -> None:
     """Write a pipeline file: for the records of a file or topic, or an example.
 
@@ -108,8 +95,6 @@ def new(
     For a topic of Avro, Protobuf or JSON Schema, give --registry. The schemas then decide types and optional fields.
     """
     config.check_name(name)
-    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
-    reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding, *of_tables)
     keys = () if no_key else tuple(key) if key else None
     wishes = Wishes(time, time_format, zone, keys, tuple(sums) if sums else None, window, tuple(event_id or ()))
     known = _registry(

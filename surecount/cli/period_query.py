@@ -11,6 +11,7 @@ from surecount.answers.view import period_adjustments
 from surecount.answers.view.period_answers import Adjustments, PeriodAnswer
 from surecount.answers.view.queries import Query
 from surecount.cli.console import err, out, print_json
+from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.history.periods.bounds import shown
 from surecount.history.periods.rows import numbers_of
@@ -40,7 +41,7 @@ def print_answer(
             out.print(f"{label:<12} {numbers_of(totals) if totals else 'unknown'}", soft_wrap=True)
     sys.stdout.flush()
     for note in answer.notes if isinstance(answer, Adjustments) else warnings(asked, answer, None):
-        err.print(f"note: {note}", style="yellow", soft_wrap=True)
+        print_note(note)
     if not as_json:
         close = answer.close
         begin, end, at = (shown(ms, close.zone) for ms in (close.begin, close.end, close.at // 1000 * 1000))

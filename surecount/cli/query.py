@@ -14,14 +14,13 @@ from surecount.answers.view.answers import Answer, Answers
 from surecount.answers.view.queries import Query
 from surecount.answers.view.sheets import cells_of, columns_of, table_of
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, print_json
+from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.operate.lifecycle.clusters import with_zones
 from surecount.operate.lifecycle.query_notes import about_question, current, job_states, warnings
-
-__all__ = ["columns_of", "current", "query"]
 
 _ALL_ROWS_S = 600
 _NO_LIMIT = 1 << 62
@@ -127,7 +126,7 @@ def query(
         _print_rows(asked, answer, as_csv=as_csv, verbatim=verbatim)
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
     for note in (*warnings(asked, answer, jobs), *about_question(answers, asked, answer, pipeline, key or ())):
-        err.print(f"note: {note}", style="yellow", soft_wrap=True)
+        print_note(note)
     if not as_json:
         how_current = current(answer, are_jobs_known=jobs is not None, zone=asked.zone_name)
         err.print(how_current, style="dim", soft_wrap=True)

@@ -14,6 +14,7 @@ from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
+from surecount.cli.notes import print_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Kept, Restated
@@ -85,7 +86,7 @@ class _Terminal(Observer):
     """Shows steps on standard error, and plan and differences on standard output."""
 
     def __init__(self, clocks: Clocks, *, is_quiet: bool, asks: bool) -> None:
-        super().__init__(lambda text: err.print(f"note: {text}", style="yellow", soft_wrap=True))
+        super().__init__(print_note)
         self._clocks, self._is_quiet, self._asks = clocks, is_quiet, asks
         self._shown = ExitStack()
         self._status: Status | None = None
@@ -138,7 +139,7 @@ def _plan(plan: Plan, clocks: Clocks) -> Iterator[str]:
         f"  {'continues' if plan.is_begun else 'starts'} {names}, "
         f"for {plural(plan.offsets, 'offsets')} of the raw topics"
     )
-    voids = {"void ids": len(plan.void_ids), "void records": len(plan.carried.origins)}
+    voids = {"void ids": len(plan.carried.ids), "void records": len(plan.carried.origins)}
     if kept_out := [plural(number, what) for what, number in voids.items() if number]:
         yield f"  keeps out {' and '.join(kept_out)}"
     if plan.periods:

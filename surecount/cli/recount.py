@@ -18,13 +18,13 @@ from surecount.cli.console import (
     FlinkUrl,
     PipelineFile,
     Trimmed,
-    err,
     out,
     parsed_option,
     print_json,
     progress,
     table,
 )
+from surecount.cli.notes import print_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.history.outputs.parsing import to_json
@@ -93,7 +93,7 @@ class _Terminal(Observer):
     """Shows steps on standard error, and plan and differences on standard output."""
 
     def __init__(self, clocks: Clocks, *, is_quiet: bool, asks: bool) -> None:
-        super().__init__(lambda text: err.print(f"note: {text}", style="yellow", soft_wrap=True))
+        super().__init__(print_note)
         self._clocks, self._is_quiet, self._asks = clocks, is_quiet, asks
         self._shown = ExitStack()
         self._bar: Bar | None = None
@@ -108,7 +108,7 @@ class _Terminal(Observer):
 
     def progress(self, done: int, total: int) -> None:
         if self._bar is not None:
-            self._bar.both(done, total)
+            self._bar(done, total)
 
     def planned(self, plan: Plan) -> None:
         self.end_step()

@@ -23,7 +23,6 @@ from surecount.cli.console import (
     Directory,
     FlinkUrl,
     PipelineFile,
-    err,
     indented,
     out,
     print_json,
@@ -32,6 +31,7 @@ from surecount.cli.console import (
     with_rest_tls,
 )
 from surecount.cli.generations import followed
+from surecount.cli.notes import print_warning
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
@@ -76,7 +76,7 @@ def list_(
     """
     loaded = followed(config.load(pipeline))
     with progress("rejects", None) as bar:
-        found = reading.newest(loaded, limit, reason or (), bar.both)
+        found = reading.newest(loaded, limit, reason or (), bar)
     documents = _documents(loaded, found)
     if as_json:
         for reject, document in zip(found, documents, strict=True):
@@ -95,7 +95,7 @@ def _documents(pipeline: config.Pipeline, rejects: list[reading.Reject]) -> list
             envelopes = [Envelope(headers=dict(one.headers), topic=one.header("topic")) for one in rejects]
             return [*shown_documents(format_, [reject.value or b"" for reject in rejects], envelopes)]
         except SurecountError as error:
-            err.print(f"warning: values are not decoded: {error}", style="yellow", soft_wrap=True)
+            print_warning(f"values are not decoded: {error}")
     return [None] * len(rejects)
 
 
@@ -130,7 +130,7 @@ def count(pipeline: PipelineFile, as_json: AsJson = False) -> None:
     """Count rejects by reason, job and pathway."""
     loaded = followed(config.load(pipeline))
     with progress("rejects", None) as bar:
-        counts = reading.count(loaded, bar.both)
+        counts = reading.count(loaded, bar)
     by_reason: Counter[str] = Counter()
     for (reason, _, _), number in counts.items():
         by_reason[reason] += number
@@ -191,18 +191,12 @@ def replay(
     with progress("rejects", None) as bar:
         what = forgotten.value if forgotten else None
         if loaded.is_inline:  # a retired topic may have the first record of an event
-            loaded = with_past(loaded, directory, flink, _warn)
-        past = replay_history(loaded, directory, flink, _warn)
-        summary = replaying.replay(
-            loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar.both, history=past
-        )
+            loaded = with_past(loaded, directory, flink, print_warning)
+        past = replay_history(loaded, directory, flink, print_warning)
+        summary = replaying.replay(loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar, history=past)
     if as_json:
         print_json(summary.to_dict())
     else:
         out.print(str(summary))
     for warning in summary.warnings:
-        _warn(warning)
-
-
-def _warn(warning: str) -> None:
-    err.print(f"warning: {warning}", style="yellow", soft_wrap=True)
+        print_warning(warning)

@@ -17,10 +17,11 @@ from surecount.answers.view import queries
 from surecount.answers.view.answers import notes_of
 from surecount.answers.view.sheets import cells_of, columns_of, is_text, table_of
 from surecount.audit.books.report import Report
-from surecount.cli import file_options as files
 from surecount.cli import schema_options as schemas
 from surecount.cli.audit import run_audit
 from surecount.cli.console import AsJson, PipelineFile, err, marked, out, print_json
+from surecount.cli.file_options import with_reading
+from surecount.cli.notes import print_note, print_warning
 from surecount.cli.rows import print_csv, print_table
 from surecount.cli.send import run_send
 from surecount.cli.submit import wait_with_progress
@@ -47,33 +48,20 @@ from surecount.operate.lifecycle.submit import submit
 Results = dict[str, list[dict[str, Any]]]
 
 
+@with_reading
 def run(
     pipeline: PipelineFile,
     inputs: Annotated[list[Path], typer.Argument(metavar="FILE...", help="Count these files; - is standard input.")],
+    *,
     key: Annotated[
         str | None, typer.Option(metavar="FIELD", help="Take each Kafka record's key from this JSON field.")
     ] = None,
-    file_format: files.Format = None,
-    each: files.Each = None,
-    null: files.Null = None,
-    columns: files.Columns = None,
-    delimiter: files.Delimiter = None,
-    decimal_comma: files.DecimalComma = False,
-    encoding: files.Encoding = None,
+    reading: Reading,
     as_json: AsJson = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV for spreadsheets.")] = False,
     schema: schemas.SchemaFile = None,
     subject: schemas.Subject = None,
     message: schemas.Message = None,
-    numbers: files.Numbers = None,
-    comma_numbers: files.CommaNumbers = None,
-    join: files.Join = None,
-    short_rows: files.ShortRows = False,
-    header_line: files.HeaderLine = None,
-    skip_lines: files.SkipLines = None,
-    keep_lines: files.KeepLines = None,
-    trim: files.Trim = False,
-    first_date: files.FirstDate = None,
     accept: Annotated[
         list[str] | None, typer.Option(metavar="CODE", help="Override the refusal with this code.")
     ] = None,
@@ -87,13 +75,11 @@ def run(
         raise SurecountError("--json and --csv: two formats", "choose one")
     if len({file.resolve() for file in inputs}) < len(inputs):
         raise SurecountError("a file is named twice, and would be counted twice", "name each file once")
-    if skip_lines and len(inputs) > 1:
+    if reading.skip_lines and len(inputs) > 1:
         raise SurecountError("--skip-lines names the lines of one file", "join the files, or count each alone")
     check_accepted(accept or ())
     loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
-    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
-    reading = files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding, *of_tables)
     given = [None if file == Path("-") else file for file in inputs]
     encoder = encoder_of(loaded, loaded.first_topic, writing)
     for file in filter(None, given):
@@ -112,7 +98,7 @@ def run(
     else:
         print_results(loaded, results, as_csv=as_csv)
     for note in notes_of([row for rows in results.values() for row in rows]):
-        err.print(f"note: {note}", style="yellow", soft_wrap=True)
+        print_note(note)
     _conclude(report, rejects)
 
 
@@ -145,7 +131,7 @@ def _check_file(
     if warning := rejected.warning(pipeline, first, accepted):
         lacks_key = key is None and any(field.place.kind == "key" for field in pipeline.spec().used)
         hint = "\n  → the pipeline reads Kafka's key; --key FIELD sets it" if lacks_key else ""
-        err.print(f"warning: {file}: {warning}{hint}", style="yellow", soft_wrap=True)
+        print_warning(f"{file}: {warning}{hint}")
 
 
 def _send(pipeline: Pipeline, inputs: Sequence[Path | None], options: Options) -> int:
@@ -212,7 +198,7 @@ def _conclude(report: Report, rejects: rejected.Rejected) -> None:
     if rejects.count:
         err.print(str(rejects), style="yellow", soft_wrap=True)
     for note in report.notes:
-        err.print(f"note: {note}", style="yellow", soft_wrap=True)
+        print_note(note)
     err.print(report.summary(), style="green" if report.balanced else "red", soft_wrap=True)
     for line in left_out(report):
         err.print(line, style="yellow", soft_wrap=True)

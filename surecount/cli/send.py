@@ -8,20 +8,24 @@ from typing import Annotated
 
 import typer
 
-from surecount.cli import file_options as files
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, err, out, parsed_option, print_json, progress
+from surecount.cli.file_options import with_reading
+from surecount.cli.notes import print_warning
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.send import send as sending
+from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
 
 _STDIN = Path("-")
 
 
+@with_reading
 def send(
     pipeline: PipelineFile,
     file: Annotated[Path, typer.Argument(metavar="[FILE|-]", help="Send this file, or of standard input.")] = _STDIN,
+    *,
     pathway: Annotated[str | None, typer.Option(help="Send to this pathway; default: the first.")] = None,
     topic: Annotated[str | None, typer.Option(help="Send to this topic of the pathway; default: its first.")] = None,
     key: Annotated[
@@ -40,25 +44,10 @@ def send(
         int | None, typer.Option(min=1, help="Create a missing topic with this many partitions.")
     ] = None,
     as_json: AsJson = False,
-    file_format: files.Format = None,
-    each: files.Each = None,
-    null: files.Null = None,
-    columns: files.Columns = None,
-    delimiter: files.Delimiter = None,
-    decimal_comma: files.DecimalComma = False,
-    encoding: files.Encoding = None,
+    reading: Reading,
     subject: schemas.Subject = None,
     message: schemas.Message = None,
     register: schemas.Register = None,
-    numbers: files.Numbers = None,
-    comma_numbers: files.CommaNumbers = None,
-    join: files.Join = None,
-    short_rows: files.ShortRows = False,
-    header_line: files.HeaderLine = None,
-    skip_lines: files.SkipLines = None,
-    keep_lines: files.KeepLines = None,
-    trim: files.Trim = False,
-    first_date: files.FirstDate = None,
 ) -> None:
     """Send the records of a file or of standard input, each exactly once.
 
@@ -70,12 +59,10 @@ def send(
     """
     loaded = config.load(pipeline)
     give_up_ms = parsed_option("--give-up-after", parse_duration, give_up_after)
-    of_tables = numbers, comma_numbers, join, short_rows, header_line, skip_lines, keep_lines, trim, first_date
     options = sending.Options(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,
         resume=resume, again=again, starts_at=starts_at, give_up_ms=give_up_ms, partitions=partitions,
-        reading=files.reading(file_format, each, null, columns, delimiter, decimal_comma, encoding, *of_tables),
-        writing=Writing(subject, message, register),
+        reading=reading, writing=Writing(subject, message, register),
     )  # fmt: skip
     summary = run_send(loaded, options)
     if as_json:
@@ -91,9 +78,5 @@ def run_send(pipeline: Pipeline, options: sending.Options) -> sending.Summary:
     """Send an input with a progress bar."""
     with progress("records" if options.file is None else "bytes", None) as bar:
         return sending.send(
-            pipeline,
-            options,
-            lambda done, size: bar(done) if size is None else bar.both(done, size),
-            lambda step: err.print(step, style="dim", soft_wrap=True),
-            lambda warning: err.print(f"warning: {warning}", style="yellow", soft_wrap=True),
+            pipeline, options, bar, lambda step: err.print(step, style="dim", soft_wrap=True), print_warning
         )

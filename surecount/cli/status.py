@@ -12,6 +12,7 @@ from rich.text import Text
 
 from surecount._util import clock
 from surecount.cli.console import AsJson, Directory, FlinkUrl, err, indented, out, print_json, table
+from surecount.cli.notes import print_note
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
@@ -81,7 +82,7 @@ def _lost_state(stack: Stack, url: str | None, *, is_local: bool) -> list[str]:
         findings = [Finding("unknown", f"run ledgers and journals were not checked: {findings.why}")]
     for finding in findings:
         if finding.state != "fail":
-            err.print(f"note: {finding.seen}", style="yellow", soft_wrap=True)
+            print_note(finding.seen)
     return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state == "fail"]
 
 
@@ -95,7 +96,7 @@ def _views(stack: Stack) -> tuple[list[ViewHealth], list[str]]:
     message = f"views were not checked: {views.why}"
     if isinstance(views, Broken):
         return [], [message]
-    err.print(f"note: {message}", style="yellow", soft_wrap=True)
+    print_note(message)
     return [], []
 
 

@@ -8,7 +8,8 @@ from typing import Annotated
 import typer
 
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress, table
-from surecount.cli.life import Accept, print_note
+from surecount.cli.life import Accept
+from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink import bounded as bounded_runs
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import patterns, topics
@@ -65,7 +66,7 @@ def submit(
 
     try:
         with status:
-            Control(loaded, pipeline, cluster, environment, on_step, on_note=print_note).submit(
+            Control(loaded, pipeline, cluster, environment, on_step, on_note=print_wrapped_note).submit(
                 chosen, parallelism=parallelism, bounded=bounded, snapshot=snapshot, accepted=accept or (),
                 wait=wait, on_submitted=report,
             )  # fmt: skip
@@ -78,7 +79,7 @@ def wait_with_progress(job: Job, cluster: Flink, job_id: str) -> float:
     """Wait for the end of a bounded job with a progress bar, and return the seconds that it took."""
     total = sum(high - low for low, high in topics.offsets(*patterns.reads(job)).values())
     with progress("records", total) as bar:
-        return bounded_runs.wait_for_end(cluster, job_id, bar, job=job, on_note=print_note)
+        return bounded_runs.wait_for_end(cluster, job_id, bar, job=job, on_note=print_wrapped_note)
 
 
 def jobs(directory: Directory = DEFAULT_DIRECTORY, flink: FlinkUrl = None, as_json: AsJson = False) -> None:

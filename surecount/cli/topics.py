@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Annotated
 
 import typer
 from rich.text import Text
 
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
-from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topic_plan
 from surecount.cluster.kafka.settings import BROKERS_DEFAULT
 from surecount.cluster.kafka.topic_plan import Planned
@@ -20,7 +18,7 @@ from surecount.history.journal import topic_plan as journal_plan
 from surecount.model import config
 from surecount.model.config.sink import SMALLEST_LIMIT
 from surecount.operate.lifecycle import source_topics
-from surecount.operate.lifecycle.clusters import flink_url
+from surecount.operate.lifecycle.clusters import cluster_if_any
 from surecount.operate.lifecycle.control import refuse_outdated
 
 _STYLES = {"ok": "green", "missing": "yellow", "differs": "yellow", "unknown": "dim"}
@@ -56,8 +54,8 @@ def topics(
         err.print(text, soft_wrap=True)
 
     with err.status("asking Kafka"):
-        if alter_sources:
-            planned = source_topics.alter(loaded, partitions, _cluster(directory, flink), note)
+        if alter_sources:  # topics may be made before there is a cluster
+            planned = source_topics.alter(loaded, partitions, cluster_if_any(directory, flink), note)
             planned += journal_plan.apply(loaded, note)
         elif apply:
             planned = topic_plan.apply(loaded, partitions, note)
@@ -72,14 +70,6 @@ def topics(
             out.print(line, soft_wrap=True)
     if apply and any(not one.is_ready for one in planned if alter_sources or not _is_altered_source(one)):
         raise typer.Exit(1)
-
-
-def _cluster(directory: Path, flink: str | None) -> Flink | None:
-    """Topics may be made before there is a cluster."""
-    try:
-        return Flink(flink_url(directory, flink))
-    except SurecountError:
-        return None
 
 
 def _is_altered_source(one: Planned) -> bool:

@@ -9,7 +9,8 @@ from typing import Annotated
 import typer
 
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
-from surecount.cli.life import Accept, OnlyJob, print_note
+from surecount.cli.life import Accept, OnlyJob
+from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
@@ -61,7 +62,7 @@ def upgrade(
         if not yes:
             typer.confirm("go on?", abort=True)
         with err.status("checking topics") as status:
-            control = Control(loaded, pipeline, cluster, environment, status.update, on_note=print_note)
+            control = Control(loaded, pipeline, cluster, environment, status.update, on_note=print_wrapped_note)
             ids = control.upgrade(plans, within_s=within_s, parallelism=parallelism, accepted=accept or ())
     if as_json_:
         print_json(as_json(plans, ids))

@@ -19,6 +19,7 @@ from surecount.answers.view.stores import Filling, Member, members
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
 from surecount.cli.generations import each_generation, followed
+from surecount.cli.notes import print_note
 from surecount.cli.page_health import Health
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
@@ -70,7 +71,7 @@ def view(
     for path in places.sqlite_files(loaded):
         if not path.is_absolute() and not pipeline.resolve().is_relative_to(Path.cwd()):
             hint = f"for other folders, move it beside {pipeline.name}, or write an absolute path in view.store"
-            err.print(f"note: only commands in this folder find {path}; {hint}", style="yellow", soft_wrap=True)
+            print_note(f"only commands in this folder find {path}; {hint}")
     if again:
         _rebuild(followed(loaded, directory, flink), accepted=bool(accept))
         return
@@ -116,9 +117,9 @@ def _left_unwritten(directory: Path, flink: str | None, pipeline: Pipeline) -> S
     except SurecountError as error:
         unknown = f"whether {pipeline.aggregate_job.name} has committed all output is unknown"
         if flink is None and not _runs_flink(Stack(directory)):
-            err.print(f"note: without --flink, {unknown}", style="yellow", soft_wrap=True)
+            print_note(f"without --flink, {unknown}")
         elif isinstance(error, DeniedError):
-            err.print(f"note: {unknown}: {error.message}", style="yellow", soft_wrap=True)
+            print_note(f"{unknown}: {error.message}")
         else:
             return error.saying(f"the view has the committed results, but {unknown}: {error.message}")
     return None

@@ -25,6 +25,7 @@ from surecount.cli.console import (
     print_json,
     table,
 )
+from surecount.cli.notes import print_note, print_wrapped_note
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -89,7 +90,7 @@ def void(
     """
     loaded = config.load(pipeline)
     check_decode(pipeline, loaded)
-    loaded = with_past(loaded, directory, flink, lambda note: err.print(f"note: {note}", style="yellow"))
+    loaded = with_past(loaded, directory, flink, print_wrapped_note)
     wait_s, timeout_s = _seconds("--wait", wait), _seconds("--timeout", timeout)
     if settle and (ids or ids_from or origins or reason or accept or since or until):
         raise SurecountError("--settle takes no events and no reason", "leave out --settle: every void also settles")
@@ -109,7 +110,7 @@ def void(
     with err.status("asking Flink") as status:
         terminal = _Terminal(loaded, status, is_quiet=as_json, asks=asks)
         voiding = Voiding(
-            loaded, cluster, history(loaded, cluster), timeout_s, dry_run, on_note=terminal.note,
+            loaded, cluster, history(loaded, cluster), timeout_s, dry_run, on_note=print_note,
             on_plan=terminal.plan, on_status=status.update, on_progress=terminal.progress,
         )  # fmt: skip
         done = voiding.settle(wait_s) if asked is None else voiding.void(asked, wait_s)
@@ -137,9 +138,6 @@ class _Terminal:
     status: Status
     is_quiet: bool
     asks: bool
-
-    def note(self, text: str) -> None:
-        err.print(f"note: {text}", style="yellow", soft_wrap=True)
 
     def progress(self, read: int, total: int) -> None:
         self.status.update(f"reading records: {plural(read, 'offsets', of=total)}")

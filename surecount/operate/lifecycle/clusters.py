@@ -27,6 +27,13 @@ def flink_url(directory: Path, flink: str | None) -> str:
     return flink or Stack(directory).flink_url
 
 
+def cluster_if_any(directory: Path, flink: str | None) -> Flink | None:
+    """Return a client of that cluster; None if there is no local stack and no ``--flink``."""
+    with suppress(SurecountError):
+        return Flink(flink_url(directory, flink))
+    return None
+
+
 def find_cluster(directory: Path, flink: str | None) -> tuple[Flink, dict[str, str]]:
     """Return a client of that cluster, and the environment variables for Flink's command line."""
     if flink is not None:
@@ -40,9 +47,7 @@ def current_pipeline(
     pipeline: Pipeline, directory: Path | None, flink: str | None, on_note: Callable[[str], object]
 ) -> Pipeline:
     """The generation that answers for a pipeline. The run ledger has its newest settings, if there is a cluster."""
-    cluster = None
-    with suppress(SurecountError):
-        cluster = Flink(flink_url(directory, flink)) if directory else None
+    cluster = cluster_if_any(directory, flink) if directory else None
     return with_past(current(pipeline, cluster, on_note), directory, flink, on_note)
 
 

@@ -62,7 +62,7 @@ def test_progress_is_logged_now_and_then(command):
     command.wait(2)
     with console.progress("records", None) as bar:
         for done in range(1, 7):
-            bar.both(1_000 * done, 6_000)
+            bar(1_000 * done, 6_000)
             command.wait(REPEAT_S / 3)
     assert command.lines == [
         "[2 s] records: 0\n",
