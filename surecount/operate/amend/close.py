@@ -45,25 +45,15 @@ from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.operate.amend import close_doubts, close_input, close_verdict, recount_plan
-from surecount.operate.amend.close_doubts import (
-    CODES,
-    LEFT_OPEN,
-    MIXED_RULES,
-    OTHER_WINDOWS,
-    PARTIAL,
-    UNSETTLED,
-    VIEW_GAPS,
-)
+from surecount.operate.amend.close_doubts import CODES, MIXED_RULES, OTHER_WINDOWS, PARTIAL
 from surecount.operate.amend.close_input import PeriodInput
 from surecount.operate.amend.close_rules import PeriodRules
 from surecount.operate.amend.close_verdict import Candidate, Followed
 from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.amend.period_rows import FromView, from_view
 from surecount.operate.amend.recount_range import kept_from
-from surecount.operate.amend.void import settle
+from surecount.operate.amend.void import Voiding
 from surecount.operate.amend.weights import Weights
-
-__all__ = ["CODES", "LEFT_OPEN", "OTHER_WINDOWS", "UNSETTLED", "VIEW_GAPS", "Closed", "Closer"]
 
 _FOLLOW_S = 60.0
 """How long to wait for a continuous audit that runs, and has nearly reached the statement."""
@@ -171,7 +161,7 @@ class Closer:
         if self.dry_run or not journal.voids:
             return journal
         self.on_step("settling voids")
-        settle(self.pipeline, flink=self.flink, history=self.history, timeout_s=self.timeout_s, on_note=self.on_note)
+        Voiding(self.pipeline, self.flink, self.history, self.timeout_s, on_note=self.on_note).settle()
         return read_journal(self.pipeline)
 
     def _take_cut(self, period: Period) -> Cut:

@@ -53,9 +53,9 @@ from surecount.operate.amend.recount_range import ranges
 from surecount.operate.amend.replays import check_no_replay
 from surecount.operate.amend.sorting import Sorted
 from surecount.operate.amend.totals import cell_of, read_totals
+from surecount.operate.amend.void_request import check_reason
 from surecount.operate.amend.weights import Weights
 
-_MAX_REASON = 500
 _COMMITS = 4
 _UPGRADE = "run `surecount upgrade` first; `--dry-run` shows what the file would change"
 
@@ -162,10 +162,7 @@ def recount(
 
 def check_options(pipeline: Pipeline, options: Options) -> None:
     """Raise SurecountError for wrong usage."""
-    if not options.reason.strip() or len(options.reason) > _MAX_REASON:
-        raise SurecountError(f"--reason needs 1 to {_MAX_REASON} characters", "say why the numbers change")
-    if any("\ud800" <= character <= "\udfff" for character in options.reason):
-        raise SurecountError("--reason is not UTF-8")
+    check_reason(options.reason, "say why the numbers change")
     ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
 
 

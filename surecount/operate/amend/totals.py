@@ -82,7 +82,6 @@ def read_totals(
     *,
     keys: Collection[bytes] | None = None,
     on_progress: Callable[[int, int], object] = lambda _read, _all: None,
-    timeout_s: float = 60.0,
 ) -> Iterator[Written]:
     """Yield the cells of ``spans`` that have outputs before the cut, sorted. ``keys`` selects some by ``Cell.key``.
 
@@ -94,7 +93,7 @@ def read_totals(
     ranges = output_ranges(pipeline, cut, spans)
     is_wanted = in_spans(spans)
     with Sorted[OutputRow]() as rows:
-        for runs in KafkaLog(pipeline.kafka, timeout_s=timeout_s).scan(ranges, on_progress):
+        for runs in KafkaLog(pipeline.kafka).scan(ranges, on_progress):
             for (topic, _), messages in runs:
                 found = output_rows(messages, is_correction=topic == pipeline.topics.corrections)
                 rows.extend(row for row in found if is_wanted(row[0], row[1]) and (keys is None or row[3] in keys))

@@ -319,18 +319,6 @@ class Voiding:
         return Voided(tuple(plans), unsettled=unsettled, is_dry_run=self.is_dry_run, lasting=lasting)
 
 
-def settle(
-    pipeline: Pipeline,
-    *,
-    flink: Flink | None,
-    history: History | None,
-    timeout_s: float = 120,
-    on_note: Callable[[str], object] = _nothing,
-) -> Voided:
-    """Do what ``surecount void --settle --wait 0`` does. It returns at once if the journal leaves nothing to check."""
-    return Voiding(pipeline, flink, history, timeout_s, on_note=on_note).settle()
-
-
 def _reason(journal: Journal, targets: Targets, changes: Mapping[Cell, Change], settled: list[Span]) -> str:
     """The reason of an entry that only completes earlier ones."""
     of_copies = (

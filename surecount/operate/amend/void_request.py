@@ -90,6 +90,14 @@ def request(
     )
 
 
+def check_reason(reason: str, hint: str) -> None:
+    """Raise SurecountError unless the journal can keep the ``--reason`` of a recount or a rebuild."""
+    if not reason.strip() or len(reason) > MOST_REASON:
+        raise SurecountError(f"--reason needs 1 to {MOST_REASON} characters", hint)
+    if not _is_unicode(reason):
+        raise SurecountError("--reason is not UTF-8")
+
+
 def read_ids(file: Path) -> list[str]:
     """The lines of a file that are not blank. Spaces belong to an id. Raises SurecountError."""
     hint = f"give a file in UTF-8 with up to {MOST:,} ids, one on each line"

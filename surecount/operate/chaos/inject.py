@@ -116,12 +116,9 @@ class Injector:
                 with _unable_to_write(of_flink):
                     clock.sleep(step.hold_s)
             case _:
-                self._without_checkpoints(step.hold_s)
-
-    def _without_checkpoints(self, seconds: float) -> None:
-        self.add_event("fault", f"the checkpoint folder is missing for {seconds:g} s")
-        with missing(self.stack.checkpoints_dir):
-            clock.sleep(seconds)
+                self.add_event("fault", f"the checkpoint folder is missing for {step.hold_s:g} s")
+                with missing(self.stack.checkpoints_dir):
+                    clock.sleep(step.hold_s)
 
     def _kill_at(self, moment: Moment, step: Step) -> None:
         """Kill a process of a job at a moment, such as a commit; without such a moment, after a deadline."""

@@ -7,7 +7,6 @@ import os
 import signal
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import suppress
-from types import TracebackType
 from typing import Self
 
 import psutil
@@ -31,9 +30,7 @@ class Load:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         if not self._sending.done():
             with suppress(psutil.NoSuchProcess):  # Ctrl-C has reached it, too
                 psutil.Process(self._pid).kill()

@@ -25,7 +25,7 @@ from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.operate.doctor.storage_rules import ask_checkpoints
 
-__all__ = ["CHECKS", "Row", "check_start", "diagnose", "gather", "refuse_to_start"]
+__all__ = ["CHECKS", "Row", "check_start", "diagnose", "gather", "refuse_failed"]
 
 
 def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -> list[Row]:
@@ -154,17 +154,8 @@ def _away(probe: Callable[[], object]) -> Away | None:
     return None
 
 
-def refuse_to_start(
-    pipeline: Pipeline,
-    flink: Flink,
-    environment: Mapping[str, str],
-    jobs: Collection[Job],
-    parallelism: int | None,
-    accepted: Collection[str] = (),
-    settings: Mapping[str, str] | None = None,
-) -> list[Row]:
-    """Like :func:`check_start`, but raises SurecountError with exit code 1 if a check fails."""
-    rows = check_start(pipeline, flink, environment, jobs, parallelism, accepted, settings)
+def refuse_failed(rows: Collection[Row]) -> None:
+    """Raise SurecountError with exit code 1 if one of the checks of :func:`check_start` has failed."""
     if failed := [row for row in rows if row.state == "fail"]:
         raise SurecountError(
             "\n".join(
@@ -173,7 +164,6 @@ def refuse_to_start(
             "\n  → ".join(mend for row in failed for mend in row.mends),
             exit_code=1,
         )
-    return rows
 
 
 def check_start(

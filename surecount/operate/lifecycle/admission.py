@@ -44,7 +44,7 @@ from surecount.errors import DeniedError, SurecountError
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import EVEN, HASHED
-from surecount.operate.doctor import check_start, refuse_to_start
+from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import launcher_rules, submit
 from surecount.operate.lifecycle.control import check_pipeline, note_of, refuse_lost_input
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE, Acceptance
@@ -187,10 +187,8 @@ class _Admission:
         from surecount.operate.lifecycle import rejected  # it loads the decoder, which only a first run needs
 
         pipeline, accepted = self._pipeline, self.accepting.codes
-        rows = refuse_to_start(
-            pipeline, self._flink, self._environment, [self._job], self._request.parallelism, accepted,
-            self._settings_in_effect(),
-        )  # fmt: skip
+        rows = self._checks_not_ok()
+        refuse_failed(rows)
         for row in rows:
             if row.state == "warn":  # an application cannot make the checks that ask its JobManager
                 self._on_note(note_of(row))
@@ -205,10 +203,7 @@ class _Admission:
         records, the audit finds that, or the evidence has a doubt.
         """
         try:
-            rows = check_start(
-                self._pipeline, self._flink, self._environment, [self._job], self._request.parallelism,
-                self.accepting.codes, self._settings_in_effect(),
-            )  # fmt: skip
+            rows = self._checks_not_ok()
         except SurecountError as error:
             self._on_note(f"warning: the doctor's checks did not run: {error}")
             rows = []
@@ -219,6 +214,12 @@ class _Admission:
             topics.ensure_outputs(self._pipeline)
         except SurecountError as error:
             self._on_note(str(error))
+
+    def _checks_not_ok(self) -> list[Row]:
+        return check_start(
+            self._pipeline, self._flink, self._environment, [self._job], self._request.parallelism,
+            self.accepting.codes, self._settings_in_effect(),
+        )  # fmt: skip
 
     def _settings_in_effect(self) -> dict[str, str]:
         """Flink's settings for this job. Unlike one of ``submit``, it does not bring those of flink-conf/."""
@@ -325,8 +326,8 @@ class _Admission:
 
     def _wanted(self, folders: Folders, runs: Sequence[Run]) -> str | None:
         given, job_id = self._request.snapshot, self._request.job_id
-        if given not in (None, LAST_STATE):
-            given = _snapshot_uri(given, folders)
+        if given is not None and given != LAST_STATE:
+            given = folders.uri_of(given.removesuffix("/_metadata"))
         checkpoint = folders.newest_checkpoint(job_id) if job_id else None
         wanted = launcher_rules.wanted_snapshot(
             given, job_id, folders.begun(runs), checkpoint.uri if checkpoint else None
@@ -421,11 +422,6 @@ class _Admission:
             settings["execution.state-recovery.ignore-unclaimed-state"] = "true"
         resets = submit.offset_resets(self._job, run)
         return Answer(None, launch.arguments_of(self._pipeline, run, folder, resets), variables, settings)
-
-
-def _snapshot_uri(path: str | None, folders: Folders) -> str:
-    assert path is not None
-    return folders.uri_of(path.removesuffix("/_metadata"))
 
 
 def _no_last_state(folders: Folders, job_id: str | None) -> SurecountError:

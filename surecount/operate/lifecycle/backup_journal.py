@@ -6,13 +6,12 @@ The folder ``journal`` of a backup has ``entries.jsonl``, and ``ENTRY.NUMBER.gzi
 from __future__ import annotations
 
 import gzip
-import io
+import tempfile
 import zlib
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any
 
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import topics
@@ -72,8 +71,10 @@ def restore(pipeline: Pipeline, backup: Folder, kept: Journal, there: Journal) -
     restored = []
     for name, close in kept.stored.items():
         if not parts.has_statement(pipeline, close):
-            text = io.BufferedReader(_Joined(_parts(backup.folder(FOLDER), name, close)))
-            parts.write_statement(pipeline, text, close.digest)
+            with tempfile.TemporaryFile() as text:
+                text.writelines(_parts(backup.folder(FOLDER), name, close))
+                text.seek(0)
+                parts.write_statement(pipeline, text, close.digest)
             if not parts.has_statement(pipeline, close):
                 topic = pipeline.journal_topics.periods
                 raise SurecountError(
@@ -111,19 +112,3 @@ def _parts(folder: Folder, name: str, close: Stored) -> Iterator[bytes]:
 def _file(name: str, number: int) -> str:
     # Arrow would decompress a file that ends with .gz when it reads it.
     return f"{name}.{number}.gzip"
-
-
-class _Joined(io.RawIOBase):
-    """Pieces of a text as one file."""
-
-    def __init__(self, pieces: Iterator[bytes]) -> None:
-        self._pieces, self._rest = pieces, b""
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        self._rest = self._rest or next(self._pieces, b"")
-        piece, self._rest = self._rest[: len(buffer)], self._rest[len(buffer) :]
-        buffer[: len(piece)] = piece
-        return len(piece)

@@ -22,7 +22,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
-from surecount.operate.doctor import Row, refuse_to_start
+from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import placing
 from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.namesakes import refuse_namesakes
@@ -65,7 +65,9 @@ def prepare(
     refuse_lost_input(pipeline, flink, accepted, on_note)
     with ThreadPoolExecutor(1) as pool:
         namesakes = pool.submit(refuse_namesakes, pipeline, flink, environment, jobs, accepted)  # takes seconds
-        for row in refuse_to_start(pipeline, flink, environment, jobs, parallelism, accepted):
+        rows = check_start(pipeline, flink, environment, jobs, parallelism, accepted)
+        refuse_failed(rows)
+        for row in rows:
             on_note(note_of(row))
         namesakes.result()
     refuse_own_jobs([job.name for job in jobs], flink)

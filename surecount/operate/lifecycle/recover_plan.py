@@ -98,9 +98,8 @@ def _plan_input(made: Plan, job: Job, fingerprint: Fingerprint, found: Translati
     elif found.at:
         why = (
             f"{where}: the {plural(len(fingerprint.before), 'records')} before it occur "
-            f"{plural(len(found.at), 'times')}, but not at this "
+            f"{plural(len(found.at), 'times')}, but not at this offset"
         )
-        why += "offset"
         made.refusals.append(Refusal("copy_differs", why, whole))
     elif not fingerprint.before:
         moved[fingerprint.topic_partition] = found.first
@@ -118,9 +117,8 @@ def _plan_input(made: Plan, job: Job, fingerprint: Fingerprint, found: Translati
     else:
         why = (
             f"{where}: the {plural(len(fingerprint.before), 'records')} before it are not among the {found.records:,} "
-            "of the "
+            "of the partition"
         )
-        why += "partition"
         made.refusals.append(Refusal("copy_differs", why, whole))
 
 
@@ -164,9 +162,8 @@ def _plan_output(made: Plan, fingerprint: Fingerprint, found: Translation | None
     elif found is not None and found.records:
         why = (
             f"{where}: it is unknown which of its {plural(found.records, 'records are')} from before the backup; "
-            "later ones "
+            "later ones would be written again"
         )
-        why += "would be written again"
         made.refusals.append(Refusal(code, why, "restore it up to the backup, or empty it"))
     elif fingerprint.before:
         made.notes.append(f"{fingerprint}: the records before it are missing, and a recovery does not restore them")

@@ -36,11 +36,6 @@ DIRECT_MEMORY = f"{_STATUS}_JVM_Memory_Direct_MemoryUsed"
 MANAGED_MEMORY = f"{_STATUS}_Flink_Memory_Managed_Used"
 GARBAGE_COLLECTION = f"{_STATUS}_JVM_GarbageCollector_All_TimeMsPerSecond"
 
-FLINK_METRICS: tuple[str, ...] = tuple(
-    value for name, value in list(globals().items()) if name.isupper() and not name.startswith("_")
-)
-"""The metrics above. Flink reports them for each running job."""
-
 
 def _recent(kind: str) -> str:
     """The rate of events that have a label, of those that ``udfs/metrics.py`` reports."""
@@ -54,6 +49,3 @@ LATE = _recent(flows.LATE)
 """Late records a second by ``aggregate``."""
 FILTERED = _recent(flows.FILTERED)
 """Filtered records a second by ``aggregate``."""
-
-OCCASIONAL_METRICS = (REJECTED, LATE, FILTERED)
-"""Python workers report these once there was such a record."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -14,32 +14,12 @@ from surecount.operate.rebuild.plan import Plan
 
 
 @dataclass(frozen=True)
-class FromOld:
-    """An aggregate in the ``windows`` that both generations have closed: how many differ, and the totals of each."""
-
-    aggregate: str
-    windows: int
-    differing: int
-    old: Mapping[str, Any]
-    new: Mapping[str, Any]
-
-
-def from_old(differences: Iterable[Difference]) -> list[FromOld]:
-    """The closed windows that were compared, in short."""
-    return [
-        FromOld(closed.aggregate, closed.compared, sum(closed.causes.values()), closed.before or {}, closed.after or {})
-        for closed in differences
-        if closed.windows == CLOSED and closed.compared
-    ]
-
-
-@dataclass(frozen=True)
 class Rebuilt:
     """The outcome of a rebuild. ``id`` names its entry; it is None before the switch, and after a dry run.
 
     - ``plan``: None if the generation was the current one already.
     - ``periods``: how it differs from the statements with their adjustments. ``kept``: these adjustments, by period.
-    - ``differences``: how it differs from the old generation, and why. ``from_old`` has a part of that.
+    - ``differences``: how it differs from the old generation, and why.
     - ``rejects``: their numbers by reason, ``before`` and ``after``.
     - ``doubts``: the differences that stop the switch, unless they are accepted.
     - ``lacks_until``: the latest event time of a record that is missing, by the plan or by the differences.
@@ -49,7 +29,6 @@ class Rebuilt:
     generation: int
     plan: Plan | None = None
     periods: Sequence[Restated] = ()
-    from_old: Sequence[FromOld] = ()
     verdict: str | None = None
     id: str | None = None
     is_new: bool = False
@@ -73,7 +52,7 @@ class Rebuilt:
             "verdict": self.verdict,
             "periods": {period.name: period.totals for period in self.periods},
             "kept": {name: asdict(kept) for name, kept in self.kept.items()},
-            "from_old": [*map(asdict, self.from_old)],
+            "from_old": [_from_old(one) for one in self.differences if one.windows == CLOSED and one.compared],
             "differences": [*map(asdict, self.differences)],
             "rejects": dict(self.rejects),
             "doubts": [doubt._asdict() for doubt in self.doubts],
@@ -81,3 +60,14 @@ class Rebuilt:
             "stopped": [*self.stopped],
             "notes": [*self.notes],
         }
+
+
+def _from_old(closed: Difference) -> dict[str, Any]:
+    """An aggregate in the ``windows`` that both generations have closed: how many differ, and the totals of each."""
+    return {
+        "aggregate": closed.aggregate,
+        "windows": closed.compared,
+        "differing": sum(closed.causes.values()),
+        "old": closed.before or {},
+        "new": closed.after or {},
+    }

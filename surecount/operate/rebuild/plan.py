@@ -23,7 +23,6 @@ from surecount.history.evidence.input.lost_books import lost_journal, lost_state
 from surecount.history.evidence.input.memories import latest_event_ms
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.generations import of_generation, runs_of
-from surecount.history.journal.entries import EventId
 from surecount.history.journal.log import Journal
 from surecount.history.ledger import LostRunError, history
 from surecount.history.periods.bounds import shown, zone_of
@@ -57,11 +56,6 @@ class Plan:
     """When it was made."""
     lost_statements: tuple[str, ...] = ()
     """The periods that cannot be compared, since Kafka has lost what billing was told of them."""
-
-    @property
-    def void_ids(self) -> tuple[EventId, ...]:
-        """All that the job has to know from its start."""
-        return self.carried.ids
 
     @property
     def lacks_until(self) -> int | None:
@@ -120,7 +114,7 @@ class Plan:
             "old_jobs": [*self.old_jobs],
             "topics": self.moved_topics,
             "periods": [*self.periods],
-            "void_ids": len(self.void_ids),
+            "void_ids": len(self.carried.ids),
             "void_origins": len(self.carried.origins),
             "not_found": [*self.carried.not_found],
             "incomplete_until": None if self.lacks_until is None else to_rfc3339(self.lacks_until),

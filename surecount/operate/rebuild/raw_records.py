@@ -80,7 +80,7 @@ class RawTopics:
                 for runs in log.scan(ranges):
                     messages = [message for run in runs for message in sift(run.messages, needles)]
                     if messages:
-                        yield [RawRecord(_origin_of(pathway, message), message) for message in messages]
+                        yield [RawRecord(origin_of(pathway, message), message) for message in messages]
 
     def with_digests(self, digests: Collection[str], since_ms: int | None = None) -> Iterator[tuple[str, RawRecord]]:
         """The records with some digests, each after its digest."""
@@ -127,5 +127,6 @@ class RawTopics:
         return {pathway: topics.offsets(self._clusters[pathway], names) for pathway, names in self._topics.items()}
 
 
-def _origin_of(pathway: str, message: Message) -> Origin:
+def origin_of(pathway: str, message: Message) -> Origin:
+    """The origin of a raw record."""
     return Origin(pathway, message.topic() or "", partition_of(message), offset_of(message))

@@ -26,13 +26,13 @@ from surecount.history.journal.writing import OvertakenError, append, retried
 from surecount.history.ledger import history
 from surecount.model.config import Pipeline
 from surecount.operate.amend.void import Voiding
-from surecount.operate.amend.void_request import MOST_REASON, NOT_FOUND, RECORDS_GONE, Request
+from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, Request, check_reason
 from surecount.operate.rebuild import cuts, voids
 from surecount.operate.rebuild.causes import UNEXPLAINED
 from surecount.operate.rebuild.jobs import Jobs, earlier_jobs
 from surecount.operate.rebuild.memory import Memory
 from surecount.operate.rebuild.observer import Observer
-from surecount.operate.rebuild.outcome import Rebuilt, from_old
+from surecount.operate.rebuild.outcome import Rebuilt
 from surecount.operate.rebuild.plan import Plan, plan
 from surecount.operate.rebuild.proving import Proof, Prover
 from surecount.operate.rebuild.recounts import Recounts
@@ -80,10 +80,7 @@ def rebuild(
 
 def check_options(options: Options) -> None:
     """Raise SurecountError for wrong usage."""
-    if not options.reason.strip() or len(options.reason) > MOST_REASON:
-        raise SurecountError(f"--reason needs 1 to {MOST_REASON} characters", "say why the pipeline is rebuilt")
-    if any("\ud800" <= character <= "\udfff" for character in options.reason):
-        raise SurecountError("--reason is not UTF-8")
+    check_reason(options.reason, "say why the pipeline is rebuilt")
     if unknown := [code for code in options.accept if code not in (*_OWN_CODES, *ACCEPTABLE)]:
         hint = f"a rebuild has {', '.join(_OWN_CODES)}, and the codes of `surecount start`"
         raise SurecountError(f"--accept {unknown[0]}: no such code", hint)
@@ -147,14 +144,11 @@ class _Rebuild:
                 exit_code=1,
             )
         check_same_rules(self._pipeline, self._jobs.file, self._flink, journal)
-        verdict = switch.audit.get("verdict")
         return Rebuilt(
             generation,
-            None,
-            switch.restated,
-            (),
-            verdict,
-            switch.id,
+            periods=switch.restated,
+            verdict=switch.audit.get("verdict"),
+            id=switch.id,
             dry_run=self._options.dry_run,
             kept=switch.kept,
             lacks_until=switch.lacks_until,
@@ -226,7 +220,6 @@ class _Rebuild:
             planned,
             periods=[outcome.restated for outcome in outcomes],
             kept={outcome.restated.name: outcome.kept for outcome in outcomes},
-            from_old=from_old(proof.differences),
             differences=proof.differences,
             rejects=proof.rejects,
             doubts=proof.findings.doubts,

@@ -29,7 +29,7 @@ from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER
 from surecount.operate.amend.void_request import MOST, Request, origin_text
 from surecount.operate.rebuild.named_records import Locator, named_by
-from surecount.operate.rebuild.raw_records import RawRecord, RawTopics
+from surecount.operate.rebuild.raw_records import RawRecord, RawTopics, origin_of
 from surecount.operate.rebuild.readings import Past, Reading
 from surecount.operate.rebuild.void_ids import IdCarrier, unexplained_markers, unsure
 
@@ -175,13 +175,11 @@ class Replays:
         for message in log.messages(ranges):
             content = _content(message)
             waiting = self._copies.get(content, ())[matched[content] :]
-            if (
-                waiting
-                and offset_of(message) < waiting[-1]
-                and (origin := _origin_of(message, self._pathways)) not in void
-            ):
-                matched[content] += 1
-                originals.append(origin)
+            if waiting and offset_of(message) < waiting[-1]:
+                origin = origin_of(self._pathways[message.topic() or ""], message)
+                if origin not in void:
+                    matched[content] += 1
+                    originals.append(origin)
         return originals
 
     def _never_rejected(self) -> bool:
@@ -197,8 +195,3 @@ def _content(message: Message) -> tuple[str, int, bytes]:
 def _own_raw_topics(pipeline: Pipeline) -> dict[str, str]:
     """The pathway of each raw topic on the pipeline's own cluster."""
     return {topic: one.name for one in pipeline.pathways if not pipeline.is_relayed(one) for topic in one.topics}
-
-
-def _origin_of(message: Message, pathways: dict[str, str]) -> Origin:
-    topic = message.topic() or ""
-    return Origin(pathways[topic], topic, partition_of(message), offset_of(message))

@@ -20,9 +20,10 @@ from surecount.cluster.local.stack import Stack
 from surecount.engine.decoding import flows
 from surecount.feed.generator.generate import Options, generate
 from surecount.operate.monitor.catalog import COLLECTED
-from surecount.operate.monitor.flink_metrics import FILTERED, FLINK_METRICS, OCCASIONAL_METRICS
+from surecount.operate.monitor.flink_metrics import FILTERED
 from surecount.operate.monitor.writing import write
 from tests.support.commands import COMMAND
+from tests.support.flink_metrics import FLINK_METRICS, OCCASIONAL_METRICS
 from tests.support.installed import needs_prometheus
 from tests.support.marked import marked_environment, processes_of
 from tests.support.pipelines import PIPELINE, Load, Running, running_stack

@@ -19,7 +19,8 @@ from surecount.history.periods.statement import Draft
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.amend import close_doubts
-from surecount.operate.amend.close import CODES, Closer
+from surecount.operate.amend.close import Closer
+from surecount.operate.amend.close_doubts import CODES
 
 BERLIN = {"zone": "Europe/Berlin"}
 

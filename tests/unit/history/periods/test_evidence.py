@@ -12,7 +12,7 @@ from surecount.history.evidence.once import Interval, Neighbours
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.periods.rows import MARKS
 from surecount.model.config.windows import window_of
-from surecount.operate.amend.close import CODES
+from surecount.operate.amend.close_doubts import CODES
 
 DAY = 86_400_000
 NEW_YEAR = from_rfc3339("2026-01-01T00:00:00Z")

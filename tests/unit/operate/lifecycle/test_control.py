@@ -37,7 +37,7 @@ def test_a_failed_check_refuses_before_any_job_is_touched(name: str, monkeypatch
     monkeypatch.setattr(control, "refuse_on_application", lambda _: None)
     monkeypatch.setattr(control, "refuse_lost_input", lambda *_: None)
     monkeypatch.setattr(control, "refuse_namesakes", lambda *_: None)
-    monkeypatch.setattr(control, "refuse_to_start", refuse)
+    monkeypatch.setattr(control, "check_start", refuse)
     with pytest.raises(SurecountError, match="no leader"):
         operation(Control(RELAYED, Path("shop.toml"), None, {}, on_note=notes.append))  # no client of Flink to use
     assert checked == [(expected, 2)]

@@ -9,7 +9,7 @@ from typing import Any
 
 from surecount.operate.monitor.catalog import METRICS
 from surecount.operate.monitor.dashboards import dashboards
-from surecount.operate.monitor.flink_metrics import FLINK_METRICS, OCCASIONAL_METRICS
+from tests.support.flink_metrics import FLINK_METRICS, OCCASIONAL_METRICS
 from tests.support.installed import needs_prometheus
 from tests.support.promtool import BROKEN, HEADROOM, HEALTHY, run_promtool
 

@@ -6,7 +6,8 @@ import re
 import zipfile
 
 from surecount.cluster.local.layout import flink_home
-from surecount.operate.monitor.flink_metrics import FLINK_METRICS, LATE, REJECTED
+from surecount.operate.monitor.flink_metrics import LATE, REJECTED
+from tests.support.flink_metrics import FLINK_METRICS
 
 SCOPES = ("flink_jobmanager_job_", "flink_taskmanager_job_task_operator_", "flink_taskmanager_job_task_")
 CLASSES = ("metrics/MetricNames", "metrics/util/MetricUtils", "checkpoint/DefaultCheckpointStatsTracker")
