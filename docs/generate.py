@@ -15,9 +15,9 @@ from typing import Any
 from typer.testing import CliRunner
 
 from docs import python_reference, screens, stored_formats, typed_settings
+from docs.settings import tables
 from surecount._util import private_parts
 from surecount.cli.main import COMMANDS, app, load
-from surecount.model.config import reference
 from surecount.operate.doctor import CHECKS
 from surecount.operate.monitor.catalog import METRICS
 
@@ -114,7 +114,7 @@ def pages() -> dict[Path, str]:
 
 def _settings() -> str:
     parts = [f"{_NOTE}{_SETTINGS}"]
-    for table in reference.tables():
+    for table in tables():
         parts.append(f"\n## {f'`{table.heading}`' if table.heading else 'Top level'}\n\n{_sentence(table.text)}\n\n")
         parts.append("| setting | type | default | what it does |\n|---|---|---|---|\n")
         for one in table.settings:

@@ -11,8 +11,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from docs import typed_settings
-from surecount.model.config import reference
+from docs import settings, typed_settings
 
 PAGE = Path(__file__).parent / "reference" / "python.md"
 _FRAME = Path(__file__).with_name("python_guide.md.in")
@@ -92,7 +91,7 @@ def _markdown(value: Any) -> str:
 def _settings() -> Iterator[str]:
     """The tables that most pipelines have in full, and the names of the settings of the others."""
     tables = typed_settings.tables()
-    defaults = {(one.name, one.text): one.default for table in reference.tables() for one in table.settings}
+    defaults = {(one.name, one.text): one.default for table in settings.tables() for one in table.settings}
     for name in _IN_FULL:
         table, rows = tables.pop(name), []
         has_place = name in _WITH_PLACE and name != _WITH_PLACE[0]

@@ -265,6 +265,6 @@ def test_a_statement_tells_its_rules_without_the_run_ledger(simulate):
         start = ms_of(f"{date}T00:00:00Z")
         return GenerationChanges(pipeline, code, {}, journal).of_windows(Span("daily", start, start + 1))
 
-    assert (changes("2025-01-01"), changes("2025-02-01")) == (((), True), ((), False))
+    assert (changes("2025-01-01"), changes("2025-02-01")) == ((), ())
     biller.write("factor.txt", "2")
-    assert changes("2025-01-01") == (("code",), True)
+    assert changes("2025-01-01") == ("code",)

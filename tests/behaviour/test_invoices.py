@@ -41,7 +41,7 @@ def name_of(model, setting):
     return f"{owner.__name__}.{setting}"
 
 
-SETTINGS = {name_of(model, setting) for model in reference._models() for setting in model.model_fields}
+SETTINGS = {name_of(model, setting) for model in reference.models() for setting in model.model_fields}
 
 
 def loaded(rules, folder):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from surecount.audit.records.truth import Truth
 from surecount.model.config import Pipeline, parse
+from tests.support.verdicts import Truth
 
 NOW = 1_790_000_000_000
 

@@ -6,9 +6,9 @@ from unittest import mock
 
 from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records.rules import FILTERED, Envelope
-from surecount.audit.records.truth import Truth
 from surecount.engine.decoding.encodings.walk import Walk
 from tests.support.order_schemas import NOW
+from tests.support.verdicts import Truth, verdicts_of
 
 
 def read(pipeline, values, envelopes=(), *, spec=None, times=False, **envelope):
@@ -17,7 +17,7 @@ def read(pipeline, values, envelopes=(), *, spec=None, times=False, **envelope):
     stamps, truth = [NOW] * len(values), Truth(pipeline, spec=spec)
 
     def of_engine():
-        return EngineReader(spec).judge_columns(values, stamps, envelopes).verdicts()
+        return verdicts_of(EngineReader(spec).judge_columns(values, stamps, envelopes))
 
     verdicts = truth.judge_all(values, stamps, envelopes)
     assert (of_job := of_engine()) == verdicts, (of_job, verdicts)

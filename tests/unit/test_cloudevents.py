@@ -18,7 +18,6 @@ from surecount.answers.explain import prefilter
 from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records import rules
 from surecount.audit.records.rules import FILTERED, Envelope
-from surecount.audit.records.truth import Truth
 from surecount.cluster.kafka.needles import sift
 from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
@@ -33,6 +32,7 @@ from tests.simulation.flink.scanner import CloudEventScanner
 from tests.support import fetched
 from tests.support.cloudevents import FORMS, JSON, TIME, Written, attributes, binary, in_base64, structured
 from tests.support.order_schemas import NOW
+from tests.support.verdicts import Truth, verdicts_of
 
 OPTIONAL = [{"field": "data.tokens", "optional": True}]
 PROMPTS = [{"field": "type", "equals": "prompt"}]
@@ -63,7 +63,7 @@ def message(offset, record):
 def of_job(spec, batch):
     reader = EngineReader(spec)
     with mock.patch.object(reader, "_decode", lambda *_: Decoder(spec)(batch)):
-        return reader.judge_columns([None] * len(batch.values), []).verdicts()
+        return verdicts_of(reader.judge_columns([None] * len(batch.values), []))
 
 
 def scanned(scanner, spec, records):
@@ -94,7 +94,7 @@ def read(scanner, pipeline, records):
     truth = Truth(pipeline, spec=spec)
     expected = truth.judge_all(*batch)
     of_java = scanned(scanner, spec, records)
-    others = [EngineReader(spec).judge_columns(*batch).verdicts(), of_job(spec, of_java)]
+    others = [verdicts_of(EngineReader(spec).judge_columns(*batch)), of_job(spec, of_java)]
     if spec.transform is None:
         others.append([*map(truth.judge_strictly, *batch)])
     for other in others:
@@ -211,7 +211,7 @@ def test_a_copy_that_has_lost_its_value_is_no_event():
     batch = ([None], [NOW], envelopes_of([record]))
     assert (
         Truth(pipeline).judge_all(*batch)
-        == EngineReader(pipeline.spec()).judge_columns(*batch).verdicts()
+        == verdicts_of(EngineReader(pipeline.spec()).judge_columns(*batch))
         == ["tombstone"]
     )
 
@@ -244,7 +244,7 @@ def test_headers_that_are_too_large_to_read_are_not_taken_for_none():
     large = [Envelope(headers=dict(OF_BINARY), size=5 << 20)] * 2
     withheld = [Envelope(headers={WITHHELD_HEADER: b"receipt"})] * 2
     by_audit = Truth(pipeline).judge_all(values, [NOW] * 2, large)
-    assert by_audit == EngineReader(pipeline.spec()).judge_columns(values, [NOW] * 2, withheld).verdicts()
+    assert by_audit == verdicts_of(EngineReader(pipeline.spec()).judge_columns(values, [NOW] * 2, withheld))
     assert (by_audit[0], by_audit[1].values[:2]) == ("record_too_large", COUNTS)
 
 

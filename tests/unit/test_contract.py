@@ -17,7 +17,6 @@ from surecount import batchwise
 from surecount.audit.records import fast_json
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.rules import Reader
-from surecount.audit.records.truth import Truth
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields import times
 from surecount.model import config
@@ -25,6 +24,7 @@ from surecount.model.spec import MAX_EVENT_TIME_MS, EventTime, TimeUnit
 from tests.support import checked_records
 from tests.support.examples import examples
 from tests.support.records import BAD, FINE, GOOD, NO_TIMES, NOW, raw, record
+from tests.support.verdicts import Truth
 
 PIPELINE = config.parse(
     {

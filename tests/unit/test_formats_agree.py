@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from surecount.audit.records.rules import FILTERED
-from surecount.audit.records.truth import Truth
 from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import Schema
 from tests.support.decoded import outcomes
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, WRITERS, malformed, mutated, nested, pipeline, some_order
+from tests.support.verdicts import Truth
 
 SEED, RECORDS = 0, 600
 

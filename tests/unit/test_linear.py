@@ -12,10 +12,10 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from surecount.audit.records.truth import Truth
 from surecount.engine.decoding.decode import Batch, Decoder
 from tests.support.examples import examples, full_suite_only
 from tests.support.records import GOOD, NOW, PIPELINE
+from tests.support.verdicts import Truth
 
 SPEC = replace(PIPELINE.spec(), max_value_bytes=1 << 26)
 TEXT = json.dumps(GOOD)

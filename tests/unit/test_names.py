@@ -12,7 +12,6 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from surecount.audit.outputs.results import OutputReader
-from surecount.audit.records.truth import Truth
 from surecount.datastream.connectors import record_batch_properties
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.errors import SurecountError
@@ -20,6 +19,7 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from tests.support.examples import examples
 from tests.support.records import NOW
+from tests.support.verdicts import Truth
 from tests.support.window_logs import WindowsOperator
 
 ODD = [

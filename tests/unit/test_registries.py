@@ -9,7 +9,6 @@ import pytest
 
 from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records.rules import Envelope
-from surecount.audit.records.truth import Truth
 from surecount.cluster.local import secure
 from surecount.engine.decoding.samples import Sample
 from surecount.feed.draft import sample
@@ -21,6 +20,7 @@ from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
+from tests.support.verdicts import Truth, verdicts_of
 
 FORBIDDEN = 403, {"error_code": 403, "message": "Forbidden"}
 GUID = UUID(int=7)
@@ -243,10 +243,10 @@ def test_the_topics_own_subject_settles_a_disagreement(registry, amounts):
     registry.hold("a", 1, 3)
     registry.hold("b", 1, 2)
     job, audit, batch = EngineReader(amounts.spec()), Truth(amounts), ([OLD_VALUE], [NOW], [Envelope(topic="orders")])
-    assert job.judge_columns(*batch).verdicts() == audit.judge_all(*batch) == ["invalid_schema"]
+    assert verdicts_of(job.judge_columns(*batch)) == audit.judge_all(*batch) == ["invalid_schema"]
     assert rejects_of(amounts, [Sample(OLD_VALUE)])[0][1].endswith("`surecount rejects replay`")
     registry.hold("orders-value", 1, 2)
-    assert job.judge_columns(*batch).verdicts()[0].values == audit.judge_all(*batch)[0].values == (7,)
+    assert verdicts_of(job.judge_columns(*batch))[0].values == audit.judge_all(*batch)[0].values == (7,)
 
 
 def test_the_subjects_of_a_guid(registry, amounts):

@@ -32,6 +32,7 @@ from tests.support import orders_transform as orders
 from tests.support.orders_transform import NOW
 from tests.support.shop_topics import CONTENT, empty_shop
 from tests.support.topics_in_memory import MemoryReader, dump
+from tests.support.verdicts import verdicts_of
 from tests.unit.test_producers_meaning import record
 
 FUNCTIONS = ["items", "items_without_record", "shelf"]
@@ -275,7 +276,7 @@ def test_it_may_merge_both_names_of_a_renamed_field_and_gets_renamed_items(monke
     pipeline, values = config.parse({"name": "t", "source": source, "aggregate": [aggregate]}, "t"), [b"\x0e\2\2\0"]
     columns, _ = Decoder(pipeline.spec())(plain(values))
     assert [column.to_pylist() for column in columns.fields.values()] == [[8]]
-    assert [event.values for event in Truth(pipeline).judge_columns(values, [NOW]).verdicts()] == [(8,)]
+    assert [event.values for event in verdicts_of(Truth(pipeline).judge_columns(values, [NOW]))] == [(8,)]
 
 
 @pytest.mark.parametrize("error", [0, 1])

@@ -87,20 +87,16 @@ class RejectDigests:
     """Per chunk, digests of expected rejects less those in the rejects topic."""
 
     def __init__(self) -> None:
-        self.expected = 0
-        self.found = 0
         # Chunk → count and sum of 64-bit digests, of expected less found rejects. Chunks without a difference are
         # dropped.
         self._chunks: dict[ChunkId, tuple[int, int]] = {}
 
     def expect(self, reject: Reject) -> None:
         """Add a reject that the input requires."""
-        self.expected += 1
         self._book(reject, 1)
 
     def find(self, reject: Reject) -> None:
         """Add a reject of the rejects topic."""
-        self.found += 1
         self._book(reject, -1)
 
     def _book(self, reject: Reject, sign: int) -> None:

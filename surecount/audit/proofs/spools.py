@@ -7,12 +7,11 @@ spool still commits, or has marked its stop.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
-from confluent_kafka import Message
 
 from surecount._util import clock
 from surecount._util.garbage import rare_garbage_collection
@@ -26,7 +25,6 @@ from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.cluster.kafka.reader import Ranges
 from surecount.cluster.kafka.rights import raw_topics
@@ -161,10 +159,6 @@ class SpoolCount:
         if any(begin == end for begin, end in ranges.values() if begin):
             # Nothing remains of a partition, so any event may have been there.
             self._deleted_before = {name: spool.position for name, spool in self._spools.items()}
-
-    def add(self, topic_partition: TopicPartition, messages: Iterable[Message]) -> None:
-        """Add records of a partition, in order."""
-        self.add_numbers(spool_numbers.of_runs([Run(topic_partition, [*messages])]))
 
     def add_numbers(self, numbers: SpoolNumbers) -> None:
         """Add the numbers of the next records."""

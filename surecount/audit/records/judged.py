@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -110,12 +109,3 @@ class Judged:
     def filtered(self, aggregate: int) -> int:
         """The number of records that are filtered for an aggregate."""
         return len(self.times) - len(self.rejected) - int(np.count_nonzero(self.wanted[aggregate]))
-
-    def verdicts(self) -> list[Verdict]:
-        """The verdict on each record."""
-        values = zip(*self.columns.values(), strict=True) if self.columns else repeat(())
-        rows = map(Row, self.times.tolist(), values, zip(*self.wanted.tolist(), strict=True))
-        verdicts: list[Verdict] = [row if True in row.wanted else FILTERED for row in rows]
-        for number, reason in self.rejected.items():
-            verdicts[number] = reason
-        return verdicts

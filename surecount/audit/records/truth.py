@@ -79,16 +79,6 @@ class Truth:
         parser = self._parser if self._events is None else fast_json.Parsed(*self._events.read(values, envelopes))
         return stated_scales.WithScales(parser, self._in_payload) if self._in_payload else parser
 
-    def judge(self, value: bytes | None, timestamp_ms: int, envelope: Envelope = NO_ENVELOPE) -> Verdict:
-        """Judge one record."""
-        return self.judge_all([value], [timestamp_ms], [envelope])[0]
-
-    def judge_all(
-        self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope] = ()
-    ) -> list[Verdict]:
-        """Judge records. Returns one verdict for each."""
-        return self.judge_columns(values, timestamps_ms, envelopes).verdicts()
-
     def judge_columns(
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope] = ()
     ) -> Judged:

@@ -143,10 +143,6 @@ class Inputs:
         plans = self._truths[version].plans
         return self.subtotal(version, (), Judged(0, len(plans), [field for plan in plans for field in plan.fields]))
 
-    def rows(self, counted: Judged, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
-        """The rows of a version's plan with the index ``own``, by the index of the plan that has their windows."""
-        return self.placed(self._own_rows(counted, own, plan), own, plan)
-
     def placed(self, rows: Rows, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
         """Like :meth:`rows`, for those of a subtotal."""
         for index, chosen in self._plans.homes(own, plan, rows.starts):

@@ -95,11 +95,6 @@ class Arrived:
         assert self.locate is not None
         return self.locate()
 
-    def origin(self, row: int) -> Origin:
-        """Return the origin of the record in a row."""
-        pathway, topic = self.read_topics[self.topic_number[row]]
-        return Origin(pathway, topic, int(self.partition[row]), int(self.offset[row]))
-
 
 def sources(source_topics: Sequence[SourceTopic]) -> list[str]:
     """Return the topics that a job reads. For a relayed topic, that is the topic of the relay's copies."""

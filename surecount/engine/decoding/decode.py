@@ -26,7 +26,7 @@ from surecount.engine.decoding.column_rules import ColumnRules, ColumnSource
 from surecount.engine.decoding.columns import Columns, concat
 from surecount.engine.decoding.verdicts import Record, Verdict
 from surecount.engine.fields import arrow_columns, reasons
-from surecount.engine.fields.arrow_columns import WIDE, decimal128_words, to_mask
+from surecount.engine.fields.arrow_columns import to_mask
 from surecount.engine.fields.envelopes import Contents, Envelopes
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.tokens import TokenColumn, Tokens
@@ -34,7 +34,7 @@ from surecount.engine.fields.typed_columns import TypedColumn
 from surecount.model.headers import PREFIX, WITHHELD_HEADER
 from surecount.model.spec import Field, Place, Spec
 
-__all__ = ["WIDE", "Batch", "Bools", "Columns", "Decoder", "Int64s", "Rejected", "decimal128_words"]
+__all__ = ["Batch", "Bools", "Columns", "Decoder", "Int64s", "Rejected"]
 
 Int64s = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]

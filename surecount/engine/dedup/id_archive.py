@@ -9,8 +9,6 @@ A migrated archive may have times without an index. Each span of them is indexed
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -26,36 +24,19 @@ _DELETED_BYTES = 32 << 20
 _LAST_HASH = (1 << 64) - 1
 
 
-@dataclass(frozen=True)
-class _ArchivedIds:
+class _ArchivedIds(IdRows):
     """A page of the tree. The class is also its format."""
-
-    rows: IdRows
-
-    def __len__(self) -> int:
-        return len(self.rows)
 
     @property
     def times(self) -> Int64s:
-        return self.rows.latest_ms
+        return self.latest_ms
 
     @property
     def hashes(self) -> Words:
-        return self.rows.first
+        return self.first
 
     def take(self, rows: Rows) -> _ArchivedIds:
-        return _ArchivedIds(self.rows[rows])
-
-    def encode(self) -> bytes:
-        return self.rows.encode()
-
-    @staticmethod
-    def decode(data: bytes) -> _ArchivedIds:
-        return _ArchivedIds(IdRows.decode(data))
-
-    @staticmethod
-    def joined(pages: Sequence[_ArchivedIds]) -> _ArchivedIds:
-        return _ArchivedIds(IdRows.joined([page.rows for page in pages]))
+        return _ArchivedIds(self[rows].words)
 
     @staticmethod
     def merged(page: _ArchivedIds) -> _ArchivedIds:
@@ -97,7 +78,7 @@ class IdArchive:
         if len(rows):
             self._untimed |= rows.untimed_slices()
             rows.end[rows.time >= 0] = 0  # takes no room in a page
-            self._tree.add(_ArchivedIds(rows))
+            self._tree.add(_ArchivedIds(rows.words))
             self._add_to_index(rows)
 
     def find(self, wanted: IdRows) -> IdRows:
@@ -137,7 +118,7 @@ class IdArchive:
 
         def visit(probes: Rows, page: _ArchivedIds | None) -> None:
             if page is not None:
-                rows.append(page.rows.among(np.sort(first[probes])))
+                rows.append(page.among(np.sort(first[probes])))
 
         self._tree.look_up(times, first, visit)
         return IdRows.joined(rows)
@@ -165,4 +146,4 @@ class IdArchive:
     def _index_range(self, start: int, end: int) -> None:
         for page in self._tree.scan((start, 0), (end - 1, _LAST_HASH)):
             if len(page):
-                self._add_to_index(page.rows)
+                self._add_to_index(page)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Self
 
 import numpy as np
 import numpy.typing as npt
@@ -41,7 +42,7 @@ class IdRows:
         return rows
 
     @classmethod
-    def joined(cls, parts: Sequence[IdRows]) -> IdRows:
+    def joined(cls, parts: Sequence[Self]) -> Self:
         """Concatenate any number of parts."""
         if len(parts) == 1:
             return parts[0]
@@ -140,7 +141,7 @@ class IdRows:
         return b"".join([header, self.words[:_TIME].tobytes(), self.digests.astype("<u4").tobytes(), times, ends])
 
     @classmethod
-    def decode(cls, page: bytes) -> IdRows:
+    def decode(cls, page: bytes) -> Self:
         """Decode a page."""
         count, least_time, least_end, time_bytes, end_bytes = _HEADER.unpack_from(page)
         words, at = np.empty((5, count), np.uint64), _HEADER.size

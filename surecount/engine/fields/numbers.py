@@ -42,13 +42,8 @@ def decimal128_limbs(words: Int64s) -> list[Int64s]:
     return [low & 0xFFFFFFFF, low_top, high & 0xFFFFFFFF, high >> 32]
 
 
-def join_limbs(sums: list[int]) -> int:
-    """Combine the sums of limbs into one integer."""
-    return sum(value << (32 * position) for position, value in enumerate(sums))
-
-
 def float_parts(values: npt.NDArray[np.float64]) -> tuple[list[Int64s], Int64s]:
-    """Return finite doubles as ``(limbs, shift)``: each is ``join_limbs(limbs) << shift`` units of 2**-1074."""
+    """Return finite doubles as ``(limbs, shift)``: each is its joined limbs ``<< shift``, in units of 2**-1074."""
     fraction, exponent = np.frexp(values)
     mantissa = np.ldexp(fraction, 53).astype(np.int64)
     shift = exponent.astype(np.int64) + (FLOAT_UNIT_BITS - 53)

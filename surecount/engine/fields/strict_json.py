@@ -12,11 +12,9 @@ from typing import Any
 
 from surecount.engine.fields import reasons
 from surecount.engine.fields.reasons import RejectedError
-from surecount.engine.fields.values import has_surrogate, json_type, parse_decimal, parse_integer, read_field
+from surecount.engine.fields.values import has_surrogate, json_type, parse_decimal, parse_integer
 from surecount.model.registry.schemas import IDS, PREFIX_BYTES
 from surecount.model.spec import Place, Spec
-
-__all__ = ["MAX_DEPTH", "as_record", "parse", "parse_any", "read_field", "reject_duplicates"]
 
 MAX_DEPTH = 200
 _WHITE_SPACE = b" \t\r\n"

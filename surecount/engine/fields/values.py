@@ -101,11 +101,6 @@ def _of_connect(value: str | Mapping[str, Any], field: Field) -> Decimal:
     return number
 
 
-def read_field(document: Mapping[str, Any], field: Field) -> Any:
-    """Find a field in a document, and convert it; raises RejectedError."""
-    return convert(find(document, field), field)
-
-
 def rounded_down(value: Any, field: Field, scale: int) -> int:
     """Return a number or a number text times ``10**scale``, rounded down; raises RejectedError."""
     _reject_empty_number(value, field)

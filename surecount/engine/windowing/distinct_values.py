@@ -18,8 +18,6 @@ from surecount.engine.windowing.value_hashes import Hashes, Rows
 
 Bools = npt.NDArray[np.bool_]
 
-PARTS = 16
-"""Into how many parts :meth:`Values.parts` divides: one for each hexadecimal digit."""
 
 _SAMPLE = 500
 """So many values show whether those of a batch repeat."""
@@ -65,11 +63,6 @@ class Values:
         owners = np.frombuffer(data, np.min_scalar_type(keys), values, _HEADER.size + words.nbytes)
         return cls(words[: 2 * values].reshape(-1, 2), owners, words[2 * values :].reshape(-1, cls._KEY_WORDS))
 
-    @staticmethod
-    def count_in(data: bytes) -> int:
-        """Return the number of values in the output of :meth:`encode`."""
-        return int(_HEADER.unpack_from(data)[0])
-
     def encode(self) -> bytes:
         """Return both numbers, the hashes, the keys, and the owners in as few bytes each as the number of keys."""
         owners = self.owners.astype(np.min_scalar_type(len(self.keys)))
@@ -106,13 +99,6 @@ class Values:
         if is_used.all():
             return self
         return type(self)(self.hashes, (np.cumsum(is_used) - 1).take(self.owners), self.keys[is_used])
-
-    def parts(self, position: int) -> Iterator[tuple[int, Rows]]:
-        """Return each digit that occurs at a position of the hashes, 0 to 31, with the rows that have it."""
-        digits = self.hashes.view(np.uint8)[:, position // 2] >> 4 * (position % 2) & PARTS - 1
-        order = np.argsort(digits, kind="stable")
-        bounds = np.searchsorted(digits.take(order), np.arange(1, PARTS, dtype=np.uint8))
-        return ((digit, rows) for digit, rows in enumerate(np.split(order, bounds)) if len(rows))
 
 
 def encoded(values: Values, bounds: Sequence[int]) -> Iterator[bytes]:

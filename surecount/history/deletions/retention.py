@@ -83,12 +83,10 @@ class Reach:
 
     - ``input``: windows that start at or before it may have lost input records.
     - ``outputs``: windows that end at or before it may have lost results or corrections.
-    - ``rejects``: records up to it may have lost their rejects.
     """
 
     input: int = NEVER
     outputs: int = NEVER
-    rejects: int = NEVER
 
 
 def trimmed(ranges: Mapping[TopicPartition, tuple[int, int]]) -> frozenset[TopicPartition]:

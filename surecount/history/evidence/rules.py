@@ -269,16 +269,6 @@ def had_other_event_time(pipeline: Pipeline, history: History, since_ms: int) ->
     return False
 
 
-class Changed(NamedTuple):
-    """The names of the ``parts`` in which the rules of two generations differ; none if they count alike.
-
-    Unless it ``is_certain``, the old run ledger is lost, and there may be more.
-    """
-
-    parts: tuple[str, ...]
-    is_certain: bool
-
-
 class GenerationChanges:
     """How the rules of ``pipeline`` and ``code`` differ from those by which an earlier generation has counted.
 
@@ -302,11 +292,14 @@ class GenerationChanges:
             present = behind_ingest if counting.is_behind_ingest else self._rules
             self._by_ledger[name].append((counting.span, compare(counting.rules.parts.get(name), present.parts[name])))
 
-    def of_windows(self, span: Span) -> Changed:
-        """What may explain a difference from the earlier generation's present numbers in some windows."""
+    def of_windows(self, span: Span) -> tuple[str, ...]:
+        """The parts of the rules that may explain a difference from the earlier generation's numbers in some windows.
+
+        If the old run ledger is lost, there may be more.
+        """
         if self._has_ledger:
             differences = [difference for own, difference in self._by_ledger[span.aggregate] if _shared([own], span)]
-            return Changed(_names(differences), True)
+            return _names(differences)
         differences, unknown = [], [span]
         for entry in reversed(self._journal.own):
             if isinstance(entry, Close | Recount) and (parts := self._parts_of(entry)):
@@ -316,7 +309,7 @@ class GenerationChanges:
                         unknown = [rest for left in unknown for rest in without(left, known)]
         if unknown and (newest := self._newest_parts()):  # an upgrade may have followed
             differences.append(self._since(newest, span.aggregate))
-        return Changed(_names(differences), not unknown)
+        return _names(differences)
 
     def _since(self, parts: Mapping[str, Parts], aggregate: str) -> Difference:
         return compare(parts.get(aggregate), self._rules.parts[aggregate])

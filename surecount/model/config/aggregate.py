@@ -15,8 +15,6 @@ from surecount.model.config.names import AggregateName, FieldPath
 from surecount.model.config.units import duration
 from surecount.model.config.windows import Anchor, WindowLength, ZoneName, window_of
 
-__all__ = ["Aggregate", "SumField"]
-
 _NUMBERS = ("int", "decimal", "float")
 
 

@@ -189,7 +189,7 @@ class Comparison:
         return with_younger if with_younger.lacking else pair
 
     def _changed(self, windows: Span) -> tuple[str, ...]:
-        return (*self._changes.of_windows(windows).parts, *[TOPICS] * self._has_more_topics)
+        return (*self._changes.of_windows(windows), *[TOPICS] * self._has_more_topics)
 
     def _difference(
         self,

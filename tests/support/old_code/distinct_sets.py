@@ -24,9 +24,10 @@ import orjson
 
 from surecount.engine.fields.numbers import Int64s
 from surecount.engine.state.store import Store
-from surecount.engine.windowing.distinct_values import PARTS, Bools, Values
-from surecount.engine.windowing.value_hashes import Hashes
+from surecount.engine.windowing.distinct_values import Bools, Values
+from surecount.engine.windowing.value_hashes import Hashes, Rows
 
+PARTS = 16
 _FULL = 1 << 18
 """The number of values at which a node is emptied. It bounds the memory: they take 4 to 9 MiB."""
 _SMALL = 1 << 13
@@ -94,7 +95,7 @@ class DistinctSet:
 
     def _pass_on(self, node: Node, digits: str, values: Values) -> None:
         children = self._children(node, digits)
-        for digit, rows in values.parts(len(digits)):
+        for digit, rows in _parts(values, len(digits)):
             self._append(children[digit], f"{digits}{digit:x}", values.take(rows).trimmed().encode())
         self._write_children(node, digits, children)
 
@@ -107,7 +108,7 @@ class DistinctSet:
         passed: dict[int, list[Values]] = {}
         if inherited or node.sizes:
             values = Values.joined([*inherited, *self._read(node, digits)])
-            passed = {digit: [values.take(rows).trimmed()] for digit, rows in values.parts(len(digits))}
+            passed = {digit: [values.take(rows).trimmed()] for digit, rows in _parts(values, len(digits))}
             del values
         for digit, child in enumerate(self._children(node, digits)):
             yield from self._leaves(child, f"{digits}{digit:x}", passed.pop(digit, []))
@@ -125,7 +126,7 @@ class DistinctSet:
         if node.sizes:
             self._pass_on(node, digits, Values.joined(self._pop(node, digits)).unique())
         children, are_new = self._children(node, digits), np.zeros(len(values), bool)
-        for digit, rows in values.parts(len(digits)):
+        for digit, rows in _parts(values, len(digits)):
             are_new[rows] = self._insert(children[digit], f"{digits}{digit:x}", values.take(rows).trimmed())
         self._write_children(node, digits, children)
         return are_new
@@ -143,7 +144,7 @@ class DistinctSet:
 
     def _write(self, node: Node, digits: str, encoded: bytes) -> int:
         """Add a segment to a node, unless it has no values. Return their number."""
-        if size := Values.count_in(encoded):
+        if size := len(Values.decode(encoded)):
             self._store.write_segment(self._name(digits, len(node.sizes)), encoded)
             node.sizes.append(size)
         return size
@@ -174,3 +175,11 @@ class DistinctSet:
 def _names(keys: Hashes) -> Any:
     """Return hashes as strings of 16 bytes, which numpy can sort and search."""
     return np.ascontiguousarray(keys).view("S16")[:, 0]
+
+
+def _parts(values: Values, position: int) -> Iterator[tuple[int, Rows]]:
+    """Return each digit that occurs at a position of the hashes, 0 to 31, with the rows that have it."""
+    digits = values.hashes.view(np.uint8)[:, position // 2] >> 4 * (position % 2) & PARTS - 1
+    order = np.argsort(digits, kind="stable")
+    bounds = np.searchsorted(digits.take(order), np.arange(1, PARTS, dtype=np.uint8))
+    return ((digit, rows) for digit, rows in enumerate(np.split(order, bounds)) if len(rows))

@@ -12,6 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from surecount.audit.proofs.spools import SpoolCount, current_positions
+from surecount.audit.subtotals import spool_numbers
+from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.spool_positions import HEADER, SpoolPosition
 
@@ -45,7 +47,7 @@ def counted(
     found.begin_cluster(ranges)
     for partition, numbers in partitions.items():
         for begin in range(0, len(numbers), 3):
-            found.add(("raw", partition), records(*numbers[begin : begin + 3]))
+            found.add_numbers(spool_numbers.of_runs([Run(("raw", partition), records(*numbers[begin : begin + 3]))]))
     (books,) = found.books()
     return books.balanced, books.equation(), [f"{one.kind}: {one.detail}" for one in found.differences.named]
 

@@ -18,7 +18,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from surecount import batchwise
-from surecount.audit.records.truth import Truth
 from surecount.engine.decoding.accepted import Records
 from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.dedup import clean_rows
@@ -31,6 +30,7 @@ from surecount.udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify
 from tests.support.examples import examples
 from tests.support.record_batches import Output, Sent, batch, opened, process
 from tests.support.records import PIPELINE
+from tests.support.verdicts import Truth
 from tests.support.window_logs import pages_in
 
 NOW = 1_769_904_000_000

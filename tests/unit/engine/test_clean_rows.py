@@ -30,6 +30,11 @@ from tests.support.record_batches import Sent, records
 LAST_MS = 253_370_764_799_000
 
 
+def origin_of(incoming: Arrived, row: int) -> Origin:
+    pathway, topic = incoming.read_topics[incoming.topic_number[row]]
+    return Origin(pathway, topic, int(incoming.partition[row]), int(incoming.offset[row]))
+
+
 def test_each_topic_is_read_once() -> None:
     assert sources(SOURCE_TOPICS) == ["one", "two", "west.copies"]
 
@@ -37,7 +42,7 @@ def test_each_topic_is_read_once() -> None:
 def test_the_origin_of_a_record_that_ingest_reads_directly_is_its_own_offset() -> None:
     forged = ((RELAYED_HEADER, b"1 7 0 other"),)
     incoming = arrived("two", Sent(offset=5), Sent(offset=6, headers=forged))
-    assert [incoming.origin(row) for row in (0, 1)] == [Origin("east", "two", 3, 5), Origin("east", "two", 3, 6)]
+    assert [origin_of(incoming, row) for row in (0, 1)] == [Origin("east", "two", 3, 5), Origin("east", "two", 3, 6)]
     assert own_headers(incoming) == [(), forged]
     assert incoming.relayed_ms.tolist() == [-1, -1]
 
@@ -50,7 +55,7 @@ def test_the_origin_of_a_relayed_copy_is_the_offset_of_its_original() -> None:
         Sent(offset=6, headers=(several[0], (RELAYED_HEADER, b"2 71 0 a.topic-that_was"), *several[1:])),
         Sent(offset=7, headers=((RELAYED_HEADER, b"1 72 999999999999999999 one"),)),
     )
-    assert [incoming.origin(row) for row in range(3)] == [
+    assert [origin_of(incoming, row) for row in range(3)] == [
         Origin("west", "one", 1, 70),
         Origin("west", "a.topic-that_was", 2, 71),
         Origin("west", "one", 1, 72),
@@ -66,8 +71,8 @@ def test_the_origin_of_a_relayed_copy_is_the_offset_of_its_original() -> None:
 def test_the_origin_of_a_copy_without_a_valid_relay_header_is_its_own_offset(header_value: bytes | None) -> None:
     headers = ((RELAYED_HEADER, header_value),) if header_value != b"9" * 30 else ()
     incoming = arrived("west.copies", Sent(offset=5, headers=headers), Sent(headers=((RELAYED_HEADER, b"1 7 0 one"),)))
-    assert incoming.origin(0) == Origin("west", "west.copies", 3, 5)
-    assert incoming.origin(1) == Origin("west", "one", 1, 7)
+    assert origin_of(incoming, 0) == Origin("west", "west.copies", 3, 5)
+    assert origin_of(incoming, 1) == Origin("west", "one", 1, 7)
     assert incoming.relayed_ms.tolist() == [-1, 0]
 
 
@@ -111,7 +116,7 @@ def test_a_replayed_record_keeps_its_origin_timestamp_and_headers() -> None:
             for n, ms in enumerate(timestamps)
         )
     )
-    assert [incoming.origin(row) for row in range(5)] == [Origin("east", "one", 1, 7)] * 5
+    assert [origin_of(incoming, row) for row in range(5)] == [Origin("east", "one", 1, 7)] * 5
     assert incoming.kafka_ms.tolist() == [1_767_225_600_000, -1, 0, 1_769_860_799_123_000_000, 5]
     assert own_headers(incoming) == [(*kept, FORGED[-1])] * 5
     assert incoming.relayed_ms.tolist() == [-1] * 5
@@ -139,7 +144,7 @@ def test_the_origin_of_a_replayed_record_without_valid_headers_is_its_own_offset
     )
     incoming = arrived_again(Sent(offset=5, kafka_ms=9, headers=(*headers, ("surecount.timestamp", b"soon"))))
     is_valid = name in ("surecount.pathway", "surecount.topic") and header_value not in (None, b"")
-    assert (incoming.origin(0) == Origin("replay", "shop.replay", 3, 5)) != is_valid
+    assert (origin_of(incoming, 0) == Origin("replay", "shop.replay", 3, 5)) != is_valid
     assert incoming.kafka_ms.tolist() == [9]
 
 

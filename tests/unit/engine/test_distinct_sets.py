@@ -17,7 +17,7 @@ from surecount.engine.decoding.decode import Columns
 from surecount.engine.fields.arrow_columns import WIDE
 from surecount.engine.state.store import RecentSegments
 from surecount.engine.windowing import combine, value_hashes
-from surecount.engine.windowing.distinct_values import Values
+from surecount.engine.windowing.set_pages import SetPage
 from surecount.model.spec import Aggregate, EventTime, Field, Measure, Spec
 from tests.support.window_logs import MemoryStore, WindowsOperator, shrink_pages
 
@@ -102,7 +102,7 @@ def test_repeated_values_and_a_trickle_do_not_pile_up(monkeypatch: pytest.Monkey
 def test_a_batch_sends_each_value_once_while_values_repeat() -> None:
     def sent(values: Any) -> int:
         pieces = combine.Combiner(replace(SPEC, buckets=4))(batch(values, np.arange(8_000) % 8))
-        return sum(Values.count_in(piece.values[0]) for data in pieces.values() for piece in combine.read(data))
+        return sum(len(SetPage.decode(piece.values[0])) for data in pieces.values() for piece in combine.read(data))
 
     assert (sent(np.arange(8_000) // 800), sent(np.arange(8_000))) == (80, 8_000)
 

@@ -14,19 +14,23 @@ INT64 = st.integers(-(1 << 63), (1 << 63) - 1)
 FINITE = st.floats(allow_nan=False, allow_infinity=False)
 
 
+def joined(limbs: list[int]) -> int:
+    return sum(value << (32 * position) for position, value in enumerate(limbs))
+
+
 @given(st.lists(INT64, min_size=1, max_size=50))
 @example([(1 << 63) - 1] * 3)
 @example([-(1 << 63)] * 3)
 def test_limbs_sum_to_the_sum_of_any_int64(values: list[int]) -> None:
     parts = numbers.limbs(np.array(values, np.int64))
-    assert numbers.join_limbs([int(p.sum()) for p in parts]) == sum(values)
+    assert joined([int(p.sum()) for p in parts]) == sum(values)
 
 
 @given(st.lists(st.integers(-(10**38) + 1, 10**38 - 1), min_size=1, max_size=20))
 def test_decimal128_limbs_sum_to_the_sum_of_38_digits(values: list[int]) -> None:
     data = b"".join(value.to_bytes(16, "little", signed=True) for value in values)
     parts = numbers.decimal128_limbs(np.frombuffer(data, np.int64).reshape(-1, 2))
-    assert numbers.join_limbs([int(p.sum()) for p in parts]) == sum(values)
+    assert joined([int(p.sum()) for p in parts]) == sum(values)
 
 
 @given(st.lists(INT64, max_size=20), st.integers(1, 100))

@@ -8,8 +8,12 @@ from typing import Any
 import pytest
 
 from surecount.engine.fields.reasons import RejectedError
-from surecount.engine.fields.values import read_field
+from surecount.engine.fields.values import convert, find
 from surecount.model.spec import Field
+
+
+def read_field(document: dict[str, object], field: Field) -> object:
+    return convert(find(document, field), field)
 
 
 @pytest.mark.parametrize(("value", "unscaled"), [(0.1, 10), (Decimal("-1E+1"), -1_000), ("+.5", 50), (7, 700)])

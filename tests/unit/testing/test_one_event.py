@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from surecount.audit.records.truth import Truth
 from surecount.model import config
 from surecount.testing import Record, run
 from tests.support.examples import examples
+from tests.support.verdicts import Truth
 
 SECOND, HOUR, DAY = 1_000, 3_600_000, 86_400_000
 MARCH = 1_772_323_200_000

@@ -44,13 +44,6 @@ class Tally:
     values: dict[Name, Any] = field(default_factory=dict)
     errors: dict[Name, int] = field(default_factory=dict)
 
-    @classmethod
-    def of_events(
-        cls, fields: Fields, times: Sequence[int], columns: Sequence[Sequence[Any]], rows: list[int]
-    ) -> Tally:
-        """Count some rows. ``columns`` has the values for each of ``fields``."""
-        return next(tallies_of_events(fields, times, columns, [rows]))
-
     def add(self, other: Tally) -> None:
         """Merge another one into this one. Sets may be shared afterwards."""
         self.count += other.count

@@ -25,6 +25,7 @@ from surecount.audit.dedup.arrivals import Arrivals, offsets_of
 from surecount.audit.dedup.events import CLEAN, EVENTS
 from surecount.audit.outputs.offsets.matching import U64, are_repeated
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
+from surecount.audit.proofs.adjustments.records import within
 from surecount.audit.proofs.copies import examples
 from surecount.audit.proofs.copies.contributions import contributions
 from surecount.audit.proofs.copies.pairs import ACCEPTED, UNREADABLE, Pairs, Recounted, SharedIds
@@ -219,12 +220,7 @@ class CopyCheck:
 
     def _decides(self, entry: Recount, plan: AggregatePlan, times: Ints) -> Mask:
         """Whether a recount has counted the windows of some event times. A later one overrides it."""
-        starts = windows_of(plan).start_of(times)
-        is_inside = np.zeros(len(times), bool)
-        for span in entry.spans:
-            if span.aggregate == plan.name:
-                is_inside |= (span.begin <= starts) & (starts < span.end)
-        return is_inside
+        return within(entry.spans)(plan.name, windows_of(plan).start_of(times))
 
     def _cases(self, found: _Found, log: KafkaLog) -> Cases:
         pairs = ((self._shown(own, log), self._shown(counting, log)) for own, counting in found.positions)

@@ -17,11 +17,11 @@ from surecount.audit.measures import KINDS
 from surecount.audit.measures.codes import codes_of
 from surecount.audit.measures.value_sets import Digests, ValueSets, WindowSets
 from surecount.audit.outputs.results import OutputReader
-from surecount.audit.records.truth import Truth
 from surecount.audit.records.windows import Windows
 from surecount.model.spec import MEASURE_KINDS, Field
 from tests.support.metered_topics import ALL_MEASURES, VALUES, MeteredJob, event, metered
 from tests.support.topics_in_memory import T0, dump
+from tests.support.verdicts import Truth
 
 
 def test_the_audit_knows_every_kind_of_measure() -> None:

@@ -7,10 +7,10 @@ import random
 import pytest
 
 from benchmarks.cases import record_values
-from surecount.audit.records.truth import Truth
 from surecount.model.config import parse
 from tests.support.audited_records import GOOD, NOW, pipeline, text
 from tests.support.examples import examples
+from tests.support.verdicts import Truth
 
 VALUES = [
     *("0", "1", "-0", "-0.0", "1.5", "1.25", "1.250", "1e2", "1e999", "0.1000000000000000055", "123456789012345.67"),

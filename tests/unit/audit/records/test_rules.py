@@ -7,8 +7,8 @@ import json
 import pytest
 
 from surecount.audit.records.rules import Row
-from surecount.audit.records.truth import Truth
 from tests.support.audited_records import NOW, TRUTH, pipeline, text
+from tests.support.verdicts import Truth
 
 YEAR = 365 * 86_400_000
 

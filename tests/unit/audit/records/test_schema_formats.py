@@ -14,7 +14,6 @@ from surecount.audit.outputs.given_up import given_up_notes, may_be_given_up
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records import user_code
 from surecount.audit.records.rules import Row
-from surecount.audit.records.truth import Truth
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.local import ports
 from surecount.errors import Retry
@@ -22,6 +21,7 @@ from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import InvalidSchemaError, Schema
 from tests.support import audited_records
 from tests.support.order_schemas import NOW, WRITERS, malformed, mutated, nested, pipeline, protobuf_of, some_order
+from tests.support.verdicts import Truth
 
 ORDER = some_order(random.Random(0)) | {
     "at": NOW * 1_000 - 1, "customer": "ada", "shop": {"name": "north", "open": True}, "state": "PAID",

@@ -11,10 +11,10 @@ import pyarrow as pa
 import pytest
 
 from surecount.audit.records.rules import FILTERED, Envelope, Row
-from surecount.audit.records.truth import Truth
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.model.config import parse
+from tests.support.verdicts import Truth
 
 NOW = 1_790_000_000_000
 ODD = [

@@ -11,9 +11,9 @@ import pyarrow as pa
 import pyarrow.compute
 import pytest
 
-from surecount.audit.records.truth import Truth
 from surecount.errors import SurecountError
 from tests.support.audited_records import GOOD, NOW, TRUTH, pipeline, text
+from tests.support.verdicts import Truth
 
 
 def test_plans_find_keys_and_sums_in_a_row() -> None:

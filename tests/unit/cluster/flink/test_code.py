@@ -129,7 +129,7 @@ from surecount.engine.decoding.samples import Sample
 from surecount.operate.lifecycle import trial
 print(testing.run({str(file)!r}, [testing.Record(b"7", 1)]).results[0]["key"]["customer"])
 pipeline = config.load(__import__("pathlib").Path({str(file)!r}))
-print(Truth(pipeline).judge(b"7", 1).values[0])
+print(next(iter(Truth(pipeline).judge_columns([b"7"], [1]).columns.values()))[0])
 print([reason for reason, _ in trial.rejects_of(pipeline, [Sample(b"7", 1), Sample(b"x", 1)])])
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)

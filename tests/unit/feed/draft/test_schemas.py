@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from surecount.audit.records.rules import Row
-from surecount.audit.records.truth import Truth
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample, text
 from surecount.feed.draft.guess import Wishes, guess
@@ -20,6 +19,7 @@ from surecount.model.config.schemas import Registry
 from surecount.model.registry.schemas import Schema
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, WRITERS, some_order
+from tests.support.verdicts import Truth
 
 LOGIN = {**REGISTRY, "username": "shop", "password_env": "REGISTRY_PASSWORD"}
 

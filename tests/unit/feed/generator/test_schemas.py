@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from surecount.audit.records.rules import FILTERED, Row
-from surecount.audit.records.truth import Truth
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.generator import bad, schemas
@@ -19,6 +18,7 @@ from surecount.feed.generator.stream import stream
 from surecount.model.registry.schemas import Schema
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, pipeline
+from tests.support.verdicts import Truth
 
 KEY = ["customer", "state", {"field": "shop.name", "optional": True}, {"field": "gone", "optional": True}]
 SUMS = [

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from docs.settings import tables
 from surecount.model import config
-from surecount.model.config.reference import tables
 
 
 def test_every_setting_is_described() -> None:
