@@ -19,7 +19,7 @@ from benchmarks.relp import ToRsyslog
 from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.local.ports import HOST, pick
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError

@@ -22,7 +22,6 @@ from benchmarks.live import reference
 from benchmarks.tables import markdown
 from surecount.audit.outputs.offsets.matching import U64
 from surecount.audit.outputs.offsets.version_plans import Plans
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.scratch.spill import leading_bits, rows_of
 from surecount.audit.subtotals import upkeep, volumes
 from surecount.audit.subtotals.count import Inputs
@@ -38,11 +37,11 @@ from surecount.audit.subtotals.times import times_of
 from surecount.audit.tasks.kinds import EarlierFile, JudgeIds
 from surecount.cli.console import out
 from surecount.cluster.flink.storage import Folder
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import parse
-from surecount.model.spec import DAY_MS
+from surecount.model.spec import DAY_MS, FOREVER, NEVER
 
 _EVENTS_PER_MS = 100
 _PARTITIONS = 64

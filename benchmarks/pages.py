@@ -18,8 +18,8 @@ from io import StringIO
 
 from benchmarks.compare import machine
 from benchmarks.session import Session
+from surecount._util.places import PROJECT
 from surecount.cli.console import err, out
-from surecount.cluster.local.layout import PROJECT
 from surecount.errors import SurecountError
 
 PAGE = PROJECT / "docs/about/results.md"

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
+from surecount._util.places import PROJECT
 from surecount.cluster.local.flink import jars
-from surecount.cluster.local.layout import PROJECT
 from surecount.engine.fields import tokens
 from surecount.model.spec import Spec
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from benchmarks.drills.catalog import LINES
 from benchmarks.drills.judging import Outcome
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.operate.monitor.rules import prometheus_duration
 
 PAGE = PROJECT / "docs/about/alert-drills.md"

@@ -24,7 +24,6 @@ from surecount.audit.proofs.copies.earlier import IdReach
 from surecount.audit.proofs.spools import audit_spools
 from surecount.audit.proofs.upstream import Upstream
 from surecount.audit.proofs.view.tables import Open, TableAudit
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import upkeep
 from surecount.audit.subtotals.choice import size
 from surecount.audit.subtotals.store import Subtotals
@@ -43,6 +42,7 @@ from surecount.history.deletions.retention import Evidence
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, Past
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pathway, Pipeline

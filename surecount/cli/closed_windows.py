@@ -13,7 +13,8 @@ from surecount.answers.view.adjusted import total_of
 from surecount.answers.view.records import Total, UnreadableError, read
 from surecount.answers.view.spans import local_time
 from surecount.answers.view.totals import measures_of
-from surecount.model.spec import TRAITS, Aggregate, Measure
+from surecount.model.measure_traits import TRAITS
+from surecount.model.spec import Aggregate, Measure
 
 _LONGEST_VALUE = 40
 

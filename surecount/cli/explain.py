@@ -20,7 +20,7 @@ from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
-from surecount.model.spec import TRAITS
+from surecount.model.measure_traits import TRAITS
 from surecount.operate.lifecycle.explaining import Request, explained
 
 _LISTED = 100

@@ -30,7 +30,7 @@ from surecount.errors import SurecountError
 from surecount.history.outputs.parsing import to_json
 from surecount.history.outputs.totals import Total
 from surecount.model import config
-from surecount.model.spec import TRAITS
+from surecount.model.measure_traits import TRAITS
 from surecount.operate.amend import recount as recounting
 from surecount.operate.amend.recount import Observer, Options, Recounted
 from surecount.operate.amend.recount_differences import Difference

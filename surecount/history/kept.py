@@ -14,7 +14,8 @@ from confluent_kafka import Message
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.dropped import KEPT, UNKNOWN, UNREAD, DroppedList, Int64s
 from surecount.history.log import KafkaLog, Offsets
 from surecount.model.config import Pipeline

@@ -19,10 +19,9 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.consumer_groups import committed
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.ranges import read_ranges
+from surecount.cluster.kafka.ranges import Ranges, read_ranges
 from surecount.cluster.kafka.reader import (
     NoAnswerError,
-    Ranges,
     TopicReader,  # noqa: TID251
     consumer_config,
     open_consumer,

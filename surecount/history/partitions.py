@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog, Offsets
 from surecount.model.config import Kafka

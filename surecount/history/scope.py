@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.log import KafkaLog
 from surecount.model.spec import DAY_MS, MIN_KAFKA_MS

@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
-from surecount.model.spec import MEASURE_KINDS, TRAITS, Aggregate, Field, MeasureKind
+from surecount.model.measure_traits import TRAITS, MeasureKind
+from surecount.model.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.model.state_rules import StateRules
 
 Aggregates = Mapping[str, Aggregate]

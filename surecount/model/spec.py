@@ -12,9 +12,7 @@ from dataclasses import field as dataclass_field
 from functools import cached_property
 from typing import Final, Literal
 
-from surecount.model.measure_traits import TRAITS as TRAITS
-from surecount.model.measure_traits import MeasureKind as MeasureKind
-from surecount.model.measure_traits import Traits as Traits
+from surecount.model.measure_traits import TRAITS, MeasureKind, Traits
 from surecount.model.registry.schemas import Registry, Schema
 
 KeyType = Literal["string", "int", "bool"]

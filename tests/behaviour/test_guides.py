@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.operate.lifecycle import batch, rejected
 from tests.simulation import commands
 from tests.simulation.flink.cluster import Cluster

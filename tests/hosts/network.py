@@ -10,8 +10,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+from surecount._util.places import PROJECT
 from surecount.cluster.local import fork_server
-from surecount.cluster.local.layout import BROKER_LOGGING, FLINK_CONF, FLINK_JARS, PROJECT
+from surecount.cluster.local.layout import BROKER_LOGGING, FLINK_CONF, FLINK_JARS
 
 BROKERS = ("kafka-1", "kafka-2", "kafka-3")
 JOBMANAGERS = ("jobmanager-1", "jobmanager-2")

@@ -19,7 +19,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from tests.hosts.network import CLIENT, CONTROL, LOGS
 from tests.support.environment import is_ci
 

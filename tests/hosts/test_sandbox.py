@@ -13,8 +13,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
-from surecount.cluster.local.layout import PROJECT
 from surecount.cluster.local.ports import answers
 from surecount.cluster.local.processes import is_alive
 from tests.hosts import firewall, network

@@ -17,10 +17,11 @@ import psutil
 import requests
 import yaml
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local import jvm, ports
-from surecount.cluster.local.layout import FLINK_CONF, PROJECT
+from surecount.cluster.local.layout import FLINK_CONF
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE
 

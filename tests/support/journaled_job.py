@@ -12,7 +12,7 @@ from surecount.audit.books.report import Report
 from surecount.audit.count.whole import WholeCount
 from surecount.audit.count.with_journal import with_journal
 from surecount.audit.proofs.adjustments.log import Log
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import from_rfc3339
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence

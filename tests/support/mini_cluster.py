@@ -12,7 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from tests.support.environment import LESS_CPU
 
 

@@ -6,8 +6,8 @@ import re
 import subprocess
 from collections.abc import Iterator
 
+from surecount._util.places import PROJECT
 from surecount.cli.step_log import LINE
-from surecount.cluster.local.layout import PROJECT
 
 DOCS = PROJECT / "docs"
 BLOCK = re.compile(r'^```(\w+)(?: title="([^"]+)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)

@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 

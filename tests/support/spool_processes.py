@@ -21,7 +21,8 @@ from confluent_kafka import Message
 from surecount._util.http_server import listen_unix
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, TopicReader
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import TopicReader
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.feed.spool.account import Account, Stored

@@ -13,7 +13,7 @@ from confluent_kafka import Message
 
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 
 T0 = 1_790_000_040_000
 """A timestamp in ms, at the start of a minute."""

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from packaging.requirements import Requirement
 
+from surecount._util.places import PROJECT
 from surecount.cli.step_log import LINE
-from surecount.cluster.local.layout import PROJECT
 from tests.support.environment import LESS_CPU
 
 _COMMAND_S = 300

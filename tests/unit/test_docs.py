@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from docs import generate, screens, stored_formats
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 
 PAGES = sorted(
     page for pattern in ("*.md", "docs/**/*.md", "deploy/**/*.md", "examples/**/*.md") for page in PROJECT.glob(pattern)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from surecount import testing
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 
 SHOP = """
 name = "shop"

@@ -8,7 +8,7 @@ from graphlib import TopologicalSorter
 import grimp
 import pytest
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 
 PARTS = ("model", "engine", "cluster", "history", "audit", "feed", "answers", "operate", "cli", "_util")
 

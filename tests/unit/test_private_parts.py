@@ -11,10 +11,11 @@ from apache_beam.runners.worker import data_plane, sdk_worker, statesampler
 from pyflink.datastream import DataStream
 
 from surecount._util import private_parts
+from surecount._util.places import PROJECT
 from surecount._util.private_parts import listed
 from surecount._workers import pyflink_patches
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
-from surecount.cluster.local.layout import FLINK_JARS, PROJECT, flink_home
+from surecount.cluster.local.layout import FLINK_JARS, flink_home
 from surecount.errors import SurecountError
 from tests.support.class_files import private_uses
 

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.testing import Record, run
 
 PAGE = (PROJECT / "docs/guides/recipes.md").read_text(encoding="utf-8")

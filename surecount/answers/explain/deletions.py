@@ -10,7 +10,7 @@ from surecount.answers.explain.reading import Moment
 from surecount.answers.explain.records import Gap, Question
 from surecount.answers.explain.written import Outputs
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER, NEVER, format_rfc3339
+from surecount.audit.records.times import format_rfc3339
 from surecount.audit.records.windows import windows_of
 from surecount.errors import DeniedError
 from surecount.history.deletions.outputs import DeletedOutputs, deleted_from
@@ -18,6 +18,7 @@ from surecount.history.journal.entries import Close, offsets
 from surecount.history.journal.parts import read_statement
 from surecount.history.log import KafkaLog
 from surecount.history.versions import History
+from surecount.model.spec import FOREVER, NEVER
 
 
 @dataclass

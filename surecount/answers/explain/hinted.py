@@ -9,7 +9,7 @@ from surecount.answers.explain.search import Intervals, merged, without
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.hints import Hints, hints
 from surecount.audit.subtotals.store import Subtotals
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.journal.entries import EventId, Recount, offsets
 from surecount.history.versions import NO_PAST, Past
 

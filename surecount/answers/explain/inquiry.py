@@ -20,7 +20,6 @@ from surecount.answers.explain.records import Gap, Question, Traced
 from surecount.answers.explain.search import Interval, Intervals, Search, Steps, merged, within
 from surecount.answers.explain.written import Outputs, closed_end
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.windows import windows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
@@ -28,7 +27,7 @@ from surecount.errors import DeniedError
 from surecount.history.journal.entries import EventId, offsets
 from surecount.history.scope import since
 from surecount.history.versions import History
-from surecount.model.spec import DAY_MS
+from surecount.model.spec import DAY_MS, FOREVER, NEVER
 
 _GROWTH = 4
 _EDGE_STEPS = 12

@@ -14,13 +14,12 @@ from surecount.audit.records import plans
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
-from surecount.audit.records.times import FOREVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.records.windows import windows_of
 from surecount.history.journal.entries import EventId
 from surecount.model.config import Pipeline
-from surecount.model.spec import Aggregate, Spec
+from surecount.model.spec import FOREVER, Aggregate, Spec
 
 
 class RecordReader(Protocol):

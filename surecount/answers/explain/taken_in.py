@@ -11,7 +11,8 @@ from surecount.answers.explain.collecting import Collector, Judges, Topics
 from surecount.answers.explain.engine_judge import EngineJudge
 from surecount.answers.explain.judging import Batch, Judge
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.dropped import Int64s
 from surecount.history.journal.entries import EventId, Span
 from surecount.history.log import KafkaLog

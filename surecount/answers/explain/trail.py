@@ -16,14 +16,14 @@ from surecount.answers.explain.reading import Reading
 from surecount.answers.explain.records import Event, Gap, Question, Traced
 from surecount.answers.explain.search import Intervals, Search, Steps, turns
 from surecount.audit.records.plans import Key
-from surecount.audit.records.times import FOREVER, NEVER
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.journal.entries import Cut, EventId, Origin
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope
 from surecount.history.versions import Past
 from surecount.model.config import Pipeline
+from surecount.model.spec import FOREVER, NEVER
 
 __all__ = ["Event", "Found", "Gap", "Proof", "Traced", "Trail"]
 

@@ -13,13 +13,14 @@ from surecount.answers.explain.prefilter import needles_of_outputs
 from surecount.answers.explain.records import Question
 from surecount.answers.explain.totals import Totals
 from surecount.audit.records.plans import AggregatePlan, Key
-from surecount.audit.records.times import FOREVER, NEVER, parse_rfc3339
+from surecount.audit.records.times import parse_rfc3339
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import sift
 from surecount.cluster.kafka.reader import offset_of, where
 from surecount.history.outputs.measures import KINDS
 from surecount.history.outputs.merging import merge_parsed
 from surecount.history.outputs.parsing import UNREADABLE, parse, read_output
+from surecount.model.spec import FOREVER, NEVER
 
 Group = tuple[Key, int]
 """A key, and the start of a window."""

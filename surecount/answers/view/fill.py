@@ -39,7 +39,8 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin, MissingError
 from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.reader import Ranges, offset_of, open_consumer, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, open_consumer, partition_of
 from surecount.cluster.kafka.refusals import LoginError, NoBrokerError, check_allowed
 from surecount.cluster.kafka.renewal import Renewal
 from surecount.cluster.kafka.rights import Right

@@ -17,7 +17,7 @@ from surecount.answers.view.positions import Position, read_missing, read_positi
 from surecount.answers.view.records import Missing, shown_key
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Span
 from surecount.history.outputs.measures import KINDS, MARKS, Part, typed_part

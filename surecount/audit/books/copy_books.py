@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from surecount.audit.records.times import FOREVER, format_rfc3339
+from surecount.audit.records.times import format_rfc3339
 from surecount.history.versions import NO_PAST, Past
+from surecount.model.spec import FOREVER
 
 
 @dataclass(frozen=True)

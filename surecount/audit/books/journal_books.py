@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from surecount._util.wording import plural
-from surecount.audit.records.times import FOREVER, NEVER, format_rfc3339
+from surecount.audit.records.times import format_rfc3339
+from surecount.model.spec import FOREVER, NEVER
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,8 @@ from surecount.audit.books.journal_books import JournalBooks
 from surecount.audit.books.running_books import RunningBooks
 from surecount.audit.books.spool_books import SpoolBooks
 from surecount.audit.books.tables import tables_of
-from surecount.audit.records.times import FOREVER, parse_rfc3339
+from surecount.audit.records.times import parse_rfc3339
+from surecount.model.spec import FOREVER
 
 
 @dataclass(frozen=True)

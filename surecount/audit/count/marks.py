@@ -11,11 +11,11 @@ from surecount.audit.count.output_columns import OutputGroup
 from surecount.audit.measures import Marks, measures_of
 from surecount.audit.measures.sums import exactly
 from surecount.audit.outputs.offsets.version_plans import Plans
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.subtotals.subtotal import Rows
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, appended_at
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 
 class MarkRules:

@@ -8,8 +8,8 @@ from typing import Any
 import pyarrow as pa
 
 from surecount.audit.count.value_log import Extent
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals.times import times_through
+from surecount.model.spec import NEVER
 
 Content = dict[str, Any]
 Tables = dict[str, pa.Table]

@@ -21,7 +21,7 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal, within
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.log import OnProgress, Reader
 
 OpenReader = Callable[[Ranges], Reader]

@@ -20,13 +20,13 @@ from surecount.audit.count.share import hashes
 from surecount.audit.measures import Columns, Measure, ints, measures_of
 from surecount.audit.measures.value_sets import ValueSets, WindowSets
 from surecount.audit.records.plans import AggregatePlan, Key
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import type_of
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
 from surecount.audit.subtotals.subtotal import Rows
 from surecount.audit.subtotals.times import Times, times_of
 from surecount.history.deletions.retention import Reach
+from surecount.model.spec import NEVER
 
 MERGED_ROWS = 200_000
 """New rows of a divided table are merged when there are as many of them, or as many as residuals."""

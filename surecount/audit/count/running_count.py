@@ -38,7 +38,6 @@ from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, is_kafka_time
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.records.windows import windows_of
 from surecount.audit.subtotals.collector import Collector
@@ -49,6 +48,7 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of, where
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from surecount.audit.count.residual_table import CHECKPOINTS
 from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.results import MalformedError
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

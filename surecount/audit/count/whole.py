@@ -38,11 +38,10 @@ from surecount.audit.proofs.copies.earlier import NO_REACH, IdReach
 from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.proofs.inline.screened import UnscreenedError
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import (
     NO_EVIDENCE,
@@ -58,6 +57,7 @@ from surecount.history.journal.entries import Span
 from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

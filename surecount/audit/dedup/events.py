@@ -22,11 +22,10 @@ from surecount.audit.outputs.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.outputs.offsets.matching import U64, Positions, are_repeated
 from surecount.audit.outputs.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.records.judged import Judged
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.scratch.spill import Rows, rows_of
 from surecount.model.config import format_duration
-from surecount.model.spec import Field
+from surecount.model.spec import FOREVER, NEVER, Field
 
 NOWHERE, CLEAN, REJECTS, DUPLICATES, MARKED = range(5)
 """Where a record was found. ``MARKED`` is no record, but the marker of a recount that has counted the event."""

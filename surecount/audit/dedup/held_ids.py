@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 
 class NearRule(NamedTuple):

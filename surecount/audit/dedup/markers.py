@@ -28,7 +28,8 @@ from surecount.audit.records.wide_ints import Mask
 from surecount.audit.scratch.spill import Rows, rows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of, where
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, where
 from surecount.history.journal.entries import Entry, EventId, Void, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog

@@ -17,7 +17,7 @@ from surecount.audit.subtotals.volumes import Series
 from surecount.audit.tasks import planner
 from surecount.audit.tasks.planner import Planner
 from surecount.audit.tasks.work import Runner
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.log import OnProgress
 

@@ -14,10 +14,10 @@ import pyarrow.compute as pc
 from surecount.audit.follow import migrations
 from surecount.audit.follow.shelf import Shelf, Shelved
 from surecount.audit.follow.window_digests import Digest, Window, add_digest
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.subtotals.archive import parquet
 from surecount.audit.subtotals.times import meets, times_of
 from surecount.errors import SurecountError
+from surecount.model.spec import FOREVER, NEVER
 
 SUFFIX = "digests"
 _TABLE = "digests.parquet"

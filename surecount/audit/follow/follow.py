@@ -33,7 +33,8 @@ from surecount.audit.proofs.adjustments.log import Log
 from surecount.audit.subtotals.times import united
 from surecount.audit.tasks.pool import Pool
 from surecount.audit.tasks.work import Runner
-from surecount.cluster.kafka.reader import DeletedError, NoAnswerError, Ranges
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.cluster.kafka.refusals import LoginError, NoBrokerError
 from surecount.cluster.kafka.topics import ids_of
 from surecount.errors import SurecountError

@@ -32,7 +32,6 @@ from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.proofs.inline.replays import OwnReplays
 from surecount.audit.proofs.upstream import Earlier, Upstream
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.scratch.spill import Rows, joined_rows
 from surecount.audit.subtotals.count import Inputs
@@ -40,13 +39,14 @@ from surecount.audit.subtotals.id_search import Found, IdSearch, SearchArea
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import Times, as_times, times_of, times_through, united
 from surecount.audit.subtotals.upkeep import ids_kept_ms
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, ReadTime
 from surecount.history.journal.entries import Positions, Void, offsets, positions
 from surecount.history.log import KafkaLog
 from surecount.history.partitions import between
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

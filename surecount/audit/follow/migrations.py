@@ -19,11 +19,11 @@ from surecount.audit.count.durable import unusable
 from surecount.audit.dedup.events import CHECK_MASK, EVENTS
 from surecount.audit.follow.shelf import Shelf
 from surecount.audit.follow.window_digests import Digest, Window
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals.times import times_through
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import offsets
+from surecount.model.spec import FOREVER, NEVER
 
 Head = Mapping[str, Any]
 Digests = dict[Window, Digest]

@@ -16,11 +16,13 @@ from surecount.audit.follow import digest_files
 from surecount.audit.follow.digest_files import DigestFiles, shelves_in
 from surecount.audit.follow.window_digests import Digest, Window, add_outputs, mismatches
 from surecount.audit.proofs.adjustments.log import Log
-from surecount.audit.records.times import NEVER, format_rfc3339
+from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.times import Times, as_times, meets
 from surecount.cluster.kafka.alignment import Run
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.journal.entries import Close, Positions, offsets, positions
+from surecount.model.spec import NEVER
 
 ALIVE_MS = 120_000
 """An audit that runs writes its head more often than this."""

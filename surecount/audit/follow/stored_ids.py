@@ -14,7 +14,6 @@ from surecount.audit.outputs.offsets.matching import U64
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.proofs.inline.kept_events import as_events, events_of
 from surecount.audit.proofs.inline.replays import OwnReplays
-from surecount.audit.records.times import NEVER
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import size
@@ -25,9 +24,11 @@ from surecount.audit.subtotals.id_search import Found, IdFile, IdSearch, SearchA
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.upkeep import foreign_in_gaps
-from surecount.cluster.kafka.reader import NoAnswerError, Ranges
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
+from surecount.model.spec import NEVER
 
 _MOST_PASSES = 4
 

@@ -16,8 +16,8 @@ import pyarrow as pa
 from surecount.audit.measures import former_digests
 from surecount.audit.measures.base import mask
 from surecount.audit.measures.row_digests import Words, cell_digests
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.audit.records.windows import Windows

@@ -28,12 +28,12 @@ from surecount.audit.proofs.copies.check import CopyCheck
 from surecount.audit.proofs.copies.earlier import EarlierRecords
 from surecount.audit.records.rules import MAX_ENVELOPE_BYTES, Envelope
 from surecount.audit.records.sizes import may_exceed_copy
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.scratch.spill import Rows, Spill, rows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.history.versions import ConfigVersion, ConfigVersions
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

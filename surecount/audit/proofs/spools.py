@@ -19,18 +19,18 @@ from surecount._util.wording import agreeing, plural
 from surecount.audit.books.differences import Difference, Differences
 from surecount.audit.books.report import Report
 from surecount.audit.books.spool_books import SpoolBooks
-from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals import spool_numbers
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.rights import raw_topics
 from surecount.cluster.kafka.spool_positions import HEARTBEAT_MS, SILENT_MS, SpoolPosition, positions
 from surecount.history.log import KafkaLog, Reader
 from surecount.history.scope import moved, since
+from surecount.model.spec import FOREVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

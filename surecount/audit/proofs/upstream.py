@@ -33,11 +33,11 @@ from surecount.audit.proofs.copies.check import CopyCheck
 from surecount.audit.proofs.copies.earlier import EarlierRecords
 from surecount.audit.proofs.intake import CopyIntake, RawIntake
 from surecount.audit.proofs.relay import is_replayed, judge_copies
-from surecount.audit.records.times import NEVER
 from surecount.audit.scratch.spill import Rows, Spill, rows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import (
     NO_EVIDENCE,
@@ -52,6 +52,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.log import KafkaLog, OnProgress, Reader
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Kafka, Pathway, Pipeline

@@ -13,8 +13,9 @@ from surecount.audit.records.exact import Thousandths
 from surecount.audit.records.local_times import zone_of
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.text_times import TextTimes
-from surecount.audit.records.times import DAY_MS, FOREVER, NEVER
+from surecount.audit.records.times import DAY_MS
 from surecount.audit.records.wide_ints import Ints, Mask, int64
+from surecount.model.spec import FOREVER, NEVER
 
 if TYPE_CHECKING:
     from surecount.model.spec import Spec

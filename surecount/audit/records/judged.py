@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from surecount.audit.records.rules import FILTERED, Row
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.spec import Field

@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 
 import numpy as np
 
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.spec import EventTime

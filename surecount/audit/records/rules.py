@@ -16,8 +16,8 @@ from surecount.audit.records.conditions import failure
 from surecount.audit.records.event_times import EventTimes
 from surecount.audit.records.reasons import RejectedError
 from surecount.audit.records.strict_json import WHITE_SPACE, Object, parse
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.values import MISTYPED, EpochTime, ValueType, type_of
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.spec import Condition, Field, Place, Spec

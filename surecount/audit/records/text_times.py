@@ -14,8 +14,9 @@ import pyarrow.compute as pc
 
 from surecount.audit.records import times
 from surecount.audit.records.local_times import zone_of
-from surecount.audit.records.times import DAY_MS, NEVER, offset_s
+from surecount.audit.records.times import DAY_MS, offset_s
 from surecount.audit.records.wide_ints import Ints
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from surecount.model.spec import EventTime

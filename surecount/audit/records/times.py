@@ -6,8 +6,7 @@ import re
 from datetime import date, timedelta
 from functools import lru_cache
 
-from surecount.model.spec import FOREVER as FOREVER
-from surecount.model.spec import NEVER as NEVER
+from surecount.model.spec import FOREVER, NEVER
 
 DAY_MS = 86_400_000
 

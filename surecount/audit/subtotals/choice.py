@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from surecount.audit.subtotals.file_format import File
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 
 _BEGIN, _END = 0, 1
 _Place = frozenset[tuple[TopicPartition, int]]

@@ -14,7 +14,8 @@ from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal, added
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.dropped import UNREAD
 from surecount.history.evidence.input.landmarks import epoch_of
 from surecount.history.log import Offsets

@@ -24,7 +24,6 @@ from surecount.audit.outputs.rejects import Reject, content_under, with_origin
 from surecount.audit.records.event_times import is_kafka_time
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.windows import Windows, windows_of
 from surecount.audit.subtotals import spool_numbers
@@ -35,6 +34,7 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.history.dropped import Fates
 from surecount.history.versions import ConfigVersion, ConfigVersions
+from surecount.model.spec import NEVER
 
 
 class Detail(IntEnum):

@@ -10,7 +10,7 @@ from surecount.audit.subtotals.choice import Piece, size
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.rules import digest_of
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.model.spec import DAY_MS
 
 STRETCH_FILES = 16

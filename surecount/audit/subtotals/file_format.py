@@ -22,7 +22,7 @@ from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Rows as WindowRows
 from surecount.audit.subtotals.subtotal import Subtotal, rows_in, table_of
 from surecount.audit.subtotals.times import Times, as_times
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 
 _HEAD = "head.json"
 _REJECTS = "rejects.parquet"

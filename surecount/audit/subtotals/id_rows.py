@@ -17,7 +17,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.scratch.spill import Rows, joined_rows, rows_of
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.dropped import Fates
 
 ACCEPTED, FILTERED, INVALID = range(3)

@@ -18,14 +18,13 @@ import numpy.typing as npt
 from surecount.audit.outputs.offsets.matching import U64, are_repeated
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.records.plans import AggregatePlan, plan
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals.id_rows import ACCEPTED, FILTERED, INVALID, IdRows
 from surecount.history.dropped import DUPLICATE, KEPT, UNKNOWN
 from surecount.history.versions import ConfigVersion
-from surecount.model.spec import Spec
+from surecount.model.spec import NEVER, Spec
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

@@ -10,7 +10,6 @@ from typing import NamedTuple
 import numpy as np
 
 from surecount.audit.outputs.offsets.matching import U64
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.subtotals import id_rows
 from surecount.audit.subtotals.id_rows import IdRows
@@ -18,6 +17,7 @@ from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.manifest import Manifest
 from surecount.audit.subtotals.times import Times
 from surecount.audit.subtotals.volumes import index_of
+from surecount.model.spec import NEVER
 
 Found = dict[int, IdRows]
 """The rows with the sought ids, by the version of the job's configuration."""

@@ -19,7 +19,6 @@ from xxhash import xxh3_64_hexdigest
 
 from surecount._util import clock
 from surecount._util.versions import version_of
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import volumes
 from surecount.audit.subtotals.archive import DAMAGE
 from surecount.audit.subtotals.file_format import File, Opened
@@ -29,6 +28,7 @@ from surecount.errors import SurecountError
 from surecount.history.journal.entries import offsets, positions
 from surecount.history.log import Offsets
 from surecount.history.stores import Folder
+from surecount.model.spec import NEVER
 
 T = TypeVar("T")
 

@@ -31,7 +31,7 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import meets
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 
 if TYPE_CHECKING:

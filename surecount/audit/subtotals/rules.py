@@ -18,11 +18,11 @@ from xxhash import xxh3_128_hexdigest
 
 from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.versions import ConfigVersion
 from surecount.model import loaded_code
 from surecount.model.config.zones import installed_rules
+from surecount.model.spec import FOREVER
 
 COUNT_VERSION = 6
 """Raise it with each change to the format of the files, or to the verdict on a record. All is then counted again."""

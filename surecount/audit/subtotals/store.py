@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, TypeVar
 from confluent_kafka import Message
 
 from surecount._util import clock
-from surecount.audit.records.times import FOREVER
 from surecount.audit.subtotals import choice, volumes
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.day_files import DayFiles
@@ -26,11 +25,12 @@ from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal, with_totals_once
 from surecount.audit.subtotals.volumes import Series, index_of, volume_of
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.topics import ids_of
 from surecount.errors import SurecountError
 from surecount.history.evidence.input.landmarks import Landmark, Landmarks
 from surecount.history.versions import ConfigVersion, Past
+from surecount.model.spec import FOREVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

@@ -19,7 +19,7 @@ from surecount.audit.subtotals import id_rows, spool_numbers
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.times import Times, united
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.dropped import DUPLICATE
 
 _START = "start"

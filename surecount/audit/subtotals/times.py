@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 import numpy as np
 
-from surecount.audit.records.times import NEVER
 from surecount.audit.records.wide_ints import Ints
+from surecount.model.spec import NEVER
 
 Times = tuple[tuple[int, int], ...]
 """Ascending intervals, each with its first ms since 1970 and the one after its last."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from surecount._util import clock
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.subtotals import collector, volumes
 from surecount.audit.subtotals.choice import are_adjacent, gaps, in_a_row, overlap, spanned
 from surecount.audit.subtotals.days import day_of
@@ -16,7 +15,7 @@ from surecount.audit.subtotals.volumes import Series, volume_of
 from surecount.errors import SurecountError
 from surecount.history.log import Offsets
 from surecount.history.versions import ConfigVersion
-from surecount.model.spec import DAY_MS
+from surecount.model.spec import DAY_MS, FOREVER, NEVER
 
 AT_ONCE = 16
 """So many files of one level become one of the next."""

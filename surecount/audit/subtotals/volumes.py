@@ -18,7 +18,7 @@ from surecount.audit.subtotals.archive import Archive, packed
 from surecount.audit.subtotals.choice import spanned
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.times import Times, as_times, united
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 
 OFFSETS = 1_000_000_000
 """A volume has so many, in about a thousand files."""

@@ -26,7 +26,7 @@ from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import added
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.dropped import DUPLICATE, TOO_OLD
 from surecount.history.log import KafkaLog, Offsets, Reader

@@ -23,7 +23,7 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.tasks.kinds import CountRange, EarlierFile, JudgeIds, MergeStretch, SeekIds, Task, cost_of_judging
 from surecount.audit.tasks.work import LostWorkError, Runner, Work, shares_of
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.log import Offsets, OnProgress

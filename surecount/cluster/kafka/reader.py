@@ -18,8 +18,7 @@ from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.alignment import Pacer, Run
 from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.ranges import RangeCursor
-from surecount.cluster.kafka.ranges import Ranges as Ranges
+from surecount.cluster.kafka.ranges import RangeCursor, Ranges
 from surecount.cluster.kafka.refusals import check_allowed
 from surecount.cluster.kafka.renewal import Renewal
 from surecount.cluster.kafka.rights import AUDIT_GROUP, Right

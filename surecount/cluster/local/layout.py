@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from surecount._util.places import PACKAGE
-from surecount._util.places import PROJECT as PROJECT
+from surecount._util.places import PACKAGE, PROJECT
 from surecount.cluster.local.spec import ProcessSpec
 from surecount.errors import SurecountError
 

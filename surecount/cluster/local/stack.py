@@ -19,10 +19,11 @@ from pathlib import Path
 from types import MappingProxyType
 
 from surecount._util import clock
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.local import processes, python_workers
 from surecount.cluster.local.flink import client_env
-from surecount.cluster.local.layout import PROJECT, Layout
+from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.prepare import Request, prepare
 from surecount.cluster.local.prerequisites import (
     check_disk,

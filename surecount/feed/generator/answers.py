@@ -25,6 +25,7 @@ from surecount.feed.generator.plan import Plan
 from surecount.feed.generator.tally import Key, Tally
 from surecount.model import spec
 from surecount.model.config import format_duration
+from surecount.model.measure_traits import TRAITS
 
 
 class Amounts(NamedTuple):
@@ -80,7 +81,7 @@ class Answer:
 
 
 def _described(measures: Measures) -> Iterator[str]:
-    for kind, traits in spec.TRAITS.items():
+    for kind, traits in TRAITS.items():
         for name, value in measures.get(kind, {}).items():
             is_quotient = traits.has_count and value is not None
             text = f"{_plain(value['sum'])} / {value['count']:,}" if is_quotient else _plain(value)

@@ -24,7 +24,8 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import reads
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.dedup.id_log import Ids
 from surecount.engine.fields import failures, reasons, times
 from surecount.errors import SurecountError

@@ -15,7 +15,7 @@ from typing import TypeVar
 from surecount._util import clock
 from surecount.cluster.kafka import consumer_groups
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.decoding.decode import Decoder
 from surecount.engine.fields import reasons
 from surecount.engine.fields.times import to_rfc3339

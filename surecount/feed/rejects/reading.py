@@ -12,7 +12,8 @@ from typing import Any
 from confluent_kafka import Message
 
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.fields import reasons, times
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Origin

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields import reasons
 from surecount.feed.rejects.event_ids import stated_ms
 from surecount.feed.rejects.event_windows import Counted, EventWindows

@@ -24,7 +24,7 @@ from surecount._util.wording import plural
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.patterns import resolved
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.transactional_producer import FENCED, Offsets, Record
 from surecount.errors import SurecountError
 from surecount.feed.rejects.amended import is_recounted, open_amended

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from surecount._util.wording import plural
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject, committed_ranges, no_progress, read

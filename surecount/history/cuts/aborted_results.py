@@ -13,7 +13,8 @@ from contextlib import closing
 from confluent_kafka import Message
 
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.errors import SurecountError
 from surecount.history.cuts.closed_until import Output, output_of
 from surecount.history.log import KafkaLog

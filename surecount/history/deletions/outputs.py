@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from surecount._util.clock import now_ms
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, passed_at
 from surecount.history.journal.entries import Cut, Void, offsets
 from surecount.history.journal.log import Journal

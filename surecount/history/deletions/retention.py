@@ -26,7 +26,7 @@ from typing import NamedTuple
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Message
 
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.log import KafkaLog, Offsets, Reader
 from surecount.history.versions import Moment

@@ -34,7 +34,8 @@ from surecount.history.outputs.values import (
     summand,
     typed,
 )
-from surecount.model.spec import Aggregate, Field, MeasureKind
+from surecount.model.measure_traits import MeasureKind
+from surecount.model.spec import Aggregate, Field
 
 Name = tuple[str, str]
 """A measure: its kind, and the name of its field."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from surecount.history.outputs.values import add
-from surecount.model.spec import MeasureKind
+from surecount.model.measure_traits import MeasureKind
 
 Rule = Literal["add", "least", "greatest"]
 Holds = Literal["number", "text", "time", "flag"]

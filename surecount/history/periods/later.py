@@ -9,7 +9,8 @@ from typing import Any
 from confluent_kafka import Message
 
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, where
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import where
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Close, Rebuild, Span, offsets
 from surecount.history.log import KafkaLog

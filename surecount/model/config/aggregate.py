@@ -14,6 +14,7 @@ from surecount.model.config.fields import KeyField, SumField, ValueField, key_fi
 from surecount.model.config.names import AggregateName, FieldPath
 from surecount.model.config.units import duration
 from surecount.model.config.windows import Anchor, WindowLength, ZoneName, window_of
+from surecount.model.measure_traits import TRAITS, MeasureKind
 
 _NUMBERS = ("int", "decimal", "float")
 
@@ -91,19 +92,19 @@ class Aggregate(Model):
         tables = (_of_table(kind, entry) for kind, entry in self._entries() if not isinstance(entry, str))
         return (*tables, *self.fields)
 
-    def _entries(self) -> Iterator[tuple[specs.MeasureKind, str | SumField]]:
+    def _entries(self) -> Iterator[tuple[MeasureKind, str | SumField]]:
         return ((kind, entry) for kind in specs.MEASURE_KINDS[1:] for entry in getattr(self, kind))
 
     def _others(self, declared: Mapping[specs.Place, specs.Field]) -> Iterator[specs.Measure]:
         for kind, entry in self._entries():
             field = self._named(kind, entry, declared) if isinstance(entry, str) else _of_table(kind, entry)
-            if specs.TRAITS[kind].needs_numbers and field.type not in _NUMBERS:
+            if TRAITS[kind].needs_numbers and field.type not in _NUMBERS:
                 raise ValueError(
                     f"aggregate {self.name!r}: {kind} needs numbers, but {field.name!r} is declared as {field.type}"
                 )
             yield specs.Measure(kind, field)
 
-    def _named(self, kind: specs.MeasureKind, name: str, declared: Mapping[specs.Place, specs.Field]) -> specs.Field:
+    def _named(self, kind: MeasureKind, name: str, declared: Mapping[specs.Place, specs.Field]) -> specs.Field:
         """The field that a string names. Only this aggregate's own tables make it optional."""
         own, place = self.declared, specs.Place.dotted(name)
         if same := {field.name: field for field in own}.get(name):
@@ -112,8 +113,8 @@ class Aggregate(Model):
             return replace(same, path=name, at=None)
         if same := declared.get(place):
             return replace(same, path=name, at=None, optional=False)
-        return specs.Field(name, specs.TRAITS[kind].default_type)
+        return specs.Field(name, TRAITS[kind].default_type)
 
 
-def _of_table(kind: specs.MeasureKind, table: SumField) -> specs.Field:
-    return table.spec(specs.TRAITS[kind].default_type) if isinstance(table, ValueField) else table.spec()
+def _of_table(kind: MeasureKind, table: SumField) -> specs.Field:
+    return table.spec(TRAITS[kind].default_type) if isinstance(table, ValueField) else table.spec()

@@ -17,7 +17,7 @@ from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.record_batches import Int64s
 from surecount.engine.recount import offset_sets
 from surecount.engine.recount import task as names

@@ -16,7 +16,7 @@ from itertools import compress
 
 from confluent_kafka import Message
 
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut
 from surecount.history.log import KafkaLog, OnProgress

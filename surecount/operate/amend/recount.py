@@ -16,7 +16,7 @@ from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.evidence.input.lost_books import check_may_amend

@@ -9,7 +9,7 @@ import numpy as np
 
 from surecount.answers.explain.taken_in import refused_earlier
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.recount.offset_sets import BLOCK_OFFSETS
 from surecount.feed.rejects.reading import committed_ranges, read
 from surecount.history.dropped import KEPT, UNKNOWN, Int64s

@@ -11,7 +11,7 @@ from surecount.audit.subtotals.needless import Needless
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.evidence.input import rereading
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.input.trimmed import raw_ends

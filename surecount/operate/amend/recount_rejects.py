@@ -10,7 +10,8 @@ from confluent_kafka import Message
 from surecount._util.clock import now_ms
 from surecount.cluster.kafka import consumer_groups
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.fields import times
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject, committed_ranges, read, read_messages

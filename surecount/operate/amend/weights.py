@@ -11,7 +11,7 @@ import numpy as np
 from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.records.windows import windows_of
 from surecount.audit.subtotals.count import Inputs
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.alignment import Weight
 from surecount.history.cuts.closed_until import Output, output_of
 from surecount.history.cuts.progress import Sample

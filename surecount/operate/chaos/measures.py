@@ -7,7 +7,8 @@ from fractions import Fraction
 from typing import Any
 
 from surecount.feed.generator.measures import Measures
-from surecount.model.spec import TRAITS, Aggregate, Traits
+from surecount.model.measure_traits import TRAITS, Traits
+from surecount.model.spec import Aggregate
 from surecount.operate.chaos.windows import Window
 
 

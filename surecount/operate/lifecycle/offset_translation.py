@@ -16,7 +16,8 @@ from confluent_kafka import Message
 
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.history.log import KafkaLog
 from surecount.model.config import Kafka
 

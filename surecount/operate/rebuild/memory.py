@@ -15,7 +15,8 @@ from surecount.answers.view import period_source, places
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import committed_ranges, no_progress, read
 from surecount.history.cuts.aligned_cut import take_cut

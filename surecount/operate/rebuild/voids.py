@@ -19,7 +19,8 @@ from confluent_kafka import Message
 
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.errors import SurecountError
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal.entries import EventId, Origin

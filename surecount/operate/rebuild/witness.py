@@ -15,7 +15,8 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
 from surecount.audit.run import audit
 from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.reader import Ranges, offset_of, partition_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.windowing import window_bounds
 from surecount.feed.rejects.duplicates import parts
 from surecount.feed.rejects.event_ids import EventIds, stated_ms

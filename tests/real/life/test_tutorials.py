@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
-from surecount.cluster.local.layout import PROJECT
 from surecount.cluster.local.ports import pick
 from surecount.cluster.local.stack import Stack
 from tests.support.pages import BLOCK, DOCS, Done, check, commands_of, matches

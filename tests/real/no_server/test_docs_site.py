@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, Page, Request
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from tests.support import seeds
 from tests.support.chromium import PHONE, SCREEN, TIMEOUT_MS, cut_off, is_light, running_chromium
 from tests.support.installed import needs_chromium

@@ -7,12 +7,12 @@ from itertools import count
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.kafka import clients, topics
-from surecount.cluster.local.layout import PROJECT
 from surecount.model import config
 from tests.released.checkout import RELEASES, extracted, has_commit
 from tests.support.applications import WAIT_S, Operator

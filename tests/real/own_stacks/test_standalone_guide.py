@@ -11,11 +11,11 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.local import ports
-from surecount.cluster.local.layout import PROJECT
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.support.applications import WAIT_S

@@ -19,12 +19,13 @@ import pytest
 
 import surecount as sc
 from docs.python_reference import PAGE
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.bounded import wait_until_running
 from surecount.cluster.flink.code import package_for
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
-from surecount.cluster.local.layout import EXAMPLES, PROJECT
+from surecount.cluster.local.layout import EXAMPLES
 from surecount.cluster.local.stack import Stack
 from surecount.model import config
 from surecount.model.config import Pipeline

@@ -12,7 +12,8 @@ from unittest.mock import patch
 
 import pytest
 
-from surecount.cluster.local.layout import BROKER_JARS, PROJECT
+from surecount._util.places import PROJECT
+from surecount.cluster.local.layout import BROKER_JARS
 from surecount.cluster.local.prerequisites import find_java
 
 KAFKA_DEFAULT_BYTES = 1_048_588

@@ -11,7 +11,8 @@ import pytest
 
 from surecount.audit.books.report import Flow, Report
 from surecount.audit.run import audit
-from surecount.cluster.kafka.reader import DeletedError, NoAnswerError, Ranges
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage

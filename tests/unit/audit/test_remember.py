@@ -8,12 +8,12 @@ from dataclasses import replace
 import pytest
 
 from surecount.audit.dedup.held_ids import held_from
-from surecount.audit.records.times import FOREVER
 from surecount.cluster.flink.run_ledger import Run
 from surecount.history.ledger import versions
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import parse
 from surecount.model.config.stored import config_of
+from surecount.model.spec import FOREVER
 from tests.support.topics_in_memory import T0, dump
 from tests.support.two_clusters import REPLAY, Clusters, origin
 

@@ -9,13 +9,13 @@ import numpy as np
 import pytest
 
 from surecount.audit.follow.stored_ids import StoredIds
-from surecount.audit.records.times import NEVER
 from surecount.audit.scratch.spill import leading_bits
 from surecount.audit.subtotals import choice
 from surecount.audit.subtotals.choice import divided, pieces
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.times import meets, times_of, united
+from surecount.model.spec import NEVER
 
 PARTITIONS = [("in", 0), ("in", 1), ("other", 0)]
 

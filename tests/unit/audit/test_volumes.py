@@ -13,13 +13,13 @@ from surecount.audit.follow import stored_ids
 from surecount.audit.follow.stored_ids import StoredIds
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.proofs.inline.replays import OwnReplays
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals import rules, upkeep, volumes
 from surecount.audit.subtotals.manifest import LostFileError, checked_json
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import NEVER
 from tests.support.stores import HOUR, PIPELINE, RAW, VERSIONS, id_files, offsets_in, opened, search_for, write
 
 NOTHING_DELETED = {RAW: 0}

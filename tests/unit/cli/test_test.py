@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from surecount._util.places import PROJECT
 from surecount.cli.main import app
-from surecount.cluster.local.layout import PROJECT
 from tests.support.examples import full_suite_only
 
 ORDERS = PROJECT / "examples" / "orders"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from wheel.wheelfile import WheelFile
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from tests.support.examples import full_suite_only
 
 

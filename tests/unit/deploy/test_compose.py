@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from surecount.cluster.local.layout import EXAMPLES, PROJECT
+from surecount._util.places import PROJECT
+from surecount.cluster.local.layout import EXAMPLES
 from tests.support.commands import run_command
 from tests.support.installed import needs_prometheus
 from tests.unit.deploy.test_deploy import DOCKERFILE, MONITORING, OURS, SERVICES

@@ -15,12 +15,13 @@ from zipfile import ZipFile
 import pytest
 import yaml
 
+from surecount._util.places import PROJECT
 from surecount.cli.main import COMMANDS, load
 from surecount.cluster.container import health, roles
 from surecount.cluster.local import kafka
 from surecount.cluster.local import monitoring as local_monitoring
 from surecount.cluster.local.flink import conf_value
-from surecount.cluster.local.layout import FLINK_CONF, PROJECT, flink_home
+from surecount.cluster.local.layout import FLINK_CONF, flink_home
 from surecount.cluster.local.prerequisites import JAVA_VERSION
 from surecount.model import config
 

@@ -11,9 +11,10 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.container.roles import prepare
-from surecount.cluster.local.layout import PROJECT, flink_home
+from surecount.cluster.local.layout import flink_home
 from surecount.cluster.local.processes import is_alive
 from tests.support.examples import full_suite_only
 

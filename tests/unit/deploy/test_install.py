@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 
 FILE = PROJECT / "deploy" / "install.py"
 INSTALL = runpy.run_path(str(FILE))

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from surecount.engine.windowing.aggregate_changes import AggregateChanges
-from surecount.model.spec import MEASURE_KINDS, Aggregate, Condition, EventTime, Field, Measure, MeasureKind, Spec
+from surecount.model.measure_traits import MeasureKind
+from surecount.model.spec import MEASURE_KINDS, Aggregate, Condition, EventTime, Field, Measure, Spec
 from tests.support.examples import examples
 from tests.support.measures_model import expected, merged, milliseconds
 from tests.support.window_logs import ReleasedOperator, WindowsOperator, shrink_pages

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.audit.records.times import FOREVER
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import first_appended
+from surecount.model.spec import FOREVER
 from tests.support.topics_in_memory import T0, MemoryReader, Topics
 
 CREATE_TIME, LOG_APPEND_TIME = 1, 2

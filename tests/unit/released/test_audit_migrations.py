@@ -14,10 +14,10 @@ import pytest
 from surecount.audit.count.state import State, Store
 from surecount.audit.follow import digest_files
 from surecount.audit.follow.id_files import OwnIds
-from surecount.audit.records.times import NEVER
 from surecount.audit.subtotals.rules import Rules
 from surecount.history.versions import ConfigVersion
 from surecount.model import config
+from surecount.model.spec import NEVER
 from tests.released.checkout import HERE
 
 _HEAD_AT = len(b"surecount") + 8

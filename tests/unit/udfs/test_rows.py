@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.udfs import rows
 
 

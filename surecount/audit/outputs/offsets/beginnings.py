@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
-from surecount.audit.records.times import NEVER
+from surecount.model.spec import NEVER
 
 NO_COPIES: Mapping[str, Collection[int]] = {}
 

@@ -36,7 +36,7 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.times import meets
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.deletions.outputs import voided_times
 from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.earlier_ids import pipeline_of_recount

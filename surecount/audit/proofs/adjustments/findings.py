@@ -10,7 +10,8 @@ from surecount.audit.books.differences import Difference, Differences, Kind, Mis
 from surecount.audit.books.journal_books import Unproven
 from surecount.audit.proofs.adjustments.outputs import Window
 from surecount.audit.proofs.adjustments.tally import Fields, Name, Tally, mismatches
-from surecount.audit.records.times import FOREVER, NEVER, format_rfc3339
+from surecount.audit.records.times import format_rfc3339
+from surecount.model.spec import FOREVER, NEVER
 
 Wrong = tuple[str, tuple[Mismatch, ...]]
 """What is wrong with a window, for people, and the measures that it names."""

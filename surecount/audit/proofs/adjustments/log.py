@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from surecount._util.waiting import wait_until
 from surecount.audit.dedup.listed import Listed
 from surecount.cluster.kafka.alignment import Run
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.topics import ids_of
 from surecount.history.cuts.consistent_cut import bounds_of
 from surecount.history.journal.entries import Stored

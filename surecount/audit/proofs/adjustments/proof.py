@@ -31,7 +31,7 @@ from surecount.audit.proofs.adjustments.recounts import Recounting
 from surecount.audit.proofs.adjustments.sheets import Sheet
 from surecount.audit.proofs.adjustments.spelling import entry_of
 from surecount.audit.proofs.adjustments.voids import Voids, judge_void
-from surecount.audit.records.times import FOREVER, NEVER, parse_rfc3339
+from surecount.audit.records.times import parse_rfc3339
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka.patterns import with_matching
 from surecount.cluster.kafka.reader import offset_of
@@ -41,6 +41,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError
 from surecount.history.scope import Scope, moved
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

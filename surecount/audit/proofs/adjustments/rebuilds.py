@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import deque
 
 from surecount.audit.proofs.adjustments.context import Context
-from surecount.audit.records.times import NEVER
 from surecount.history.journal.entries import Rebuild
 from surecount.history.journal.reading import DamagedError
+from surecount.model.spec import NEVER
 
 
 def judge_rebuild(context: Context, entry: Rebuild) -> None:

@@ -35,7 +35,8 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.subtotals.count import messages_of
 from surecount.cluster.kafka.alignment import Run
-from surecount.cluster.kafka.reader import Ranges, offset_of, where
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of, where
 from surecount.history.journal.entries import EventId, Positions, Recount, offsets
 from surecount.history.partitions import apart_from
 from surecount.history.scope import moved

@@ -23,7 +23,7 @@ from surecount.audit.subtotals.days import Day
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.subtotal import Rows, Subtotal
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.dropped import KEPT
 from surecount.history.journal.entries import Entry, Void, offsets

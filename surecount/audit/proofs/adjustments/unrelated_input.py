@@ -27,7 +27,7 @@ from surecount.audit.subtotals.id_rows import ACCEPTED
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 
 if TYPE_CHECKING:

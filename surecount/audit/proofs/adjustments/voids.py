@@ -16,15 +16,15 @@ from surecount.audit.proofs.adjustments.records import Batch, Events, ids_of, ju
 from surecount.audit.proofs.adjustments.sheets import Role, Sheet, add_tally
 from surecount.audit.proofs.adjustments.stored_voids import StoredVoids
 from surecount.audit.proofs.adjustments.tally import ADDITIVE, Fields, Name, Tally, additive, tallies_of_events
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import record_id
 from surecount.audit.subtotals.days import stretches_of
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.journal.entries import Entry, EventId, Recount, Void
 from surecount.history.scope import Scope
+from surecount.model.spec import FOREVER, NEVER
 
 
 class Voids:

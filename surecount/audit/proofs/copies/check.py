@@ -31,7 +31,6 @@ from surecount.audit.proofs.copies.contributions import contributions
 from surecount.audit.proofs.copies.pairs import ACCEPTED, UNREADABLE, Pairs, Recounted, SharedIds
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
-from surecount.audit.records.times import FOREVER
 from surecount.audit.records.truth import Truth
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
@@ -45,6 +44,7 @@ from surecount.history.journal.entries import Recount, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

@@ -18,7 +18,6 @@ import numpy as np
 from surecount.audit.books.copy_books import CopyBooks, CopyQuestion
 from surecount.audit.outputs.offsets.matching import U64
 from surecount.audit.proofs.copies.raw_ids import Collector, RawIds, Stretch, uncovered
-from surecount.audit.records.times import FOREVER
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.scratch.spill import Spill, rows_of
 from surecount.audit.subtotals.choice import overlap, size
@@ -28,13 +27,14 @@ from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import first_timestamps
 from surecount.history.dropped import KEPT
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

@@ -25,7 +25,7 @@ from surecount.audit.scratch.spill import Rows, joined_rows, rows_of
 from surecount.audit.subtotals.rules import digest_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog
 from surecount.history.stores import Folder

@@ -40,7 +40,6 @@ from surecount.audit.proofs.inline.replays import OwnReplays
 from surecount.audit.proofs.inline.screened import Screened, UnscreenedError
 from surecount.audit.proofs.upstream import Earlier
 from surecount.audit.records.reasons import GIVEN_UP
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.records.wide_ints import Ints
 from surecount.audit.scratch.spill import Rows, Spill, joined_rows, rows_of
 from surecount.audit.subtotals.choice import size
@@ -54,6 +53,7 @@ from surecount.history.dropped import DUPLICATE, KEPT, TOO_OLD, UNKNOWN, UNREAD
 from surecount.history.journal.reading import read_journal
 from surecount.history.log import KafkaLog
 from surecount.history.versions import ConfigVersion
+from surecount.model.spec import FOREVER, NEVER
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline

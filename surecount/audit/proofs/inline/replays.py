@@ -10,7 +10,8 @@ from surecount.audit.outputs.contents import PREFIX, headers_of
 from surecount.audit.records.wide_ints import Mask
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges, offset_of
+from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.reader import offset_of
 from surecount.history.log import KafkaLog
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from surecount.audit.proofs.view.books import (
 from surecount.audit.proofs.view.digests import Numbers, RowKey
 from surecount.audit.proofs.view.merged_rows import MergedRows
 from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of
-from surecount.audit.records.times import NEVER, stored_time
+from surecount.audit.records.times import stored_time
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
@@ -37,6 +37,7 @@ from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import Evidence, first_appended
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
+from surecount.model.spec import NEVER
 
 if TYPE_CHECKING:
     from confluent_kafka import Message

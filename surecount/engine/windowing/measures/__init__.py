@@ -9,7 +9,8 @@ from functools import cache
 
 from surecount.engine.windowing.measures.base import Measure, Merge
 from surecount.engine.windowing.measures.kinds import KINDS, Distinct, Sum, integers
-from surecount.model.spec import TRAITS, Aggregate
+from surecount.model.measure_traits import TRAITS
+from surecount.model.spec import Aggregate
 
 __all__ = ["Distinct", "Measure", "Merge", "Sum", "distinct_of", "integers", "of"]
 

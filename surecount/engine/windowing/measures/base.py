@@ -11,7 +11,8 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.engine.fields.numbers import Int64s
-from surecount.model.spec import Field, MeasureKind
+from surecount.model.measure_traits import MeasureKind
+from surecount.model.spec import Field
 
 Grouped = Mapping[str, pa.Array]
 

@@ -15,7 +15,8 @@ from surecount.engine.fields.arrow_columns import TYPES, WIDE, decimal128_words,
 from surecount.engine.fields.numbers import Int64s
 from surecount.engine.windowing.measures.base import Grouped, Measure, Merge, json_integers, listing
 from surecount.model import decimals
-from surecount.model.spec import Field, MeasureKind
+from surecount.model.measure_traits import MeasureKind
+from surecount.model.spec import Field
 
 
 class Sum(Measure):

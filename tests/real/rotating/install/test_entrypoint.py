@@ -11,10 +11,10 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.container import health
 from surecount.cluster.local.flink import conf_value
-from surecount.cluster.local.layout import PROJECT
 from surecount.cluster.local.processes import is_alive
 from surecount.cluster.local.stack import Stack
 from tests.support.pipelines import Running

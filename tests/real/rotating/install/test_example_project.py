@@ -7,8 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from surecount._util.places import PROJECT
 from surecount.cluster.local import processes
-from surecount.cluster.local.layout import PROJECT
 
 
 def test_its_tests_pass_and_leave_no_process(tmp_path: Path) -> None:

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from surecount import __version__
+from surecount._util.places import PROJECT
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local import processes
-from surecount.cluster.local.layout import PROJECT
 from tests.support.venvs import Venv, commit_checkout, run
 
 _PORTS = ("--kafka-port", "0", "--flink-port", "0")

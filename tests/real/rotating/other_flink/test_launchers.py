@@ -17,6 +17,7 @@ from uuid import uuid4
 
 import requests
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.job_jars import CONNECTOR, OURS, PYTHON, ZSTD
 from surecount.cluster.flink.launchers import FLINK_RUN, SESSION_JOB, launcher_of
@@ -26,7 +27,6 @@ from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka import topics
 from surecount.cluster.local import job_settings, own_client
 from surecount.cluster.local.flink import jars
-from surecount.cluster.local.layout import PROJECT
 from surecount.cluster.local.ports import HOST
 from surecount.cluster.local.stack import Stack
 from surecount.model import config

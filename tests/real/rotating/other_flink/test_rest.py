@@ -15,12 +15,12 @@ import psutil
 import pytest
 import requests
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.container import health
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.rest_tls import CA, CERT, KEY
 from surecount.cluster.local import ports
-from surecount.cluster.local.layout import PROJECT
 from surecount.cluster.local.ports import HOST
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError

@@ -17,7 +17,7 @@ from surecount.answers.explain.trail import Trail
 from surecount.audit.records.times import format_rfc3339
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.journal.entries import Cut, Entry, Origin, Recount, Span, Taken, Void, positions
 from surecount.history.journal.log import Journal
 from surecount.history.log import SAMPLE

@@ -11,11 +11,11 @@ from surecount.audit.dedup.events import EVENTS
 from surecount.audit.follow import digest_files, id_files, shelf, window_digests
 from surecount.audit.follow.id_files import OwnIds
 from surecount.audit.follow.window_digests import add_digest, add_output, add_outputs
-from surecount.audit.records.times import FOREVER, NEVER
 from surecount.audit.scratch.spill import rows_of
 from surecount.audit.subtotals import id_table
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.errors import SurecountError
+from surecount.model.spec import FOREVER, NEVER
 
 HOUR = 3_600_000
 

@@ -19,7 +19,7 @@ from surecount.audit.outputs.offsets.beginnings import Beginnings, Deleted
 from surecount.audit.outputs.offsets.origins import PathwayPartitions
 from surecount.audit.proofs.upstream import Upstream
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.reader import Ranges
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.cuts.consistent_cut import Cut, Unread
 from surecount.history.deletions.retention import Evidence, ReadTime
 from surecount.model.config import Kafka, Pipeline

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 
 from surecount.answers.view.records import format_ms, key_text
 from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, WINDOWS, rows_of, stored_key
-from surecount.audit.records.times import FOREVER, NEVER, stored_time
+from surecount.audit.records.times import stored_time
+from surecount.model.spec import FOREVER, NEVER
 
 RECORD = {
     "aggregate": "a",

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount.cluster.flink.launch import _error_lines, rest_address, settings_for
-from surecount.cluster.local.layout import PROJECT
 from surecount.model import config
 
 

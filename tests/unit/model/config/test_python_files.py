@@ -15,9 +15,10 @@ import pytest
 import surecount as sc
 from docs import typed_settings
 from surecount import testing
+from surecount._util.places import PROJECT
 from surecount.cluster.flink import code
 from surecount.cluster.flink.run_ledger import hash_of
-from surecount.cluster.local.layout import EXAMPLES, PROJECT
+from surecount.cluster.local.layout import EXAMPLES
 from surecount.model import config
 from surecount.model.config.stored import config_of
 from tests.support.examples import full_suite_only

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.facts import (
     NOT_ASKED,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from surecount.cluster.local.layout import PROJECT
+from surecount._util.places import PROJECT
 from surecount.operate.monitor.catalog import METRICS
 
 

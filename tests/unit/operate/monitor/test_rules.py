@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount.cli.main import load
-from surecount.cluster.local.layout import PROJECT
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.monitor.alerts.alert import SHARES
 from surecount.operate.monitor.catalog import METRICS
