@@ -305,7 +305,7 @@ def test_the_application_runs_a_job_of_the_project_with_valid_options() -> None:
     job = _load("application.yaml")["spec"]["job"]
     options = dict(zip(job["args"][::2], job["args"][1::2], strict=True))
     assert _in_project(options.pop("--python")).is_file()
-    known = (PROJECT / "jobs" / "submission.py").read_text(encoding="utf-8")
+    known = (PROJECT / "surecount/datastream/submission.py").read_text(encoding="utf-8")
     assert all(f'"{option}"' in known for option in options)
     # --parallelism would override spec.job.parallelism, and --name the name of a later generation.
     assert [*options] == ["--pipeline"]

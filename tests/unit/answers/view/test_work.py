@@ -58,7 +58,7 @@ def test_the_times_that_jobs_write_are_not_converted_but_mean_the_same():
     def outcome(read, text):
         try:
             return read(text)
-        except (RejectedError, OverflowError) as error:
+        except (RejectedError, ValueError) as error:  # ValueError: outside the years 1 to 9999
             return type(error)
 
     chance, moment = random.Random(1), values.moment.__wrapped__
