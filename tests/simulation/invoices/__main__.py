@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from tests.simulation.histories.planted import plant
 from tests.simulation.invoices.planted import FAULTS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
+from tests.simulation.invoices.team.files import TEAMS
 from tests.support.environment import LESS_CPU
 
 if TYPE_CHECKING:
@@ -45,9 +46,13 @@ def _parser() -> argparse.ArgumentParser:
         command.add_argument("--seed", type=int, default=1, help="draws the order and the actions of pairs")
     command = commands.add_parser("seeds", parents=[shared], help="three months with several actions")
     command.add_argument("seeds", type=_seeds, metavar="SEEDS", help="such as 7 or 1-300")
+    command = commands.add_parser("team", parents=[shared], help="the small team, which reads only exit codes")
+    text = "seeds such as 1-300, or one behaviour such as late.hours; default: each behaviour alone"
+    command.add_argument("which", nargs="?", default="", metavar="SEEDS|NAME", help=text)
     command = commands.add_parser("run", parents=[shared], help="the history that a failure names")
-    command.add_argument("mode", choices=(*MODES, *DEPLOYED))
-    command.add_argument("moments", nargs="+", metavar="ACTIONS", help="two for each month; 'none', or joined by +")
+    command.add_argument("mode", choices=(*MODES, *DEPLOYED, *TEAMS))
+    text = "two for each month, or three of the team; 'none', or joined by +"
+    command.add_argument("moments", nargs="+", metavar="ACTIONS", help=text)
     command = commands.add_parser("again", parents=[shared], help="the histories that have failed")
     command.add_argument("file", type=Path, help="an earlier --log")
     return parser
@@ -66,12 +71,26 @@ def _groups(options: argparse.Namespace) -> list[list[History]]:
         histories = plans.singles(options.mode)
     elif options.command == "seeds":
         histories = sorted(map(plans.seeded, options.seeds))
+    elif options.command == "team":
+        histories = _of_team(options.which)
     elif options.command == "again":
         failed = [line.split() for line, verdict in _logged(options.file).items() if not verdict.startswith("right")]
         histories = sorted(History(mode, tuple(moments)) for mode, *moments in failed)
     else:
         histories = [History(options.mode, tuple(options.moments))]
     return [[history] for history in histories]
+
+
+def _of_team(which: str) -> list[History]:
+    from tests.simulation.invoices.team import plans
+
+    if not which:
+        return sorted(map(plans.alone, plans.ALONE))
+    if which[0].isdigit():
+        return sorted(map(plans.seeded, _seeds(which)))
+    if which not in plans.ALONE:
+        sys.exit(f"{which} is none of {', '.join(plans.ALONE)}")
+    return [plans.alone(which)]
 
 
 def _logged(file: Path | None) -> dict[str, str]:
@@ -95,6 +114,15 @@ def _shortened(failed: Outcome) -> Outcome:
     return failed
 
 
+def _print_by_cause(failures: Sequence[Outcome]) -> None:
+    """Print the most frequent cause first, and under it the commands that repeat it."""
+    for cause, count in Counter(failure.fault for failure in failures).most_common():
+        print(f"{cause}: {count:,}")
+        for failure in failures:
+            if failure.fault == cause:
+                print(f"  {COMMAND} run {failure.history}  # {_verdict(failure).removeprefix(f'{cause}: ')}")
+
+
 def _in_processes(count: int, arguments: Sequence[str]) -> int:
     command = [sys.executable, "-m", __package__, *arguments, "--processes", "1", "--shard"]
     shards = [subprocess.Popen([*command, f"{number}/{count}"]) for number in range(1, count + 1)]
@@ -115,6 +143,7 @@ def main(arguments: Sequence[str]) -> int:
     histories = [history for group in _groups(options)[shard - 1 :: shards] for history in group]
     histories = [history for history in histories if options.only in str(history) and str(history) not in logged]
     counts = Counter[str]()
+    failures_of_team = []
     for outcome in running.run(histories):
         counts[outcome.fault or _verdict(outcome)] += 1
         if options.log:
@@ -123,8 +152,11 @@ def main(arguments: Sequence[str]) -> int:
         shown = _shortened(outcome) if outcome.fault and options.shorten else outcome
         if options.tell:
             print(*shown.story, shown.detail, sep="\n")
-        if shown.fault:
+        if shown.fault and options.command == "team":
+            failures_of_team.append(shown)
+        elif shown.fault:
             print(f"{COMMAND} run {shown.history}  # {_verdict(shown)}", flush=True)
+    _print_by_cause(failures_of_team)
     summary = "".join(f"; {count:,} {what}" for what, count in counts.most_common())
     print(f"{len(histories):,} histories in {running.cpu_seconds():,.0f} CPU seconds{summary}")
     return int(any(not what.startswith("right") for what in counts))

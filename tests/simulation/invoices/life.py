@@ -77,6 +77,9 @@ class Life:
             self._bill()
             self._travel(_noon(self.month, 10))
 
+    def end(self) -> None:
+        """Nothing is left to check: each fault was raised at once."""
+
     def _end_month(self) -> None:
         self._travel(_noon(self.month, 20))
         self._send_usage(_noon(self.month, 12))

@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import re
-import shutil
-import time
 from collections.abc import Sequence
 
-from tests.simulation import commands
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
@@ -15,7 +12,7 @@ from tests.simulation.histories.rules import DAY, HOUR, ms_of
 from tests.simulation.invoices.advice import FILE, Cure, Part, codes_in, cures_in, part_in
 from tests.simulation.invoices.billing import Billing, Period, name_of
 from tests.simulation.invoices.rules import Rules
-from tests.simulation.pipelines import forget_modules
+from tests.simulation.invoices.terminal import Terminal
 from tests.simulation.world import World
 
 REBUILD = Cure(("rebuild", FILE, "--reason", "the owner's wish", "--yes"), raises_generation=True)
@@ -25,40 +22,27 @@ _CHOOSE = re.compile("choose aggregates with --aggregate|close only the others: 
 _WAIT = ("--timeout", "30 s")
 
 
-class Owner:
-    """``story`` has all commands with their messages. Those who act on the pipeline set the two flags.
+class Owner(Terminal):
+    """Those who act on the pipeline set the two flags.
 
     - ``is_truth_whole``: Kafka has all raw records, the journal and the statements.
     - ``may_be_refused``: something has changed, or was lost.
     """
 
     def __init__(self, world: World, cluster: Cluster, rules: Rules, billing: Billing) -> None:
-        self._world, self._cluster, self.rules, self.billing = world, cluster, rules, billing
-        self.generation = self.switched_to = 1
+        super().__init__(world, cluster, rules)
+        self.billing = billing
+        self.switched_to = 1
         self._first_rules = rules
         """Those with which the current generation has begun."""
         self.is_truth_whole, self.may_be_refused = True, False
-        self.has_accepted, self.has_proven_all = False, True
-        self.story: list[str] = []
         self._cures_left = 0
         self._under_way: list[tuple[str, ...]] = []
         self.write_files()
 
-    def write_files(self) -> None:
-        folder = self._world.folder
-        for name, text in self.rules.files(self._cluster.bootstrap_servers, self.generation).items():
-            (folder / name).write_text(text)
-        shutil.rmtree(folder / "__pycache__", ignore_errors=True)  # Python would miss an edit within a second
-
     def run(self, *words: str) -> Done:
         """Run a command once."""
-        forget_modules(self._world.folder)
-        self.story.append(f"  $ {' '.join(words)}")
-        began = time.process_time()
-        done = commands.run(self._world, self._cluster, *words)
-        self.story[-1] += f"  # exit code {done.code}, {time.process_time() - began:.2f} s"
-        said = done.err if "--json" in words else done.out + done.err
-        self.story += [f"      {line}" for line in said.splitlines()]
+        done = super().run(*words)
         if words[0] == "rebuild" and done.code == 0:
             self.switched_to, self._first_rules = self.generation, self.rules
             self.billing.note_rebuild(self.rules)
@@ -78,11 +62,6 @@ class Owner:
         if self.generation != self.switched_to:  # the owner gives up a rebuild that stays refused
             self._set_generation(self.switched_to)
         return done
-
-    def _set_generation(self, number: int) -> None:
-        self.story.append(f"  generation = {number}")
-        self.generation = number
-        self.write_files()
 
     def _follow(self, goal: Cure, *, accepts: bool) -> Done:
         if goal.raises_generation:
@@ -132,15 +111,6 @@ class Owner:
         if self._follow(cure, accepts=accepts).code and cure.words[0] == "rebuild":
             self._set_generation(self.switched_to)
         self.wait_for_jobs()
-
-    def wait_for_jobs(self) -> None:
-        """Let the jobs read and commit what there is, unless they keep failing."""
-        restarts = sum(job.restarts for job in self._cluster.running)
-        for _ in range(40):
-            self._world.advance(3_000)
-            jobs = self._cluster.running
-            if all(job.is_settled for job in jobs) or sum(job.restarts for job in jobs) > restarts + 2:
-                return
 
     def change(self, rules: Rules, *, rebuilds: bool) -> None:
         """Edit the files, and apply that. If it stays refused, the files still say what is to be billed."""

@@ -11,6 +11,8 @@ from tests.simulation.invoices.losses import BREAK_THE_TRUTH
 from tests.simulation.invoices.planted import FINDERS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
 from tests.simulation.invoices.running import History
+from tests.simulation.invoices.team.files import TEAMS
+from tests.simulation.invoices.team.life import MOMENTS
 
 _SHARING = 10
 """So many pairs share their first action, and run one after the other."""
@@ -98,10 +100,11 @@ def seeded(seed: int) -> History:
 def shorter(history: History) -> Iterator[History]:
     """The history without its last month, without its first month if that is idle, and without each of its actions."""
     mode, moments = history
-    if len(moments) > 2:
-        yield History(mode, moments[:-2])
-        if moments[:2] == (NOTHING, NOTHING):
-            yield History(mode, moments[2:])
+    month = MOMENTS if mode in TEAMS else 2
+    if len(moments) > month:
+        yield History(mode, moments[:-month])
+        if moments[:month] == (NOTHING,) * month:
+            yield History(mode, moments[month:])
     for at, moment in enumerate(moments):
         names = moment.split("+")
         for left_out in range(len(names) if moment != NOTHING else 0):

@@ -28,6 +28,8 @@ from tests.simulation.histories.running import less_work
 from tests.simulation.invoices.actions import act
 from tests.simulation.invoices.folders import read_files, write_files
 from tests.simulation.invoices.life import Life
+from tests.simulation.invoices.team.files import TEAMS
+from tests.simulation.invoices.team.life import TeamLife
 from tests.simulation.world import World
 
 _BATCH = 16
@@ -36,7 +38,7 @@ _IMPORTED_LATE = ("surecount.jobs.recount", "surecount.jobs.ingest")
 
 
 class History(NamedTuple):
-    """The actions of each moment, from February on. A month has two moments."""
+    """The actions of each moment, from February on. A month has two moments. For the team, see its life."""
 
     mode: str
     moments: tuple[str, ...]
@@ -69,7 +71,7 @@ def _run_mode(mode: str, histories: Sequence[History]) -> Iterator[Outcome]:
 
 
 @contextmanager
-def _new_life(mode: str) -> Iterator[tuple[Life, Path]]:
+def _new_life(mode: str) -> Iterator[tuple[Life | TeamLife, Path]]:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="surecount-invoices-")))
         world = stack.enter_context(World(1, folder))
@@ -80,11 +82,12 @@ def _new_life(mode: str) -> Iterator[tuple[Life, Path]]:
         patch.setattr(
             "surecount.operate.lifecycle.rejected.warning_of_topics", lambda *_: ""
         )  # it starts a process for user code
-        yield Life(world, cluster, stack, mode), folder
+        life = TeamLife(world, cluster, mode) if mode in TEAMS else Life(world, cluster, stack, mode)
+        yield life, folder
 
 
 def _after(
-    step: Callable[[], None], life: Life, folder: Path, histories: Sequence[History], done: int
+    step: Callable[[], None], life: Life | TeamLife, folder: Path, histories: Sequence[History], done: int
 ) -> Iterator[Outcome]:
     """Take a step that these histories share, which ends ``done`` of their moments. Then take the rest of each."""
     fault, detail = _attempt(step)
@@ -93,8 +96,10 @@ def _after(
     is_proven = life.owner.has_proven_all
     going_on = []
     for history in histories:
-        if fault or len(history.moments) == done:
+        if fault:
             yield Outcome(history, fault, detail, is_proven, life.owner.story)
+        elif len(history.moments) == done:
+            yield Outcome(history, *_attempt(life.end), is_proven, life.owner.story)
         else:
             going_on.append(history)
     branches = [(moment, [*same]) for moment, same in groupby(going_on, lambda history: history.moments[done])]
@@ -102,7 +107,10 @@ def _after(
     for number, (moment, same) in enumerate(branches, 1):
 
         def live(moment: str = moment) -> None:
-            act(life, moment)
+            if isinstance(life, TeamLife):
+                life.act(moment)
+            else:
+                act(life, moment)
             life.go_on()
 
         if number == len(branches):
