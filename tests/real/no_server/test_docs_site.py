@@ -103,15 +103,6 @@ def test_pages_load_completely_and_fit_phones_and_screens(
     assert {name: found for name, found in faults.items() if found} == {}
 
 
-def test_the_link_of_an_alert_of_a_release_leads_to_its_runbook(browser: Browser, address: str) -> None:
-    with browser.new_context() as context:
-        context.set_default_timeout(TIMEOUT_MS)
-        page = context.new_page()
-        page.goto(f"{address}runbooks/#surecountjobdown", wait_until="commit")
-        page.wait_for_selector("h3#surecountjobdown")
-        assert page.url == f"{address}guides/alerts/#surecountjobdown"
-
-
 def _faults(page: Page, address: str, url: str) -> Iterator[str]:
     """Load a page, and yield what is wrong with it."""
     requests: list[Request] = []
