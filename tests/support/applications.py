@@ -176,8 +176,10 @@ class Operator:
     def _run(self, name: str, *words: str) -> None:
         folders = {"SURECOUNT_ROLE_DIR": str(self._folder / name), "FLINK_CONF_DIR": str(self._folder / "conf")}
         with (self._folder / f"{name}.log").open("ab") as log:
+            # Workers import from the working directory first. In another one, they would run another version's code.
+            command = [self._image / "deploy" / "entrypoint.sh", *words]
             self._processes[name] = subprocess.Popen(
-                [self._image / "deploy" / "entrypoint.sh", *words], env=os.environ | folders, stdout=log, stderr=log
+                command, cwd=self._image, env=os.environ | folders, stdout=log, stderr=log
             )
 
     def _kill(self, *names: str) -> None:
