@@ -28,6 +28,7 @@ from surecount.model.config.view import View
 from surecount.model.headers import PREFIX
 
 _WATERMARK_MARGIN_MS = 60_000
+_WEEK_MS = 7 * specs.DAY_MS
 _INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 
 
@@ -478,6 +479,15 @@ class Pipeline(Model):
         inputs = tuple(replace(one, field=_moved(one.field)) for one in spec.transform.inputs)
         where = tuple(replace(condition, field=_moved(condition.field)) for condition in spec.where)
         return replace(spec, where=where, transform=replace(spec.transform, inputs=inputs))
+
+    @property
+    def memory(self) -> int:
+        """How long the pipeline answers for an event, in ms: twice its longest window, and a week.
+
+        A month counts as 31 days, so a monthly meter has 69 days.
+        """
+        longest_ms = max(aggregate.windows.length_ms for aggregate in self.aggregate)
+        return 2 * longest_ms + _WEEK_MS
 
     @property
     def watermark_patience(self) -> int:
