@@ -286,6 +286,13 @@ def test_a_topic_that_was_compacted_stays_a_doubt_for_that_time(simulate, how):
     assert "was compacted" in owner.refusal(*REBUILD, "--dry-run")
 
 
+def test_compaction_is_not_turned_off_where_nobody_would_remember_it(simulate, tmp_path):
+    run = compacted(simulate)(PIPELINE)
+    refusal = run.command("topics", "--apply", "--alter-sources", "--dir", str(tmp_path / "no-stack"), expect=2)
+    assert "no run ledger is reached" in " ".join(refusal.split())
+    assert run.world.kafka.topics["shop.in"].setting("cleanup.policy") == "compact"
+
+
 def test_alter_sources_leaves_an_accepted_policy_alone(simulate):
     run = compacted(simulate)(PIPELINE)
     run.command("submit", "--accept", "compacted_source")

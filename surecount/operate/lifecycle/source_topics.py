@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka import topic_plan, topics
@@ -17,7 +19,7 @@ def alter(pipeline: Pipeline, partitions: int, flink: Flink | None, on_note: OnN
     """Create and alter all topics, and return the plan afterwards. Raises SurecountError.
 
     Compaction stays if a start has accepted it, or if the pipeline has run and its ledger cannot tell. Otherwise the
-    ledger notes until when a topic was compacted.
+    ledger notes until when a topic was compacted, so nothing is changed if that note cannot be written.
     """
     try:
         savepoints = Folders.of(flink).savepoints if flink else None
@@ -30,13 +32,17 @@ def alter(pipeline: Pipeline, partitions: int, flink: Flink | None, on_note: OnN
         return {gap.where for gap in compaction.look(resolved(pipeline), savepoints, runs)}
 
     compacted = look()
+    if savepoints is None and (filled := _with_records(pipeline, compacted)):
+        raise SurecountError(
+            f"compaction may have deleted records of {', '.join(filled)}, and no run ledger is reached to note that",
+            "name the cluster with --flink or --dir",
+        )
     is_unknown = bool(compacted) and not runs and _has_outputs(pipeline)
     keeps = is_accepted or is_unknown
     planned = topic_plan.apply(pipeline, partitions, on_note, alter_sources=True, keeps_compaction=keeps)
     if not compacted:
         return planned
-    unnoted = compacted - look()
-    forgotten = sorted({topic for (topic, _), (_, end) in topics.offsets(pipeline.kafka, unnoted).items() if end})
+    look()  # notes when compaction has ended
     if is_accepted:
         on_note("cleanup.policy stays as it is, since a start has accepted compaction")
     elif is_unknown:
@@ -44,14 +50,14 @@ def alter(pipeline: Pipeline, partitions: int, flink: Flink | None, on_note: OnN
             "cleanup.policy stays as it is: the pipeline has run, and no run ledger tells whether a start has accepted "
             "compaction; --flink or --dir names the cluster"
         )
-    elif forgotten:
-        on_note(
-            f"warning: compaction may have deleted records of {', '.join(forgotten)}, and no run ledger was reached "
-            "to note that, so `close` will not know; --flink or --dir names the cluster"
-        )
     return planned
 
 
 def _has_outputs(pipeline: Pipeline) -> bool:
     outputs = topics.existing(pipeline.kafka, [topic for job in pipeline.jobs for topic in job.outputs])
-    return bool(outputs) and any(end for _, end in topics.offsets(pipeline.kafka, outputs).values())
+    return bool(_with_records(pipeline, outputs))
+
+
+def _with_records(pipeline: Pipeline, names: Collection[str]) -> list[str]:
+    offsets = topics.offsets(pipeline.kafka, names) if names else {}
+    return sorted({topic for (topic, _), (_, end) in offsets.items() if end})
