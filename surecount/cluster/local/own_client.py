@@ -62,5 +62,14 @@ def _prepared_client(url: str) -> dict[str, str] | None:
             environment = client_environment()
             check_client_tls(url, environment)
             if Path(environment["FLINK_LIB_DIR"], SURECOUNT_JAR).exists():
-                return environment
+                return _with_our_logging(environment)
     return None
+
+
+def _with_our_logging(environment: dict[str, str]) -> dict[str, str]:
+    """Flink's own settings let its client log all environment variables, with the key of an object store.
+
+    log4j prefers this property to the older one that ``bin/flink`` sets.
+    """
+    option = f"-Dlog4j2.configurationFile={(FLINK_CONF / _LOGGING).as_uri()}"
+    return environment | {"JVM_ARGS": f"{environment.get('JVM_ARGS', '')} {option}".strip()}

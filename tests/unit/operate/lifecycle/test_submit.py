@@ -7,6 +7,9 @@ from pathlib import Path
 import pytest
 
 from surecount.cluster.flink.client import client_environment
+from surecount.cluster.flink.job_jars import SURECOUNT_JAR
+from surecount.cluster.flink.rest import Flink
+from surecount.cluster.local.own_client import environment_for
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.submit import resets
 
@@ -44,3 +47,18 @@ def test_offsets_that_no_longer_exist_are_reset() -> None:
     assert resets(offsets, held) == ["in:0:4:5", "in:1:51:0"]
     # Nothing was read from these partitions yet.
     assert resets([("in", 1, -2), ("in", 2, -2), ("in", 2, -3)], held) == ["in:2:-2:50"]
+
+
+def test_the_client_of_flink_home_does_not_log_the_environment(monkeypatch, tmp_path):
+    (tmp_path / "lib").mkdir()
+    for jar in ("flink-python-2.3.0.jar", SURECOUNT_JAR):
+        (tmp_path / "lib" / jar).touch()
+    monkeypatch.setenv("FLINK_HOME", str(tmp_path))
+    monkeypatch.setenv("JVM_ARGS", "-Xmx1g")
+    monkeypatch.delenv("FLINK_LIB_DIR", raising=False)
+
+    own, logging = environment_for(Flink("http://127.0.0.1:1"))["JVM_ARGS"].split()
+
+    assert own == "-Xmx1g"
+    settings = Path(logging.removeprefix("-Dlog4j2.configurationFile=file://")).read_text()
+    assert "PythonEnvUtils\nlogger.environment.level = WARN" in settings
