@@ -505,7 +505,7 @@ class Topics(TypedDict, total=False):
     """What the jobs of `surecount recount` have counted, kept for a day. Default: `NAME.recounts`."""
     retention: str | None
     """How long you must answer for a number, from the start of its window. Every topic that answers rest on keeps its
-    records for this long. Without it, new output topics keep them at least as long as the source topics."""
+    records for this long. Default, for new topics: twice the longest window and a week, or the broker's if longer."""
 
 
 class ValueField(TypedDict, total=False):

@@ -11,7 +11,6 @@ from rich.text import Text
 
 from surecount._util.wording import plural
 from surecount.cli.console import Trimmed
-from surecount.cluster.kafka.settings import KAFKA_RETENTION_MS
 from surecount.model.config import Pipeline, dates, format_duration
 from surecount.model.config.describe import condition_text, field_text, place_text, time_text, window_text
 from surecount.model.config.source import Source
@@ -97,19 +96,10 @@ def _sets(pipeline: Pipeline) -> str:
 
 
 def _retention(pipeline: Pipeline) -> dict[str, str]:
-    """Not a warning: the topics may keep their records for longer than the default."""
-    longest = max((aggregate.windows for aggregate in pipeline.aggregate), key=lambda window: window.length_ms)
-    if (kept_ms := pipeline.topics.retention) is not None:
-        kept = "forever" if kept_ms < 0 else f"for {format_duration(kept_ms)}"
-        return {"retention": f"topics keep their records {kept}; `surecount topics --apply` raises existing ones"}
-    if longest.length_ms + pipeline.source.out_of_orderness <= KAFKA_RETENTION_MS:
-        return {}
-    return {
-        "retention": f"a window of {window_text(longest)} outlives Kafka's default retention "
-        f"({format_duration(KAFKA_RETENTION_MS)}): its result is exact, but deleted records cannot be recounted. Keep "
-        "`surecount audit --follow` running, which proves it without them, or set topics.retention; `surecount doctor` "
-        "checks your topics"
-    }
+    if (kept_ms := pipeline.topics.retention) is None:
+        return {"retention": f"new topics keep their records for at least {format_duration(pipeline.memory)}"}
+    kept = "forever" if kept_ms < 0 else f"for {format_duration(kept_ms)}"
+    return {"retention": f"topics keep their records {kept}; `surecount topics --apply` raises existing ones"}
 
 
 def _deduplicates(pipeline: Pipeline) -> dict[str, str]:

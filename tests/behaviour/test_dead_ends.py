@@ -1,5 +1,7 @@
 """Whatever Kafka and Flink forget, a command says in time what to do, and its hint works."""
 
+import json
+
 import pytest
 
 from surecount.history.journal import writing
@@ -28,6 +30,24 @@ def test_without_the_setting_outputs_follow_the_raw_topic(simulate):
     meter.keep(400, "in")
     meter.command("topics", "--apply")
     assert [meter.kept_days()[name] for name in OUTPUTS] == [400] * 4
+
+
+def test_without_the_setting_only_an_output_that_a_window_outlives_is_raised(simulate):
+    meter = Meter(simulate)
+    meter.keep(40, "results")
+    meter.command("topics", "--apply")
+    assert [meter.kept_days()[name] for name in ("in", *OUTPUTS)] == [7, 40, 69, 69, 69]
+
+
+def test_the_topics_of_the_shortest_file_keep_a_month_until_it_is_billed(simulate):
+    run = simulate(PIPELINE)
+    run.command("topics", "--apply")
+    run.command("submit")
+    topics = run.world.kafka.topics
+    assert {topics[f"shop.{name}"].setting("retention.ms") for name in ("in", "rejects", "results")} == {str(69 * DAY)}
+    assert topics["shop.journal"].setting("retention.ms") == "-1"
+    states = {row["id"]: row["state"] for row in json.loads(run.attempt("doctor", "--json").out)}
+    assert (states["outputs"], states["window_retention"]) == ("ok", "ok")
 
 
 @pytest.mark.parametrize("is_advice_taken", [True, False])

@@ -41,12 +41,17 @@ window = "1 month"
 
 
 class Meter:
-    """Its jobs run. With ``is_followed``, the view and the continuous audit read before Kafka deletes."""
+    """Its jobs run. With ``is_followed``, the view and the continuous audit read before Kafka deletes.
+
+    Without ``topics.retention``, its Kafka keeps records for only a week.
+    """
 
     def __init__(self, simulate: Callable[[str], Simulated], more: str = "", *, is_followed: bool = False) -> None:
         self.run, self._is_followed, self._numbers = simulate(PIPELINE + more), is_followed, count()
         self.command, self.kafka = self.run.command, self.run.pipeline.kafka
         self.command("submit")
+        if self.run.pipeline.topics.retention is None:
+            self.keep(7, *(name for name, days in self.kept_days().items() if days > 7))
 
     def send(self, amount: int, at: str = "", **fields: object) -> str:
         """Send an event of ada, by default of now, and return its id."""

@@ -332,6 +332,8 @@ class Admin:
         elif lacks_right(cause) or cause.code() in _REFUSES_SETTINGS:
             others = f"`surecount topics PIPELINE` prints the topics for an admin, and `{APPLY}` creates them"
             error.hint = f"{error.hint}\n  → or: {others}" if error.hint else others
+            if "retention" in cause.str() and topic.retention_ms >= 0:
+                error.hint += "\n  → or: set topics.retention to the longest time that the broker allows"
         return error
 
     def alter(self, name: str, setting: str, value: str) -> str:

@@ -16,7 +16,6 @@ from surecount.cluster.kafka.settings import (
     DIFFERENCE,
     HEADROOM_BYTES,
     KAFKA_MAX_MESSAGE_BYTES,
-    KAFKA_RETENTION_MS,
     LONGEST_TIME_MS,
     TIERS,
     TIME_LIMITS,
@@ -62,13 +61,12 @@ def _keys_are_parts_of_values(pipeline: Pipeline) -> bool:
 def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -> list[Topic]:
     """The output topics with the settings to create them with, upstream first.
 
-    Partitions and retention follow those of the ``raw`` topics, as far as they are known, and ``topics.retention``.
+    Partitions and retention follow those of the ``raw`` topics, as far as they are known, and the pipeline's own.
     """
     raw = list(raw)
     partitions = max((topic.partitions for topic in raw), default=1)
     # Copies keep the timestamps of the raw records, so they need the same retention.
-    kept_ms = wanted_retention_ms(pipeline, raw)
-    kept = {"retention.ms": str(kept_ms), **_not_by_size(pipeline)}
+    kept = _kept_for(wanted_retention_ms(pipeline, cluster, raw))
     copy = {
         "message.timestamp.type": "CreateTime",
         AFTER: str(ANY_TIME_MS),
@@ -80,9 +78,7 @@ def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -
         copy[DIFFERENCE] = str(ANY_TIME_MS)
     # Jobs write records with their event time as timestamp. With CreateTime, retention would delete old ones on
     # arrival.
-    stamped = {"message.timestamp.type": "LogAppendTime"}
-    if pipeline.topics.retention is not None or _kept_ms(kept_ms) > _kept_ms(_default_retention_ms(cluster)):
-        stamped |= kept
+    stamped = {"message.timestamp.type": "LogAppendTime", **kept}
     # The replay topic is the only lasting evidence of what was replayed: committed offsets expire.
     replay = {**stamped, "retention.ms": _FOREVER}
     special = {**dict.fromkeys(_copies(pipeline), copy), **dict.fromkeys(_replay(pipeline), replay)}
@@ -94,10 +90,15 @@ def wanted_outputs(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic]) -
     ]
 
 
-def wanted_retention_ms(pipeline: Pipeline, raw: Iterable[Topic]) -> int:
-    """How long output topics should keep their records: as long as the raw topics, and as ``topics.retention``."""
-    stated = [] if pipeline.topics.retention is None else [pipeline.topics.retention]
-    return max([*stated, *(topic.retention_ms for topic in raw)], key=_kept_ms, default=KAFKA_RETENTION_MS)
+def wanted_retention_ms(pipeline: Pipeline, cluster: Cluster, raw: Iterable[Topic] = ()) -> int:
+    """How long a new topic keeps its records: for ``topics.retention``, and as long as the ``raw`` topics.
+
+    Without that setting, it is the pipeline's memory, or the broker's default if that is longer.
+    """
+    own_ms: int | None = pipeline.topics.retention
+    if own_ms is None:
+        own_ms = max(pipeline.memory, _default_retention_ms(cluster), key=_kept_ms)
+    return max([own_ms, *(topic.retention_ms for topic in raw)], key=_kept_ms)
 
 
 def _tiers(raw: Sequence[Topic]) -> dict[str, str]:
@@ -111,9 +112,9 @@ def _default_retention_ms(cluster: Cluster) -> int:
     return cluster.default("log.retention.ms", minutes * 60_000)
 
 
-def _not_by_size(pipeline: Pipeline) -> dict[str, str]:
-    """A broker's limit by size would delete records before ``topics.retention``."""
-    return {} if pipeline.topics.retention is None else {"retention.bytes": _FOREVER}
+def _kept_for(retention_ms: int) -> dict[str, str]:
+    """The settings for a retention. A broker's limit by size would delete records earlier."""
+    return {"retention.ms": str(retention_ms), "retention.bytes": _FOREVER}
 
 
 def _capped(pipeline: Pipeline, size: int) -> int:
@@ -144,9 +145,7 @@ def _copies(pipeline: Pipeline) -> list[str]:
 
 def wanted_raw(pipeline: Pipeline, names: Iterable[str], partitions: int, cluster: Cluster) -> list[Topic]:
     """The raw topics with the settings to create them with."""
-    config = {"message.timestamp.type": "CreateTime", **_not_by_size(pipeline)}
-    if pipeline.topics.retention is not None:
-        config["retention.ms"] = str(pipeline.topics.retention)
+    config = {"message.timestamp.type": "CreateTime", **_kept_for(wanted_retention_ms(pipeline, cluster))}
     if pipeline.source.event_time == "kafka":
         # Retention goes by timestamps, and these are event times here, possibly old ones.
         config["retention.ms"] = _FOREVER
@@ -311,11 +310,19 @@ def short_of_retention(pipeline: Pipeline, topic: Topic, wanted_ms: int | None =
         yield _fault(topic, "retention.bytes", _FOREVER, why, blocks=False)
 
 
+def _short_of_window(pipeline: Pipeline, topic: Topic, wanted_ms: int) -> Iterator[Fault]:
+    """Without ``topics.retention``, an existing output is raised only if a window outlives its records."""
+    longest_ms = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
+    if pipeline.topics.retention is None and _kept_ms(topic.retention_ms) < longest_ms:
+        why = ", less than the longest window: its first records are deleted before that window ends"
+        yield _fault(topic, "retention.ms", wanted_ms, why, blocks=False)
+
+
 def _retention_faults(topic: Topic, wanted: Topic, pipeline: Pipeline, raw: Sequence[Topic]) -> Iterator[Fault]:
     """No fault shortens a topic."""
     if topic.name in _running(pipeline):
         return
-    wanted_ms = wanted_retention_ms(pipeline, raw)
+    wanted_ms = wanted.retention_ms
     is_short = any(_kept_ms(topic.retention_ms) < _kept_ms(source.retention_ms) for source in raw)
     if topic.name == pipeline.topics.replay:
         if raw and topic.retention_ms >= 0:
@@ -323,6 +330,7 @@ def _retention_faults(topic: Topic, wanted: Topic, pipeline: Pipeline, raw: Sequ
             yield _fault(topic, "retention.ms", _FOREVER, why)
     elif not is_short:
         yield from short_of_retention(pipeline, topic, wanted_ms)
+        yield from _short_of_window(pipeline, topic, wanted_ms)
     elif wanted.timestamp_type == "CreateTime":
         why = (
             f", but the topic it is copied from has {max((one.retention_ms for one in raw), key=_kept_ms)}: copies "

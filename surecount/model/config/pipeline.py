@@ -71,7 +71,7 @@ class Topics(Model):
     """What the jobs of `surecount recount` have counted, kept for a day. Default: `NAME.recounts`."""
     retention: duration_or_forever("1 h", "36500 d") | None = Field(None, exclude=True)  # type: ignore[valid-type]
     """How long you must answer for a number, from the start of its window. Every topic that answers rest on keeps its
-    records for this long. Without it, new output topics keep them at least as long as the source topics."""
+    records for this long. Default, for new topics: twice the longest window and a week, or the broker's if longer."""
 
     @property
     def all(self) -> tuple[str, str, str]:

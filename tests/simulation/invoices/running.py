@@ -79,9 +79,8 @@ def _new_life(mode: str) -> Iterator[tuple[Life | TeamLife, Path]]:
         stack.enter_context(less_work())
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(sources, "_ALL", _BATCH)
-        patch.setattr(
-            "surecount.operate.lifecycle.rejected.warning_of_topics", lambda *_: ""
-        )  # it starts a process for user code
+        if mode not in TEAMS:  # the trial of the first records starts a process for user code, which no team has
+            patch.setattr("surecount.operate.lifecycle.rejected.warning_of_topics", lambda *_: "")
         life = TeamLife(world, cluster, mode) if mode in TEAMS else Life(world, cluster, stack, mode)
         yield life, folder
 

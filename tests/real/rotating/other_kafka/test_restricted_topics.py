@@ -81,7 +81,8 @@ def test_new_topics_get_what_the_broker_allows(stack: Stack, tmp_path: Path) -> 
         "message.timestamp.after.max.ms": LONGEST_MS,
         "message.timestamp.before.max.ms": LONGEST_MS,
         "message.timestamp.type": "CreateTime",
-        "retention.ms": "604800000",
+        "retention.bytes": "-1",
+        "retention.ms": str(pipeline.memory),
         "unclean.leader.election.enable": "false",
     }
     assert limits_of(pipeline, pipeline.ingest_job) == {"new.clean": CAP, "new.rejects": CAP}

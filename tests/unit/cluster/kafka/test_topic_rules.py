@@ -136,8 +136,28 @@ def test_sources_keep_event_times_and_old_events() -> None:
     assert {t.timestamp_type for t in (*by_field, *by_kafka)} == {"CreateTime"}
     assert {t.max_message_bytes for t in by_field} == {8 << 20}
     assert {t.partitions for t in by_field} == {4}
-    assert {t.config.get("retention.ms") for t in by_field} == {None}
+    assert {t.config.get("retention.ms") for t in by_field} == {str(pipeline().memory)}
     assert {t.config.get("retention.ms") for t in by_kafka} == {"-1"}
+
+
+@pytest.mark.parametrize(
+    ("stated", "defaults", "days"),
+    [
+        ({}, {}, 69),
+        ({}, None, 69),
+        ({}, {"log.retention.hours": "2400"}, 100),
+        ({}, {"log.retention.ms": "-1"}, -1),
+        ({"retention": "7 d"}, {"log.retention.hours": "2400"}, 7),
+    ],
+)
+def test_new_topics_keep_records_for_the_memory_or_the_brokers_longer_default(stated, defaults, days) -> None:
+    aggregate = {"name": "a", "key": [], "window": "1 month"}
+    source = {"topics": RAW, "event_time": {"field": "ts"}}
+    shop = config.parse({"name": "shop", "source": source, "aggregate": [aggregate], "topics": stated}, "test")
+    brokers = replace(cluster(), defaults=defaults)
+    wanted = [*wanted_raw(shop, RAW, 1, brokers), *wanted_outputs(shop, brokers, [])]
+    assert {t.retention_ms // 86_400_000 for t in wanted} == {days}
+    assert {t.config["retention.bytes"] for t in wanted} == {"-1"}
 
 
 INGEST = {
@@ -150,7 +170,7 @@ INGEST = {
 
 
 def test_copies_are_kept_as_long_as_their_originals_and_keep_timestamps() -> None:
-    raw = [topic("shop.orders", 3, retention_ms="1000"), topic("shop.orders", 2, retention_ms="5000")]
+    raw = [topic("shop.orders", 3, retention_ms="1000"), topic("shop.orders", 2, retention_ms="5000000000")]
     wanted = {t.name: t for t in wanted_outputs(pipeline(**INGEST), cluster(), raw)}
     copies = ["shop.pathway.west", "shop.clean", "shop.replay"]
     assert list(wanted) == [*copies, "shop.results", "shop.corrections", "shop.rejects"]
@@ -163,13 +183,13 @@ def test_copies_are_kept_as_long_as_their_originals_and_keep_timestamps() -> Non
     assert replay.max_message_bytes == wanted["shop.rejects"].max_message_bytes
     for name in ("shop.pathway.west", "shop.clean"):
         assert wanted[name].timestamp_type == "CreateTime"
-        assert wanted[name].retention_ms == 5000
+        assert wanted[name].retention_ms == 5_000_000_000
         assert wanted[name].partitions == 3
         # By default, a broker refuses timestamps that are more than an hour ahead of its clock.
         assert int(wanted[name].config["message.timestamp.after.max.ms"]) > 10**15
     forever = wanted_outputs(pipeline(**INGEST), cluster(), [*raw, topic("x", retention_ms="-1")])
     assert {t.retention_ms for t in forever if t.timestamp_type == "CreateTime"} == {-1}
-    assert wanted_outputs(pipeline(**INGEST), cluster(), [])[0].retention_ms == 604_800_000
+    assert wanted_outputs(pipeline(**INGEST), cluster(), [])[0].retention_ms == pipeline().memory
 
 
 def test_outputs_that_surecount_creates_pass() -> None:
@@ -242,7 +262,7 @@ def test_outputs_that_would_lose_records_are_refused(existing: Topic, message: s
     assert caught.value.hint.startswith("`surecount topics PIPELINE --apply` sets, at localhost:9092: ")
 
 
-@pytest.mark.parametrize(("kept", "raw_kept"), [("604800000", "-1"), ("999", "1000"), ("0", "1")])
+@pytest.mark.parametrize(("kept", "raw_kept"), [("604800000", "-1"), ("999999999", "1000000000"), ("0", "1000000000")])
 def test_copies_with_a_shorter_retention_than_their_originals_are_refused(kept: str, raw_kept: str) -> None:
     raw = [topic("shop.orders", retention_ms=raw_kept)]
     clean = large("shop.clean", retention_ms=kept)

@@ -1,4 +1,4 @@
-"""The doctor and ``check`` say that a window outlives Kafka's retention, and only if it does."""
+"""The doctor says that a window outlives Kafka's retention, and only if it does."""
 
 import pytest
 
@@ -30,7 +30,6 @@ def test_enough_retention_is_no_alarm(window, days):
     assert kept(window, days).state == "ok"
 
 
-def test_check_says_so_without_a_warning():
-    assert "`surecount audit --follow`" in plan.plan(shop("1 month"))["costs"]["retention"]
+def test_check_says_how_long_new_topics_keep_records():
+    assert plan.plan(shop("1 month"))["costs"]["retention"].endswith("at least 69 d")
     assert not plan.warnings(shop("1 month"))
-    assert "retention" not in plan.plan(shop("1 day"))["costs"]
