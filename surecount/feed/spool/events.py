@@ -22,8 +22,8 @@ Headers = tuple[tuple[str, str], ...]
 class Event(NamedTuple):
     """A record to be sent to Kafka.
 
-    Without a ``topic``, it goes to the first one of the pathway. ``time_ms`` is the record's timestamp, by default the
-    time of acceptance.
+    Without a ``topic``, it goes to the first one of the pathway. ``time_ms`` is the record's timestamp if that is the
+    pipeline's event time. Otherwise, and by default, the record gets the time of acceptance.
     """
 
     value: bytes
@@ -84,9 +84,11 @@ def read_index(payload: bytes) -> dict[str, Any]:
     return found
 
 
-def decode(payload: bytes) -> Entry:
-    """Read what :func:`encode` wrote. Each event has its time."""
+def decode(payload: bytes, *, keeps_times: bool = True) -> Entry:
+    """Read what :func:`encode` wrote. Each event has a time: that of acceptance, unless it ``keeps_times``."""
     index = read_index(payload)
+    if not keeps_times:
+        index.pop("time_ms", None)
     events = _Stored(payload, index)
     return Entry(events[:] if len(events) <= _AT_ONCE else events, index["at"], request_of(index), file_of(index))
 

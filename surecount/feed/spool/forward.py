@@ -59,6 +59,8 @@ class Forwarder:
         self._accept_copies = accept_copies
         # Ingest removes copies, so they do no harm.
         self._tolerates_copies = accept_copies or pipeline.source.event_id is not None
+        # Retention goes by timestamps. With its own time, an old event would be deleted on arrival.
+        self._keeps_times = pipeline.source.event_time == "kafka"
         self._spool = log.identity.id
         self._stopping = threading.Event()
         self.routes = [
@@ -162,7 +164,7 @@ class Forwarder:
             self._connect(route)
         self._route, self._has_tried = route, True
         better = self.routes[: self.routes.index(route)]
-        reader = self._log.reader(self.position)
+        reader = self._log.reader(self.position, keeps_times=self._keeps_times)
         pace = Pace(clock.monotonic(), self._log.requests, self._log.end)
         try:
             while not self._stopping.is_set() and all(other.breaker.wait_s() for other in better):

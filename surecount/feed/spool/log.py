@@ -134,9 +134,9 @@ class Log:
         """The position up to which the log has a followed file."""
         return self._files.get(path)
 
-    def reader(self, position: int) -> Reader:
+    def reader(self, position: int, *, keeps_times: bool = True) -> Reader:
         """Read from an event on."""
-        return Reader(self.folder, self.identity, lambda: self._segments, position)
+        return Reader(self.folder, self.identity, lambda: self._segments, position, keeps_times=keeps_times)
 
     def forget(self, position: int) -> None:
         """Delete the segments whose events are all before a position. The newest one stays."""

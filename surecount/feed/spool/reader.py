@@ -55,11 +55,21 @@ class Lost:
 
 
 class Reader:
-    """Reads from the event ``position`` on. ``segments()`` returns what can be read now, in order."""
+    """Reads from the event ``position`` on. ``segments()`` returns what can be read now, in order.
+
+    Unless it ``keeps_times``, all events have the time of their acceptance.
+    """
 
     def __init__(
-        self, folder: Folder, identity: Identity, segments: Callable[[], Sequence[Segment]], position: int
+        self,
+        folder: Folder,
+        identity: Identity,
+        segments: Callable[[], Sequence[Segment]],
+        position: int,
+        *,
+        keeps_times: bool = True,
     ) -> None:
+        self._keeps_times = keeps_times
         self._folder, self._secret, self._segments = folder, identity.secret, segments
         self.position = position
         """The number of the next event."""
@@ -133,7 +143,7 @@ class Reader:
             if isinstance(found, Hole):
                 self._damaged = os.pread(self._file, found.end - found.start, found.start)
             elif found.after > self.position:
-                return found.first, decode(found.payload)
+                return found.first, decode(found.payload, keeps_times=self._keeps_times)
         return None
 
     def _lost(self, end: int) -> Lost:

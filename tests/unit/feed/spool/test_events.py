@@ -38,3 +38,8 @@ def test_the_events_of_a_large_entry_are_read_in_parts(monkeypatch):
     events = [Event(b"x" * number, str(number), "topic", 5, (("a", "b"),)) for number in range(10)]
     stored = decode(encode(Entry(events, 7))).events
     assert (list(stored), stored[4:7], stored[8:20], stored[-1]) == (events, events[4:7], events[8:], events[-1])
+
+
+def test_the_times_of_stored_events_can_give_way_to_that_of_their_acceptance() -> None:
+    payload = encode(Entry([Event(b"old", time_ms=5), Event(b"plain", "key")], 7))
+    assert [event.time_ms for event in decode(payload, keeps_times=False).events] == [7, 7]
