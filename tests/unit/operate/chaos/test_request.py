@@ -37,6 +37,11 @@ def test_event_times_that_the_spool_would_set_are_refused() -> None:
         check(pipeline(event_time="kafka"), replace(REQUEST, spool=True))
 
 
+def test_the_clocks_of_producers_are_off_by_seconds_even_if_the_pipeline_allows_an_hour() -> None:
+    assert 0 < load_options(pipeline(max_ahead="1 h"), REQUEST, 0).skew_ms < 30_000
+    assert 0 < load_options(pipeline(max_ahead="10 s"), REQUEST, 0).skew_ms < 5_000
+
+
 def test_a_spool_gets_each_event_once() -> None:
     pathways = [{"name": "east", "topics": ["east"]}, {"name": "west", "topics": ["west"]}]
     shop = pipeline(event_id="id", pathway=pathways, topics=[])
