@@ -32,7 +32,11 @@ CASES = {
 
 ``ids`` counts the same records, of which 5 % come twice, in each of the ``MODES``.
 """
-MODES = {"no ids": "", "inline": 'event_id = "id"\ndeduplicate = "inline"', "ingest": 'event_id = "id"'}
+MODES = {
+    "no ids": "",
+    "inline": 'event_id = "id"\ndeduplicate = "inline"',
+    "ingest": 'event_id = "id"\ndeduplicate = "ingest"',
+}
 PROGRAMS = ("audit", "audit --follow")
 _PIPELINE = """
 [source]

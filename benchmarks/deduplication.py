@@ -34,6 +34,9 @@ _PIPELINE = """
 [source]
 topics = ["{topic}"]
 format = "cloudevents"
+deduplicate = "ingest"
+horizon = "1 h"
+remember = "1 h"
 out_of_orderness = "5 s"
 
 [[aggregate]]

@@ -49,7 +49,8 @@ def run(records: int, hours: int, rounds: int, limit: int) -> None:
                     on.stack.bootstrap_servers, topic, PARTITIONS, events, sentinels=False, stamped=not is_bulk
                 )
             for has_ids in (False, True):
-                toml = _PIPELINE.format(topic=topic, event_id='event_id = "id"' if has_ids else "")
+                ids = 'event_id = "id"\ndeduplicate = "ingest"' if has_ids else ""
+                toml = _PIPELINE.format(topic=topic, event_id=ids)
                 pipeline, file = on.pipeline(f"{topic}-{int(has_ids)}", toml)
                 for job in pipeline.jobs:
                     with err.status(f"running {job.name}"):

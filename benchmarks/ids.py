@@ -30,8 +30,9 @@ _PIPELINE = """
 topics = ["ids.raw"]
 event_time = {{ field = "t", unit = "ms" }}
 event_id = "i"
+deduplicate = "ingest"
 horizon = "{horizon}"
-{remember}
+remember = "{remember}"
 
 [[aggregate]]
 name = "totals"
@@ -78,8 +79,7 @@ def run(ids: int, horizon: str, remember: str | None, limit: int) -> None:
     with stage(slots=1) as on:
         with err.status(f"generating {events:,} events"):
             copies = _fill(on, events)
-        setting = f'remember = "{remember}"' if remember else ""
-        pipeline, file = on.pipeline("ids", _PIPELINE.format(horizon=horizon, remember=setting))
+        pipeline, file = on.pipeline("ids", _PIPELINE.format(horizon=horizon, remember=remember or horizon))
         watched = _watch(on, pipeline, on.start(pipeline, file, pipeline.ingest_job, bounded=True), ids, limit)
         with err.status("reading the clean topic"):
             _check(pipeline, events)

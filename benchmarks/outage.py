@@ -39,6 +39,7 @@ _PIPELINE = f"""
 [source]
 event_time = {{{{ field = "ts", unit = "ms" }}}}
 event_id = "id"
+deduplicate = "ingest"
 out_of_orderness = "2 s"
 idle_after = "{{idle_after_s}} s"
 

@@ -27,6 +27,7 @@ name = "planted"
 [source]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
+deduplicate = "ingest"
 out_of_orderness = "1 s"
 idle_after = "10 s"
 

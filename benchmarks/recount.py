@@ -108,7 +108,8 @@ def _running(on: Stage) -> Iterator[str]:
 
 def _counted(on: Stage, source: Filled, *, has_ids: bool) -> tuple[Pipeline, Path, float]:
     """Run the jobs of a new pipeline to the end of its input. Also returns the seconds of the last."""
-    toml = _PIPELINE.format(topic=source.topic, event_id='event_id = ["id"]' if has_ids else "")
+    ids = 'event_id = ["id"]\ndeduplicate = "ingest"' if has_ids else ""
+    toml = _PIPELINE.format(topic=source.topic, event_id=ids)
     pipeline, file = on.pipeline(f"usage{uuid.uuid4().hex[:8]}", toml)
     with err.status(f"counting {source.records:,} records"):
         seconds = [on.elapsed(on.start(pipeline, file, job, bounded=True), _LIMIT_S) for job in pipeline.jobs]

@@ -54,7 +54,7 @@ def run(events: int, limit: int) -> None:
     """Print the highest figures of each job beside the model's. All events are in one window and one horizon."""
     table = MarkdownTable("job", "keys", "what", "measured", "model", title=f"{events:,} events, one slot")
     for kind in _KINDS:
-        toml = _PIPELINE.replace("EVENT_ID", 'event_id = "id"' if kind == "ingest" else "")
+        toml = _PIPELINE.replace("EVENT_ID", 'event_id = "id"\ndeduplicate = "ingest"' if kind == "ingest" else "")
         with stage(slots=1, settings=_memory(toml, events)) as on:
             for keys in (sizes := sorted({min(keys, events) for keys in _KEYS})):
                 name = f"{kind}-{keys}"

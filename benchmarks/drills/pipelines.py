@@ -129,7 +129,7 @@ PIPELINES: Mapping[str, Setup] = {
     "kept": Setup(_toml("kept")),
     "edge": Setup(_toml("edge"), monitor="audits", beside=("audit", "view")),
     "ahead": Setup(_toml("ahead")),
-    "ways": Setup(_toml("ways", 'event_id = "id"', _PATHWAYS)),
+    "ways": Setup(_toml("ways", 'event_id = "id"\ndeduplicate = "ingest"', _PATHWAYS)),
     "far": Setup(_toml("far"), rate=0, is_started=False, is_west=True),
     "watched": Setup(
         _toml(

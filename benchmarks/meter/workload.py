@@ -63,7 +63,8 @@ class Workload:
     def toml(self) -> str:
         """Return the pipeline file, without name and ``[kafka]``."""
         ids = _WITH_OLD_IDS if self.records.has_old_copies else _WITH_IDS
-        with_ids = ids if self.by_ingest else f'{ids}\ndeduplicate = "inline"'
+        mode = "ingest" if self.by_ingest else "inline"
+        with_ids = f'{ids}\ndeduplicate = "{mode}"'
         reading = with_ids if self.with_ids else _WITHOUT_IDS
         source = _SOURCE.format(topic=self.records.topic, reading=reading, checkpoint_s=CHECKPOINT_S)
         return source + "".join(

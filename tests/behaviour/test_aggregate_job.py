@@ -33,6 +33,7 @@ ORDERS = """
 topics = ["p.in"]
 event_time = { field = "ts" }
 event_id = "id"
+deduplicate = "ingest"
 where = [{ field = "shelf", not_one_of = ["low"] }]
 transform = "simulated_orders:items"
 fields = [{ field = "items", each = ["sku", { field = "price", type = "decimal", scale = 2 }] }]

@@ -34,7 +34,7 @@ key = ["customer"]
 sum = ["amount"]
 window = "1 d"
 """
-WITH_INGEST = PIPELINE.replace("idle_after", 'event_id = "id"\nidle_after')
+WITH_INGEST = PIPELINE.replace("idle_after", 'event_id = "id"\ndeduplicate = "ingest"\nidle_after')
 FIRST_DAY = "--from", "2025-01-01", "--to", "2025-01-02"
 DAY_MS = 86_400_000
 _ids = count()

@@ -68,7 +68,9 @@ def test_a_change_in_the_middle_of_a_month_needs_a_recount(simulate, old, new, c
     assert (amount(closed, aggregate), closed["accepted"], closed["audit"]["unproven"]) == (right, [], [])
 
 
-@pytest.mark.parametrize("ids", ['event_id = "id"', 'event_id = "id"\ndeduplicate = "inline"', ""])
+@pytest.mark.parametrize(
+    "ids", ['event_id = "id"\ndeduplicate = "ingest"', 'event_id = "id"\ndeduplicate = "inline"', ""]
+)
 def test_a_statement_lists_no_reject_that_recounts_have_taken_into_all_aggregates(simulate, ids):
     source = f'{ids}\ncheck = [{{ field = "amount", max = 100 }}]'
     meter = Meter(lambda toml: simulate(toml.replace('event_id = "id"', source)), KEPT)

@@ -13,6 +13,8 @@ PIPELINE = """
 topics = ["NAME.in"]
 format = "cloudevents"
 deduplicate = "MODE"
+horizon = "1 h"
+remember = "1 h"
 
 [view]
 store = "sqlite:///shop.db"

@@ -14,6 +14,7 @@ PIPELINE = """
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
+deduplicate = "ingest"
 horizon = "1 h"
 remember = "10 d"
 

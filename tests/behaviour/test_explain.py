@@ -22,6 +22,7 @@ PIPELINE = """
 [source]
 topics = ["NAME.in"]
 event_id = "id"
+deduplicate = "ingest"
 event_time = { field = "ts", unit = "ms" }
 out_of_orderness = "1 s"
 horizon = "10 d"

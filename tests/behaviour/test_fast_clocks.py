@@ -45,7 +45,9 @@ def results(run):
     return {ms_of(row["start"]): row["sum"]["n"] for row in (json.loads(record.value()) for record in records)}
 
 
-@pytest.mark.parametrize("more", ["", 'event_id = "id"', 'event_id = "id"\ndeduplicate = "inline"'])
+@pytest.mark.parametrize(
+    "more", ["", 'event_id = "id"\ndeduplicate = "ingest"', 'event_id = "id"\ndeduplicate = "inline"']
+)
 def test_windows_close_when_the_real_clock_passes_them_and_status_says_why(simulate, more):
     run = simulate(PIPELINE.replace("MORE", more))
     run.command("submit")

@@ -37,7 +37,7 @@ window = "1 h"
 sum = ["amount", {{ field = "weight", type = "float" }}]
 max = ["amount"]
 """
-IDS = 'event_id = "id"\nhorizon = "5 h"'
+IDS = 'event_id = "id"\ndeduplicate = "ingest"\nhorizon = "5 h"\nremember = "5 h"'
 DAILY = '[[aggregate]]\nname = "daily"\nkey = ["who"]\nwindow = "1 d"\nsum = ["amount"]\n'
 
 with_and_without_ids = pytest.mark.parametrize("has_ids", [True, False], ids=["ids", "origins"])

@@ -4,13 +4,13 @@ import numpy as np
 import pytest
 
 from surecount.engine.dedup.id_log import PagedIdLog
-from tests.simulation.meter import Meter
+from tests.simulation.meter import BEHIND_INGEST, FORGETS, Meter
 
 
 @pytest.fixture
 def meter(simulate):
     """It has counted the event e0, and Kafka has deleted its records."""
-    meter = Meter(simulate, is_followed=True)
+    meter = Meter(simulate, source=f"{BEHIND_INGEST}\n{FORGETS}", is_followed=True)
     meter.keep(1, "in", "clean")
     meter.send(5)
     meter.live_until("2025-01-02")

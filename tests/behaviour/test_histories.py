@@ -88,12 +88,13 @@ def test_a_replay_sends_an_event_that_is_weeks_after_the_deleted_records_of_a_re
     assert without_timing(deleting.answers) == without_timing(keeping.answers) != []
 
 
-@pytest.mark.parametrize(("kill_seed", "fate"), [(200, "not rejected"), (201, "rejected")])
-def test_an_old_event_before_a_kill_is_counted_once_or_rejected_once(kill_seed, fate):
+@pytest.mark.parametrize("kill_seed", [200, 201])
+def test_an_old_event_before_a_kill_is_rejected_once(kill_seed):
+    """With the first seed, the restored job has no watermark when it reads the event. Its state has the limit."""
     steps = (Step("days", 317, days=33), Step("old", 66), Step("kill", kill_seed))
     outcome = simulate(Plan(1130, Rules(zone="Europe/Berlin"), (*steps, *map(Step, ("query", "replay", "query")))))
     assert not outcome.fault, outcome
-    assert outcome.counts[f"old record before a restore: {fate}"] >= 2
+    assert outcome.counts["old record before a restore: rejected"] >= 2
 
 
 @pytest.mark.parametrize("remembers", [False, True])

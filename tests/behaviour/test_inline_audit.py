@@ -18,7 +18,7 @@ from surecount.history.ledger import history
 from tests.simulation.flink.inline import DroppedList
 from tests.simulation.flink.sinks import TransactionalSink
 from tests.simulation.histories.rules import DAY
-from tests.simulation.meter import PIPELINE, Meter
+from tests.simulation.meter import FORGETS, PIPELINE, Meter
 
 INLINE = PIPELINE.replace("[source]", '[source]\ndeduplicate = "inline"')
 REASON = ("--reason", "a test", "--yes")
@@ -28,7 +28,7 @@ REASON = ("--reason", "a test", "--yes")
 def inline(simulate):
     """Make a meter with more settings of its source. It has counted the event e0 on January 1."""
 
-    def make(settings="", more="", edit=lambda text: text, **options):
+    def make(settings=FORGETS, more="", edit=lambda text: text, **options):
         source = f'[source]\ndeduplicate = "inline"\n{settings}'
         meter = Meter(lambda text: simulate(edit(text.replace("[source]", source))), more, **options)
         meter.run.world.advance(DAY // 2)
@@ -78,7 +78,7 @@ def test_each_record_is_in_one_account(inline):
     assert meter.ask("audit", "--from", "2025-01-06", "--to", "2025-01-08")["ingest"]["raw_in"] == 3
 
 
-@pytest.mark.parametrize(("seed", "settings"), [(0, ""), (1, 'remember = "6 d"')])
+@pytest.mark.parametrize(("seed", "settings"), [(0, FORGETS), (1, 'remember = "6 d"')])
 def test_copies_of_any_age_balance_through_kills_and_upgrades(inline, seed, settings):
     meter, chance = inline(settings), random.Random(seed)
     for step in range(60):

@@ -19,6 +19,7 @@ event_time = { field = "ts", unit = "ms" }
 event_id = "id"
 deduplicate = "inline"
 horizon = "2 h"
+remember = "2 h"
 
 [[aggregate]]
 name = "hourly"

@@ -18,7 +18,7 @@ from tests.support.examples import full_suite_only
 
 pytestmark = full_suite_only
 
-FORGETFUL = '[source]\ndeduplicate = "inline"'
+FORGETFUL = '[source]\ndeduplicate = "inline"\nremember = "3 d"'
 LATER = ("2025-03-01", "2025-04-01", "2025-05-01", "2025-06-01")
 
 

@@ -32,7 +32,7 @@ interval = "1 s"
 
 [state]
 """
-WITH_INGEST = PIPELINE.replace("idle_after", 'event_id = "customer"\nidle_after')
+WITH_INGEST = PIPELINE.replace("idle_after", 'event_id = "customer"\ndeduplicate = "ingest"\nidle_after')
 OTHER = {"even": "hashed", "hashed": "even"}
 
 

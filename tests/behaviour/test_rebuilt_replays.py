@@ -2,12 +2,13 @@
 
 import pytest
 
+from tests.simulation.meter import FORGETS
 from tests.simulation.owner import INGEST, INLINE, REBUILD, Owner
 
 
 def replay_a_reject(simulate, ids):
     """January has an event of 500, which the first rules rejected. Its id is forgotten by now."""
-    source = f'{ids}\ncheck = [{{ field = "amount", max = 100 }}]'
+    source = f'{ids}\n{FORGETS}\ncheck = [{{ field = "amount", max = 100 }}]'
     owner = Owner(simulate, source, has_past=False, more="[state]\nbuckets = 1\n")
     owner.send(500)
     owner.upgrade("max = 100", "max = 1000")
@@ -35,7 +36,7 @@ def test_a_replay_of_an_earlier_generation_counts_once(simulate, ids, is_during)
 
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_a_replay_of_the_present_generation_may_have_any_age(simulate, ids):
-    owner = Owner(simulate, ids)
+    owner = Owner(simulate, f"{ids}\n{FORGETS}")
     owner.rebuild()
     for date in ("2025-02-12", "2025-02-20"):
         owner.skip_to(date)

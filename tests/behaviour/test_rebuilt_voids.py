@@ -12,6 +12,7 @@ from surecount.history.journal.reading import read_journal
 from surecount.model import config
 from surecount.operate.amend.fingerprints import digest_of, fingerprints
 from surecount.operate.rebuild import voids
+from tests.simulation.meter import BEHIND_INGEST
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, REBUILD, Owner
 
 BY_CUSTOMER = 'event_id = ["customer", "id"]'
@@ -85,10 +86,10 @@ def test_all_records_of_a_void_id_stay_out_after_a_move_to_other_ids(simulate, i
 
 def test_voids_outlive_generations_with_more_fields_with_none_and_with_the_first_again(simulate):
     owner = with_void_copies(simulate, INGEST)
-    owner.edit(INGEST, BY_CUSTOMER)
+    owner.edit(INGEST, f"{BY_CUSTOMER}\n{BEHIND_INGEST}")
     owner.rebuild()
     owner.send(1_600, id="18")
-    owner.edit(BY_CUSTOMER, "# no ids")
+    owner.edit(f"{BY_CUSTOMER}\n{BEHIND_INGEST}", "# no ids")
     owner.rebuild(3)
     owner.mirror()
     owner.edit("# no ids", INGEST)

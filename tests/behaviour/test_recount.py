@@ -94,7 +94,8 @@ def test_the_time_of_earlier_windows_is_refused(simulate):
 
 
 def test_a_backfill_counts_once_after_a_kill_and_with_two_commands(simulate):
-    run, then = simulate(PIPELINE.replace("SOURCE", 'event_id = "id"')), day(3)
+    forgetful = 'event_id = "id"\ndeduplicate = "ingest"\nhorizon = "1 h"\nremember = "1 h"'
+    run, then = simulate(PIPELINE.replace("SOURCE", forgetful)), day(3)
     that_day = then, then + DAY
     send(run, ("e1", then + HOUR, 10), ("later", then + 2 * DAY, 1))
     life_of(run).start(run.pipeline.jobs)

@@ -10,7 +10,7 @@ from tests.support.examples import full_suite_only
 
 pytestmark = full_suite_only
 
-FORGETFUL = '[source]\ndeduplicate = "inline"'
+FORGETFUL = '[source]\ndeduplicate = "inline"\nremember = "3 d"'
 
 
 def fail_on(patch, event_id):
@@ -26,7 +26,7 @@ def fail_on(patch, event_id):
         patch.setattr(module, "of_fields", failing)
 
 
-@pytest.fixture(params=[FORGETFUL, "[source]"], ids=["inline", "behind ingest"])
+@pytest.fixture(params=[FORGETFUL, FORGETFUL.replace("inline", "ingest")], ids=["inline", "behind ingest"])
 def meter(request, simulate, monkeypatch):
     """In January, the job has counted `fragile` and `wrong`, and has failed on `broken`."""
     meter = make(simulate, source=request.param)

@@ -12,7 +12,7 @@ from surecount.operate.lifecycle import restore
 from tests.support.interleavings import PIPELINE, WINDOW_MS
 from tests.support.pipelines import changed, life_of, results, send, start_bounded, wait_for_checkpoint
 
-INGEST = PIPELINE.replace("[source]", '[source]\nevent_id = "customer"')
+INGEST = PIPELINE.replace("[source]", '[source]\nevent_id = "customer"\ndeduplicate = "ingest"')
 
 
 def test_an_older_savepoint_and_deleted_records_are_refused(simulate):

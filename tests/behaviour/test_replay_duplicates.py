@@ -21,12 +21,15 @@ from surecount.operate.lifecycle.life import Life
 from surecount.operate.lifecycle.submit import submit
 from tests.simulation.world import START_MS
 
+LIMITS = 'horizon = "10 s"\nremember = "10 s"'
 PIPELINE = """
 [source]
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
+deduplicate = "ingest"
 horizon = "10 s"
+remember = "10 s"
 idle_after = "5 min"
 
 [[aggregate]]
@@ -84,7 +87,7 @@ def test_old_copies_are_left_out_and_other_old_records_count_once(simulate):
 
     # A longer horizon does not bring the forgotten ids back.
     Life(run.pipeline, run.file, run.flink, run.stack.flink_env()).stop([run.pipeline.ingest_job])
-    run.file.write_text(run.file.read_text().replace('horizon = "10 s"', 'horizon = "1 d"'))
+    run.file.write_text(run.file.read_text().replace(LIMITS, LIMITS.replace("10 s", "1 d")))
     run = replace(run, pipeline=config.load(run.file))
     send("counted", "late", ts=OLD)
     Life(run.pipeline, run.file, run.flink, run.stack.flink_env()).start([run.pipeline.ingest_job])
@@ -137,6 +140,7 @@ def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(sim
 
     reject("new")
     warning = f"replayed events may count twice: {outputs.clean} no longer has its older records"
+    warning += "; ingest still drops a copy if source.remember has kept its id"
     assert json.loads(command("--dry-run", "--json").stdout)["warnings"] == [warning]
     assert f"warning: {warning}" in command().stderr
     reject("new")

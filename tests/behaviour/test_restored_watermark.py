@@ -21,7 +21,11 @@ name = "usage"
 key = ["customer"]
 window = "1 d"
 """
-MODES = {"no ids": "", "ingest": 'event_id = "id"', "inline": 'event_id = "id"\ndeduplicate = "inline"'}
+MODES = {
+    "no ids": "",
+    "ingest": 'event_id = "id"\ndeduplicate = "ingest"',
+    "inline": 'event_id = "id"\ndeduplicate = "inline"',
+}
 
 
 @pytest.mark.parametrize("restarts_by", ["start", "kill"])

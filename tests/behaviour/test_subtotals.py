@@ -34,6 +34,7 @@ pytestmark = full_suite_only
 
 REASON = ("--reason", "a test", "--yes")
 INLINE = '[source]\ndeduplicate = "inline"\nremember = "400 d"'
+FORGETFUL = '[source]\ndeduplicate = "inline"\nremember = "3 d"'
 WITH_SETS = 'max = ["amount"]\ndistinct = ["amount"]'
 
 
@@ -189,7 +190,9 @@ def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, 
     assert totals[1][0].total() <= 2 * totals[0][0].total()
 
 
-@pytest.mark.parametrize("source", [INLINE, "[source]"], ids=["inline", "ingest"])
+@pytest.mark.parametrize(
+    "source", [INLINE, '[source]\ndeduplicate = "ingest"\nremember = "3 d"'], ids=["inline", "ingest"]
+)
 def test_the_proof_of_a_recount_reads_its_range_once(simulate, monkeypatch, source):
     meter = make(simulate, source=source)
     follow_until(meter, "2025-02-10", "2025-03-05")
@@ -345,7 +348,7 @@ def test_the_follower_finds_a_copy_that_passes_by_the_ids_in_subtotals(meter, mo
 
 
 def test_the_follower_does_not_excuse_a_stored_replay_of_another_generation(simulate, monkeypatch):
-    meter = make(simulate, source='[source]\ndeduplicate = "inline"')
+    meter = make(simulate, source=FORGETFUL)
     meter.run.world.advance(DAY)
     meter.send(1)
     event = {"id": "twice", "ts": ms_of("2025-01-01T12:00:00Z"), "customer": "ada", "env": "live", "amount": 1}
@@ -381,7 +384,7 @@ def test_a_store_that_cannot_be_written_costs_only_time(simulate, tmp_path, monk
 
 def test_small_files_are_merged_and_old_ones_removed(simulate, monkeypatch):
     monkeypatch.setattr(upkeep, "AT_ONCE", 3)
-    meter = make(simulate, "", '[source]\ndeduplicate = "inline"')
+    meter = make(simulate, "", FORGETFUL)
     for _ in range(3):
         meter.send(1)
         meter.ask("audit")
@@ -487,7 +490,7 @@ def searches(monkeypatch):
 
 
 def test_a_record_that_is_too_old_is_not_sought_in_all_files(simulate, monkeypatch):
-    meter = make(simulate, source='[source]\ndeduplicate = "inline"')
+    meter = make(simulate, source=FORGETFUL)
     follow_until(meter, "2025-01-20")
     meter.send(1, at="2025-01-02")
     assert len(meter.run.read("shop.rejects")) == 1

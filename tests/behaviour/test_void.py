@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -31,6 +32,9 @@ USAGE = """
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
+deduplicate = "ingest"
+horizon = "1 h"
+remember = "1 h"
 out_of_orderness = "0 s"
 idle_after = "1 d"
 
@@ -190,7 +194,8 @@ def test_void_events_are_subtracted_once_and_stay_void(simulate):
 
 
 def test_a_month_whose_early_input_is_deleted_is_subtracted_from(simulate):
-    run = simulate(USAGE.replace('event_id = "id"\n', "").replace('"1 h"', '"1 month"'))
+    without_ids = re.sub(r"(event_id|deduplicate|horizon|remember) = .*\n", "", USAGE)
+    run = simulate(without_ids.replace('"1 h"', '"1 month"'))
     shop, topic = Shop(run), run.pipeline.first_topic
     start = int(datetime(2024, 10, 1, tzinfo=UTC).timestamp()) * 1000
     for day, (amount, user) in enumerate(((8, "u1"), (1, "u2"), (3, "u3"), (9, "u4"), (2, "u3"))):

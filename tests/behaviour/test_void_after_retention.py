@@ -9,7 +9,7 @@ from tests.simulation.meter import Meter
 VOID = ("void", "--id", "a", "--reason", "a test", "--yes")
 
 
-@pytest.fixture(params=["", 'deduplicate = "inline"'])
+@pytest.fixture(params=['deduplicate = "ingest"', 'deduplicate = "inline"'])
 def meter(simulate, request):
     """The event `a` has counted on the first day."""
     meter = Meter(lambda toml: simulate(toml.replace("[source]", f'[source]\nremember = "30 d"\n{request.param}')))

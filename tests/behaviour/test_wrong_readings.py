@@ -15,6 +15,7 @@ format = "avro"
 registry = { url = "URL" }
 event_time = "kafka"
 event_id = { header = "id" }
+deduplicate = "ingest"
 
 [[aggregate]]
 name = "a"

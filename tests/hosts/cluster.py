@@ -33,6 +33,8 @@ topics = ["{name}.events"]
 event_time = {{ field = "ts", unit = "ms" }}
 event_id = "id"
 deduplicate = "{mode}"
+horizon = "1 h"
+remember = "1 h"
 out_of_orderness = "2 s"
 idle_after = "10 s"
 

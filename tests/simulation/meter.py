@@ -38,16 +38,23 @@ sum = ["amount"]
 max = ["amount"]
 window = "1 month"
 """
+BEHIND_INGEST = 'deduplicate = "ingest"'
+FORGETS = 'remember = "3 d"'
+"""Ids are kept only for the horizon, so older records are rejected."""
 
 
 class Meter:
     """Its jobs run. With ``is_followed``, the view and the continuous audit read before Kafka deletes.
 
     Without ``topics.retention``, its Kafka keeps records for only a week.
+    ``more`` has further tables of its file, and ``source`` further settings of its source.
     """
 
-    def __init__(self, simulate: Callable[[str], Simulated], more: str = "", *, is_followed: bool = False) -> None:
-        self.run, self._is_followed, self._numbers = simulate(PIPELINE + more), is_followed, count()
+    def __init__(
+        self, simulate: Callable[[str], Simulated], more: str = "", *, source: str = "", is_followed: bool = False
+    ) -> None:
+        text = PIPELINE.replace("[source]", f"[source]\n{source}") if source else PIPELINE
+        self.run, self._is_followed, self._numbers = simulate(text + more), is_followed, count()
         self.command, self.kafka = self.run.command, self.run.pipeline.kafka
         self.command("submit")
         if self.run.pipeline.topics.retention is None:

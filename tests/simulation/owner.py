@@ -11,7 +11,7 @@ from tests.simulation.losses import lose_state, mirror
 from tests.simulation.meter import Meter
 
 KEPT = '[topics]\nretention = "400 d"\n'
-INLINE, INGEST, NO_IDS = 'event_id = "id"\ndeduplicate = "inline"', 'event_id = "id"', ""
+INLINE, INGEST, NO_IDS = 'event_id = "id"\ndeduplicate = "inline"', 'event_id = "id"\ndeduplicate = "ingest"', ""
 MODES = pytest.mark.parametrize("ids", [INLINE, INGEST, NO_IDS], ids=["inline", "ingest", "no ids"])
 FEBRUARY = ("--from", "2025-02-01", "--to", "2025-03-01")
 REBUILD = ("rebuild", "--reason", "a test", "--yes")

@@ -27,6 +27,8 @@ max = ["amount"]
 [source]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
+horizon = "1 h"
+remember = "1 h"
 idle_after = "5 s"
 """
 TYPES = {"id": "string", "ts": "long", "customer": "string", "amount": "long"}

@@ -12,6 +12,7 @@ HOUR = 3_600_000
 BLOCK = 2 * HOUR
 """The longest window. Commands get ranges of whole blocks."""
 
+_IDS = 'event_id = "id"\ndeduplicate = "ingest"\nremember = "5 h"'
 _FILE = """
 [source]
 topics = ["NAME.in"]
@@ -75,7 +76,7 @@ class Model:
         return ["hourly", "large"] if self.is_upgraded else ["hourly"]
 
     def file(self) -> str:
-        text = _FILE.format(event_id='event_id = "id"' if self.has_ids else "", envs=str(self.envs).replace("'", '"'))
+        text = _FILE.format(event_id=_IDS if self.has_ids else "", envs=str(self.envs).replace("'", '"'))
         return text + (_ADDED if self.is_upgraded else "")
 
     def rows(self, aggregate: str, blocks: set[int]) -> dict[tuple[Any, ...], dict[str, Any]]:

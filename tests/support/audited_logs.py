@@ -24,7 +24,7 @@ def usage(measures: Measures, horizon: int = 2, *, ingest: bool = False, **windo
     source = {"topics": ["in"], "event_time": {"field": "ts"}, "out_of_orderness": "1 min", "horizon": f"{horizon} min"}
     content: dict[str, Any] = {"name": "shop", "source": source, "aggregate": [aggregate], "state": {"buckets": 2}}
     content["topics"] = {"results": "results", "corrections": "corrections", "rejects": "rejects"}
-    content["source"] |= {"event_id": ["id"]} if ingest else {}
+    content["source"] |= {"event_id": ["id"], "deduplicate": "ingest", "remember": source["horizon"]} if ingest else {}
     return parse(content, "test")
 
 

@@ -50,7 +50,7 @@ def billing(
     aggregate = {"name": name, "key": [{"field": "who", "optional": True}], "window": "1 min", **tables}
     source: Record = {"topics": ["in"], "event_time": {"field": "ts"}, "out_of_orderness": "1 min", "horizon": "2 min"}
     source |= {"where": [{"field": "n", "min": least}], "check": [{"field": "n", "max": most}]}
-    source |= {"event_id": ["id"]} if ingest else {}
+    source |= {"event_id": ["id"], "deduplicate": "ingest", "remember": source["horizon"]} if ingest else {}
     topics = {"results": "results", "corrections": "corrections", "rejects": "rejects"}
     content = {"name": "shop", "source": source, "aggregate": [aggregate], "topics": topics, "state": {"buckets": 2}}
     return parse(content, "test")

@@ -14,7 +14,7 @@ from surecount.model.config.stored import config_of
 CONTENT: dict[str, Any] = {
     "name": "shop",
     "kafka": {"bootstrap_servers": "localhost:9092"},
-    "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id"},
+    "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id", "deduplicate": "ingest"},
     "aggregate": [
         {"name": "a", "key": ["k"], "sum": ["x"], "window": "1 min"},
         {"name": "b", "key": ["k"], "window": "1 min"},

@@ -84,7 +84,7 @@ def refusals(environment: StreamExecutionEnvironment) -> list[str]:
     texts = environment.from_collection(["{}"], Types.STRING())
     calls = [
         lambda: datastream.aggregate(texts, pipeline(), uid="strings"),
-        lambda: datastream.aggregate(texts, pipeline(event_id="id"), uid="a"),
+        lambda: datastream.aggregate(texts, pipeline(event_id="id", deduplicate="ingest"), uid="a"),
         lambda: datastream.aggregate(texts, pipeline({"kafka": "key"}), uid="b"),
         lambda: datastream.aggregate(environment.from_collection([1], Types.INT()), pipeline(), uid="c"),
     ]

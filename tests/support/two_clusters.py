@@ -31,7 +31,7 @@ SOURCE: dict[str, Any] = {
 BY_ID: Pipeline = parse(
     {
         "name": "shop",
-        "source": {**SOURCE, "event_id": ["who", {"field": "n", "type": "int"}]},
+        "source": {**SOURCE, "event_id": ["who", {"field": "n", "type": "int"}], "remember": "1 min"},
         "aggregate": AGGREGATE,
         "topics": {"duplicates": "twice"},
     },

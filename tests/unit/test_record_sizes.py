@@ -114,7 +114,7 @@ def test_ingest_rejects_what_it_cannot_copy_and_does_not_remember_its_id() -> No
         testing.Record(value(id="1", pad=half), headers={"trace": half.encode()}),
         testing.Record(value(id="1", pad=half)),
     ]
-    outcome = testing.run(pipeline(event_id="id"), records)
+    outcome = testing.run(pipeline(event_id="id", deduplicate="ingest"), records)
     assert ([reject.reason for reject in outcome.rejects], outcome.accepted) == (["record_too_large"] * 2, [2])
     assert "sink.max_record" in outcome.rejects[0].detail
     assert testing.run(pipeline(), records).accepted == [0, 1, 2]

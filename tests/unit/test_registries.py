@@ -50,7 +50,7 @@ def test_an_id_is_that_of_the_context_of_its_topic_also_behind_ingest(registry):
     values, topics = [framed(1, b"\x0e\x12")] * 2, ("orders", "linked")
     forged = [Envelope(headers={"surecount.topic": b"linked"}, topic=topic) for topic in topics]
     assert read(summing(registry), values, forged) == [(7,), (9,)]
-    with_ids = summing(registry, event_id="id")
+    with_ids = summing(registry, event_id="id", deduplicate="ingest")
     clean = [Envelope(headers={"surecount.topic": topic.encode()}, topic="clean") for topic in topics]
     assert read(with_ids, values, clean, spec=with_ids.aggregate_spec()) == [(7,), (9,)]
 

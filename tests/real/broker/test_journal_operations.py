@@ -51,6 +51,7 @@ name = "{name}"
 topics = ["{name}.in"]
 event_time = {{ field = "ts", unit = "ms" }}
 event_id = "id"
+deduplicate = "ingest"
 
 [[aggregate]]
 name = "a"

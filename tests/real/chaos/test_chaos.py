@@ -19,6 +19,7 @@ KILLS = ("kill-taskmanager", "kill-worker", "kill-jobmanager", "kill-broker", "k
 QUICK = (*KILLS, "long-outage")
 THOROUGH = (*QUICK, "long-stall", "outlast-transactions")
 PATHWAYS = """event_id = "id"
+deduplicate = "ingest"
 remember = "1 h"
 idle_after = "10 s"
 
@@ -38,7 +39,7 @@ def with_pathways(meters: str) -> str:
 
 
 def inline_and_running(meters: str) -> str:
-    inline = with_pathways(meters).replace("[source]\n", '[source]\ndeduplicate = "inline"\n')
+    inline = with_pathways(meters).replace('"ingest"', '"inline"')
     return inline.replace("[[aggregate]]\n", '[[aggregate]]\nrunning = "1 s"\n')
 
 

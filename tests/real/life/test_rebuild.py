@@ -43,7 +43,11 @@ running = "1 s"
 [topics]
 retention = "400 d"
 """
-IDS = {"inline": 'event_id = "id"\ndeduplicate = "inline"', "ingest": 'event_id = "id"', "no ids": ""}
+IDS = {
+    "inline": 'event_id = "id"\ndeduplicate = "inline"',
+    "ingest": 'event_id = "id"\ndeduplicate = "ingest"',
+    "no ids": "",
+}
 TODAY = datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
 CLOSED, OPEN, LATER = (TODAY - timedelta(days=days) for days in (9, 8, 6))
 

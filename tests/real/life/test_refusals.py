@@ -35,6 +35,7 @@ INGEST = """
 [source]
 event_time = { field = "ts", unit = "ms" }
 event_id = "customer"
+deduplicate = "ingest"
 
 [[source.pathway]]
 name = "near"

@@ -134,7 +134,8 @@ def test_new_topics_count_once_across_a_kill_and_a_stop(make: Callable[..., Runn
 
 
 def test_ingest_reads_listed_and_matching_topics_and_trusts_none_of_their_headers(make: Callable[..., Running]) -> None:
-    run = make(BY_PATTERN.replace("[source]", '[source]\ntopics = ["NAME.listed"]\nevent_id = "customer"'), sources=[])
+    source = '[source]\ntopics = ["NAME.listed"]\nevent_id = "customer"\ndeduplicate = "ingest"'
+    run = make(BY_PATTERN.replace("[source]", source), sources=[])
     names = [fill(run, suffix) for suffix in ("listed", "in.a", "in.b")]
     topics.ensure_outputs(run.pipeline)
     run.submit(bounded=True)

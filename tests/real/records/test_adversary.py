@@ -190,7 +190,7 @@ def test_hostile_json_does_not_restart_the_aggregate_job(make: Callable[..., Run
 def test_a_failing_decode_function_does_not_restart_ingest(
     make: Callable[..., Running], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run = make(SOURCE + 'decode = "NAME_own:decode"\nevent_id = "id"\n' + AGGREGATES)
+    run = make(SOURCE + 'decode = "NAME_own:decode"\nevent_id = "id"\ndeduplicate = "ingest"\n' + AGGREGATES)
     (run.file.parent / f"{run.pipeline.name}_own.py").write_text(USER_CODE)
     monkeypatch.syspath_prepend(run.file.parent)
     jobs = run.submit_all()

@@ -61,7 +61,7 @@ def totals(found: Counted) -> list[tuple[int, int]]:
 def test_the_copy_that_has_counted_keeps_counting_also_after_a_kill(
     make: Callable[..., Running], tmp_path: Path
 ) -> None:
-    more = 'event_id = ["id"]\ntransform = "NAME_dies:transform"\nfields = ["customer"]'
+    more = 'event_id = ["id"]\ndeduplicate = "ingest"\ntransform = "NAME_dies:transform"\nfields = ["customer"]'
     run = make(PIPELINE.replace("[source]", f"[source]\n{more}"))
     raw, of_clean, armed = f"{run.pipeline.name}.in", run.pipeline.topics.clean, tmp_path / "armed"
     (tmp_path / f"{run.pipeline.name}_dies.py").write_text(DIES_ONCE.format(armed=str(armed)))

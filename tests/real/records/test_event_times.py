@@ -74,7 +74,7 @@ def test_windows_close_by_kafka_timestamps_and_records_from_the_future_make_no_o
     assert not run.read(run.pipeline.topics.rejects)
 
 
-BY_ID = PIPELINE.replace("EVENT_TIME", '{ field = "ts", unit = "rfc3339" }\nevent_id = "id"')
+BY_ID = PIPELINE.replace("EVENT_TIME", '{ field = "ts", unit = "rfc3339" }\nevent_id = "id"\ndeduplicate = "ingest"')
 
 
 def test_windows_close_by_times_in_two_zones_if_all_kafka_timestamps_are_invalid(make: Callable[..., Running]) -> None:

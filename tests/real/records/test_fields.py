@@ -18,6 +18,7 @@ PIPELINE = """
 [source]
 topics = ["NAME.in"]
 event_id = { header = "id" }
+deduplicate = "ingest"
 event_time = { header = "at", unit = "s" }
 where = [{ field = "env", not_one_of = ["test"] }]
 

@@ -39,6 +39,8 @@ def test_ingest_rejects_every_bad_record_unchanged_and_removes_duplicates(make: 
         topics = ["NAME.in"]
         event_time = { field = "ts", unit = "ms" }
         event_id = { field = "n", type = "int" }
+        deduplicate = "ingest"
+        max_ahead = "1 min"
         [topics]
         duplicates = "NAME.duplicates"
         [performance]
@@ -104,6 +106,7 @@ def test_a_late_relay_does_not_hold_back_the_watermark(make: Callable[..., Runni
         [source]
         event_time = {{ field = "ts", unit = "ms" }}
         event_id = {{ field = "n", type = "int" }}
+        deduplicate = "ingest"
         out_of_orderness = "1 s"
         idle_after = "20 s"
         [[source.pathway]]
@@ -159,6 +162,7 @@ def test_forged_headers_change_neither_origin_nor_watermark(make: Callable[..., 
         event_time = { field = "ts", unit = "ms" }
         idle_after = "2 min"
         horizon = "1 s"
+        remember = "1 s"
         [[source.pathway]]
         name = "main"
         topics = ["NAME.in"]

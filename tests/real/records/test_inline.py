@@ -21,6 +21,7 @@ event_time = { field = "ts", unit = "ms" }
 event_id = "id"
 deduplicate = "inline"
 horizon = "2 s"
+remember = "2 s"
 out_of_orderness = "0 s"
 idle_after = "1 s"
 

@@ -18,6 +18,7 @@ PIPELINE = """
 [source]
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
+max_ahead = "1 min"
 
 [[aggregate]]
 name = "a"

@@ -21,6 +21,7 @@ PIPELINE = """
 [source]
 event_time = { field = "ts", unit = "ms" }
 event_id = ["shop.id", "n"]
+deduplicate = "ingest"
 [[source.pathway]]
 name = "east"
 topics = ["NAME.one", "NAME.two"]

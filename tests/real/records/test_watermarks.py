@@ -17,7 +17,7 @@ from tests.support.pipelines import PIPELINE, Running, alter, wait_for_checkpoin
 
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 86_400_000
-INGESTED = PIPELINE.replace('idle_after = "5 s"', 'idle_after = "5 s"\nevent_id = "id"')
+INGESTED = PIPELINE.replace('idle_after = "5 s"', 'idle_after = "5 s"\nevent_id = "id"\ndeduplicate = "ingest"')
 
 
 def now_ms() -> int:

@@ -44,6 +44,7 @@ name = "shop"
 
 [source]
 event_id = "id"
+deduplicate = "ingest"
 event_time = { field = "ts", unit = "ms" }
 out_of_orderness = "1 s"
 idle_after = "2 s"

@@ -91,8 +91,9 @@ class Rules:
     generation: int = 1
 
     def text(self, name: str, servers: str) -> str:
-        ids = 'event_id = "id"' + '\nremember = "500 d"' * self.remembers if self.has_ids else ""
-        ids += '\ndeduplicate = "inline"' * self.is_inline
+        mode = "inline" if self.is_inline else "ingest"
+        remember = "500 d" if self.remembers else "3 d"
+        ids = f'event_id = "id"\ndeduplicate = "{mode}"\nremember = "{remember}"' if self.has_ids else ""
         envs = str([*self.envs]).replace("'", '"')
         text = _FILE.format(name=name, servers=servers, envs=envs, ids=ids, zone=self.zone, generation=self.generation)
         added = _ADDED_AGGREGATE.format(large=LARGE, zone=self.zone) * self.has_added_aggregate

@@ -109,7 +109,7 @@ CHANGES: dict[str, dict[str, Edits]] = {
         "ingest": IDS | {"source.deduplicate": "ingest", "topics.duplicates": "shop.copies-GENERATION"},
         "inline": IDS | {"source.deduplicate": "inline", "topics.duplicates": None},
         "horizon": {"source.horizon": "1 h"},
-        "remember": {"source.remember": None},
+        "remember": IDS | {"source.remember": "3 d"},
     },
     "code": {
         "transform": TRANSFORM | {"factor": 1},

@@ -40,7 +40,7 @@ IDS = {"source.event_id": "id", "source.remember": "400 d"}
 TRANSFORM = {"source.transform": "price:costs", "source.fields": [{"field": "words", "type": "int"}]}
 MODES = {
     "inline": IDS | TRANSFORM | {"source.deduplicate": "inline"},
-    "ingest": IDS,
+    "ingest": IDS | {"source.deduplicate": "ingest"},
     "no_ids": {},
     "no_voids": IDS | TRANSFORM | {"source.deduplicate": "inline"},
 }

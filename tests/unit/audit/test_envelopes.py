@@ -103,7 +103,7 @@ def test_ingest_rejects_a_relayed_copy_without_its_value(where):
 
 def ingested():
     """The topics of a correct run. Ingest filters three records, and the aggregate job one more for ``b``."""
-    source = {**SOURCE, "lenient": True, "where": WHERE, "event_id": [{"kafka": "key"}]}
+    source = {**SOURCE, "lenient": True, "where": WHERE, "event_id": [{"kafka": "key"}], "deduplicate": "ingest"}
     by_origin = {"key": [{"kafka": "topic"}, {"kafka": "partition"}], "where": [{"field": "n", "min": 1}]}
     by_tenant = {"key": [{"header": "tenant", "type": "int"}], "where": [{"field": "n", "equals": 2}]}
     clusters = Clusters(pipeline_of(source, by_origin, by_tenant))

@@ -24,7 +24,11 @@ CLEAN, REJECTS, DUPLICATE = "shop.clean", "shop.rejects", "twice"
 def shop(horizon=2, remember=100, *, lists_duplicates=False):
     """Durations are in hours."""
     source = {"pathway": [{"name": "web", "topics": ["a", "b"]}], "event_time": {"field": "ts"}, "event_id": "id"}
-    source |= {"horizon": f"{horizon} h", **({"remember": f"{remember} h"} if remember else {})}
+    source |= {
+        "deduplicate": "ingest",
+        "horizon": f"{horizon} h",
+        **({"remember": f"{remember} h"} if remember else {}),
+    }
     aggregate = [{"name": "all", "key": [], "window": "1 h"}]
     topics = {"duplicates": DUPLICATE} if lists_duplicates else {}
     return parse({"name": "shop", "source": source, "aggregate": aggregate, "topics": topics}, "test")

@@ -13,7 +13,7 @@ from surecount.model.config.stored import config_of
 PIPELINE = config.parse(
     {
         "name": "shop",
-        "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id"},
+        "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id", "deduplicate": "ingest"},
         "aggregate": [{"name": "a", "key": ["k"], "window": "1 min"}],
     },
     "test",

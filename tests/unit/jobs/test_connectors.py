@@ -12,7 +12,13 @@ from surecount.model import config
 
 SHOP = {
     "name": "shop",
-    "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id", "discover_partitions_every": "7 s"},
+    "source": {
+        "topics": ["in"],
+        "event_time": "kafka",
+        "event_id": "id",
+        "deduplicate": "ingest",
+        "discover_partitions_every": "7 s",
+    },
     "aggregate": [{"name": "a", "key": ["k"], "window": "1 min"}],
 }
 PIPELINE = config.parse(SHOP, "shop.toml")

@@ -52,7 +52,7 @@ def test_a_batch_ends_in_time_for_each_round_of_running_totals(intervals, beat_m
 
 
 def test_ingest_waits_for_no_window():
-    assert of_job({"window": "1 s"}, kind="ingest", event_id="id")[1].closing_ms == 0
+    assert of_job({"window": "1 s"}, kind="ingest", event_id="id", deduplicate="ingest")[1].closing_ms == 0
 
 
 @pytest.mark.parametrize(

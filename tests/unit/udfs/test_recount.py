@@ -64,7 +64,7 @@ TRANSFORM = f'transform = "{__name__}:twice"\nfields = ["customer"]'
 SOURCES = {
     "plain": 'topics = ["x", "y"]',
     "origins": PATHWAYS,
-    "ids": f'event_id = ["id"]\n{PATHWAYS}',
+    "ids": f'event_id = ["id"]\ndeduplicate = "ingest"\n{PATHWAYS}',
 }
 
 

@@ -51,6 +51,7 @@ duplicates = "NAME.duplicates"
 [source]
 event_time = { field = "ts" }
 event_id = "id"
+deduplicate = "ingest"
 [[source.pathway]]
 name = "near"
 topics = ["NAME.in"]

@@ -42,6 +42,7 @@ bootstrap_servers = "{servers}"
 topics = ["{name}.in"]
 event_time = {{ field = "ts" }}
 event_id = "id"
+deduplicate = "ingest"
 [[aggregate]]
 name = "a"
 key = ["k"]

@@ -172,7 +172,8 @@ def test_three_formats_through_a_new_version_an_outage_and_hostile_records(
     registry: Apicurio, make: Callable[..., Running], tmp_path: Path
 ) -> None:
     shops = []
-    for kind, more in (("avro", 'event_id = [{ field = "at", type = "int" }]'), ("protobuf", ""), ("json-schema", "")):
+    ingested = 'event_id = [{ field = "at", type = "int" }]\ndeduplicate = "ingest"'
+    for kind, more in (("avro", ingested), ("protobuf", ""), ("json-schema", "")):
         shops.append(Shop(kind, make(PIPELINE.format(kind=kind, more=more, **registry.settings), partitions=1)))
     first = [shop.to_serialize(shop.orders(200) + shop.orders(1, quantity=-4), has_fee=False) for shop in shops]
     for shop, values in zip(shops, serialized(registry, first), strict=True):

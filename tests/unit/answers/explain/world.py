@@ -32,7 +32,8 @@ MEASURES = {"sum": ["amount"], "max": ["amount"], "latest": ["amount"], "avg": [
 
 
 def pipeline(*, ids: bool, source: Mapping[str, Any] | None = None, **aggregate: Any) -> config.Pipeline:
-    settings = {"topics": ["raw"], "event_time": {"field": "ts", "unit": "ms"}, **({"event_id": "id"} if ids else {})}
+    settings = {"topics": ["raw"], "event_time": {"field": "ts", "unit": "ms"}}
+    settings |= {"event_id": "id", "deduplicate": "ingest", "horizon": "1 h"} if ids else {}
     usage = {"name": "usage", "key": ["customer"], "window": "1 h", **MEASURES, **aggregate}
     usage.setdefault("where", [{"field": "env", "not_one_of": ["test"]}])
     return config.parse({"name": "p", "source": settings | dict(source or {}), "aggregate": [usage]}, "a test")

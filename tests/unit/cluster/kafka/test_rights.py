@@ -29,6 +29,7 @@ def pipeline(**more: Any) -> Pipeline:
 TWO_CLUSTERS = {
     "source": {
         "event_id": "id",
+        "deduplicate": "ingest",
         "pathway": [
             {"name": "east", "topics": ["orders"]},
             {"name": "west", "topics": ["orders"], "bootstrap_servers": "west:1"},

@@ -94,7 +94,10 @@ def test_a_timestamp_limit_blocks_only_if_raw_topics_allow_more() -> None:
             topic(name, message_timestamp_after_max_ms=str(ms), message_timestamp_before_max_ms="9223372036854")
             for name, ms in (("shop.clean", limit), ("shop.orders", raw_limit))
         )
-        return [fault.blocks for fault in output_faults(pipeline(event_id="id"), cluster(clean), [raw])]
+        return [
+            fault.blocks
+            for fault in output_faults(pipeline(event_id="id", deduplicate="ingest"), cluster(clean), [raw])
+        ]
 
     assert blocks(9_223_372_036_854, (1 << 63) - 1) == []
     assert blocks(3_600_000, 3_600_000) == [False]
@@ -315,7 +318,9 @@ def test_sources_that_exist_pass() -> None:
 def test_the_copy_of_a_tiered_topic_is_tiered():
     tiers = {"remote.storage.enable": "true", "local.retention.ms": "86400000"}
     for settings, expected in ((tiers, tiers), (tiers | {"remote.storage.enable": "false"}, {})):
-        wanted = wanted_outputs(pipeline(event_id="id"), cluster(), [Topic(RAW[0], 1, 1, settings)])
+        wanted = wanted_outputs(
+            pipeline(event_id="id", deduplicate="ingest"), cluster(), [Topic(RAW[0], 1, 1, settings)]
+        )
         [clean] = [one.config for one in wanted if one.name == "shop.clean"]
         assert {name: clean[name] for name in tiers if name in clean} == expected
 

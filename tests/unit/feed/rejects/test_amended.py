@@ -24,7 +24,13 @@ FIRST_MINUTE = (Span("a", T0, T0 + MINUTE),)
 
 
 def pipeline(*more, **source):
-    source = {"topics": ["raw"], "event_id": "id", "event_time": {"field": "ts", "unit": "ms"}, **source}
+    source = {
+        "topics": ["raw"],
+        "event_id": "id",
+        "deduplicate": "ingest",
+        "event_time": {"field": "ts", "unit": "ms"},
+        **source,
+    }
     aggregates = [{"name": name, "key": ["k"], "window": "1 min"} for name in ("a", *more)]
     return parse({"name": "shop", "source": source, "aggregate": aggregates}, "test")
 

@@ -23,7 +23,7 @@ from tests.support.topics_in_memory import T0, MemoryReader, Topics
 
 
 def pipeline(**source):
-    source = {"pathway": [{"name": "web", "topics": ["raw"]}], "event_id": "id", **source}
+    source = {"pathway": [{"name": "web", "topics": ["raw"]}], "event_id": "id", "deduplicate": "ingest", **source}
     aggregate = {"name": "a", "key": ["k"], "window": "1 min"}
     return parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "test")
 

@@ -15,7 +15,10 @@ PLAIN = parse({"name": "shop", "source": {"topics": ["raw"]}, "aggregate": AGGRE
 BY_FIELD = parse(
     {"name": "shop", "source": {"topics": ["raw"], "event_time": {"field": "ts"}}, "aggregate": AGGREGATE}, "test"
 )
-WITH_ID = parse({"name": "shop", "source": {"topics": ["raw"], "event_id": "id"}, "aggregate": AGGREGATE}, "test")
+WITH_ID = parse(
+    {"name": "shop", "source": {"topics": ["raw"], "event_id": "id", "deduplicate": "ingest"}, "aggregate": AGGREGATE},
+    "test",
+)
 PATHWAYS = parse(
     {
         "name": "shop",

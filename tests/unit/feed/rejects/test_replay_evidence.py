@@ -15,7 +15,10 @@ from surecount.model.config import parse
 from tests.support.rejects import reject
 
 AGGREGATE = [{"name": "a", "key": ["k"], "window": "1 min"}]
-SHOP = parse({"name": "shop", "source": {"topics": ["raw"], "event_id": "id"}, "aggregate": AGGREGATE}, "test")
+SHOP = parse(
+    {"name": "shop", "source": {"topics": ["raw"], "event_id": "id", "deduplicate": "ingest"}, "aggregate": AGGREGATE},
+    "test",
+)
 
 
 def test_a_reject_is_found_by_position_and_origin_without_keeping_the_topic_in_memory(monkeypatch):

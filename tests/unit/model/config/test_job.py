@@ -9,7 +9,8 @@ from surecount.model import config
 
 PATHWAYS = [{"name": "east", "topics": ["e"]}, {"name": "west", "topics": ["w"], "bootstrap_servers": "far:9092"}]
 AGGREGATE = {"name": "a", "key": ["k"], "window": "1 min"}
-SHOP = config.parse({"name": "shop", "source": {"event_id": "id", "pathway": PATHWAYS}, "aggregate": [AGGREGATE]}, "x")
+SOURCE = {"event_id": "id", "deduplicate": "ingest", "pathway": PATHWAYS}
+SHOP = config.parse({"name": "shop", "source": SOURCE, "aggregate": [AGGREGATE]}, "x")
 
 
 def test_each_job_reads_what_the_one_before_writes() -> None:
@@ -35,8 +36,7 @@ def test_an_unknown_name_is_refused(name: str) -> None:
 
 
 def test_a_job_of_a_changed_file_is_another_key_only_if_the_job_has_changed() -> None:
-    source = {"event_id": "id", "pathway": PATHWAYS}
     changed = config.parse(
-        {"name": "shop", "source": source, "aggregate": [AGGREGATE], "topics": {"results": "r"}}, "x"
+        {"name": "shop", "source": SOURCE, "aggregate": [AGGREGATE], "topics": {"results": "r"}}, "x"
     )
     assert set(changed.jobs) - set(SHOP.jobs) == {changed.aggregate_job}

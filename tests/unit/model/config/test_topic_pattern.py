@@ -60,7 +60,10 @@ def test_pathways_have_no_pattern() -> None:
 
 def test_found_topics_are_read_by_the_first_job_and_are_not_stored() -> None:
     there = ["orders.b", "in", "orders.a", "orders", "my.orders.a"]
-    plain, ingested = (pipeline(topics=["orders.b"], **more).with_found(there) for more in ({}, {"event_id": "id"}))
+    plain, ingested = (
+        pipeline(topics=["orders.b"], **more).with_found(there)
+        for more in ({}, {"event_id": "id", "deduplicate": "ingest"})
+    )
     assert plain.aggregate_job.inputs == ["orders.b", "orders.a"]
     assert ingested.ingest_job.inputs == ["orders.b", "orders.a", "shop.replay"]
     assert [job.pattern for job in (*plain.jobs, *ingested.jobs)] == [r"orders\..+", r"orders\..+", None]
@@ -111,7 +114,7 @@ def test_commands_without_the_cluster_work(tmp_path: Any) -> None:
 
 def test_a_start_names_a_topic_that_no_longer_matches_or_is_gone() -> None:
     def refusal(pattern: str) -> str:
-        now = pipeline(pattern, event_id="id")
+        now = pipeline(pattern, event_id="id", deduplicate="ingest")
         with pytest.raises(SurecountError) as caught:
             check_restore(now, now.ingest_job, snapshots.NEWEST, snapshots.NEWEST, {}, 1)
         return caught.value.message
@@ -121,7 +124,7 @@ def test_a_start_names_a_topic_that_no_longer_matches_or_is_gone() -> None:
 
 
 def test_the_continuous_audit_gets_the_pattern_of_the_newest_run() -> None:
-    now = pipeline("in.*", event_id="id")
+    now = pipeline("in.*", event_id="id", deduplicate="ingest")
     runs = [snapshots.run(1), replace(snapshots.run(2), config=config_of(now))]
     [version] = versions(now.ingest_job, runs)
     assert version.pipeline.source.topic_pattern == "in.*"

@@ -18,7 +18,7 @@ from surecount.operate.lifecycle.recover_plan import Plan, Translations, plan
 CONTENT: dict[str, Any] = {
     "name": "shop",
     "kafka": {"bootstrap_servers": "localhost:9092"},
-    "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id"},
+    "source": {"topics": ["in"], "event_time": "kafka", "event_id": "id", "deduplicate": "ingest"},
     "aggregate": [{"name": "a", "key": ["k"], "window": "1 min"}],
 }
 READ = Fingerprint("in", 0, 40, ("x", "y"))
@@ -155,6 +155,6 @@ def test_a_list_of_dropped_records_is_refused_if_their_offsets_have_moved(offset
     end = Fingerprint("shop.dropped", 0, 9, ("d",))
     backup = replace(BACKUP, jobs={"aggregate": JobBackup("savepoint-1", (READ,), (end,))}, groups={})
     found = Translations({"aggregate": {READ: Translation((offset,), 0)}}, {"aggregate": {end: listed}}, {})
-    made = plan(pipeline(**CONTENT["source"], deduplicate="inline"), backup, {"in": TOPIC}, found)
+    made = plan(pipeline(**CONTENT["source"] | {"deduplicate": "inline"}), backup, {"in": TOPIC}, found)
     assert [refusal.code for refusal in made.refusals] == refusals
     assert sum("shop.dropped is empty" in note for note in made.notes) == notes
