@@ -32,7 +32,7 @@ def send(
         str | None, typer.Option(metavar="FIELD", help="Take the record's key from this JSON field.")
     ] = None,
     send_id: Annotated[
-        str | None, typer.Option("--id", help="Keep the position under this ID; default: made from the file's path.")
+        str | None, typer.Option("--id", help="Keep the position under this ID; default: made from the file's content.")
     ] = None,
     resume: Annotated[bool, typer.Option("--resume", help="Continue behind the last committed record.")] = False,
     again: Annotated[bool, typer.Option("--again", help="Send the whole input once more.")] = False,
@@ -55,7 +55,7 @@ def send(
     sends anything. For a pipeline of Avro, Protobuf or JSON Schema, it writes the records in that format.
 
     Kafka keeps the position in the input, in the same transactions as the records. After a kill, run the command again
-    with --resume.
+    with --resume. A file whose records the topic already has is refused under any name, with exit code 1.
     """
     loaded = config.load(pipeline)
     give_up_ms = parsed_option("--give-up-after", parse_duration, give_up_after)

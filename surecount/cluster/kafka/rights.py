@@ -140,6 +140,8 @@ def _producer(pipeline: Pipeline) -> Iterator[Needed]:
             yield of(kafka, Right("topic", topic, ("Write", "DescribeConfigs")), "events are sent to it")
             yield of(kafka, Right("topic", topic, ("Read",)), "`send` and `spool` commit offsets of it")
             yield of(kafka, Right("topic", topic, ("Create",)), "`generate` creates it if it is missing")
+        notes = Right("topic", pipeline.sent_files_topic, ("Create", "Write", "Read"))
+        yield of(kafka, notes, "`send` notes there what it has sent")
         for name, prefix in senders.items():
             yield of(kafka, Right("group", prefix, ("Read",), prefixed=True), f"`{name}` commits its position to it")
             ids = Right("transactional-id", prefix, ("Write",), prefixed=True)

@@ -28,11 +28,13 @@ State = Literal["ok", "missing", "differs", "unknown"]
 
 UNKNOWN = Cluster(0, frozenset(), {}, defaults=None)
 """A cluster that could not be read."""
+SENT_FILES = "sent-files"
+"""The role of the topic in which ``surecount send`` notes its inputs."""
 
 
 @dataclass(frozen=True)
 class Planned:
-    """A topic of a pipeline. ``role`` is ``source``, ``relay``, or the name of its setting in ``[topics]``.
+    """A topic of a pipeline. ``role`` is ``source``, ``relay``, ``sent-files``, or its setting in ``[topics]``.
 
     If the topic exists, ``topic`` has the present values of the settings that matter, and ``faults`` what should
     change. Otherwise it has the settings to create it with. ``wanted_replicas`` is the number for a new topic.
@@ -47,8 +49,8 @@ class Planned:
 
     @property
     def is_on_demand(self) -> bool:
-        """Whether only ``recount``, ``void`` and ``close`` need the topic. The first of them creates it."""
-        return self.role in JournalTopics._fields
+        """Whether only ``recount``, ``void`` and ``close`` need the topic, or only ``send``. They create it."""
+        return self.role in (*JournalTopics._fields, SENT_FILES)
 
     @property
     def is_ready(self) -> bool:

@@ -29,6 +29,8 @@ from surecount.model.config.units import format_retention
 
 SOURCE_MAX_MESSAGE_BYTES = 8 << 20
 _SMALLEST_SEGMENT_BYTES = 1 << 20
+_SENT_FILES_SEGMENT_MS = 4 * 3_600_000
+_SENT_FILES_BYTES = 1 << 20
 _FOREVER = "-1"
 AHEAD_MS = 3_600_000
 """Kafka's default since 4.0 for how far a timestamp may be ahead of the broker's clock."""
@@ -150,6 +152,13 @@ def wanted_raw(pipeline: Pipeline, names: Iterable[str], partitions: int, cluste
         # Retention goes by timestamps, and these are event times here, possibly old ones.
         config["retention.ms"] = _FOREVER
     return [_topic(name, partitions, cluster, _capped(pipeline, SOURCE_MAX_MESSAGE_BYTES), config) for name in names]
+
+
+def wanted_sent_files(pipeline: Pipeline, cluster: Cluster) -> Topic:
+    """The topic of the notes of ``surecount send``, with the settings to create it with."""
+    # Compaction leaves out the newest segment, in which a long input has a note for each second.
+    config = {"cleanup.policy": "compact", "segment.ms": str(_SENT_FILES_SEGMENT_MS)}
+    return _topic(pipeline.sent_files_topic, 1, cluster, _capped(pipeline, _SENT_FILES_BYTES), config)
 
 
 def _topic(name: str, partitions: int, cluster: Cluster, max_bytes: int, own: Mapping[str, str]) -> Topic:

@@ -69,6 +69,7 @@ class Form:
     ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
     own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``warnings`` name
     the lines that may be something else. ``utc_column`` has times that the format defines as UTC, without an offset.
+    ``assumes_utf8`` is set for JSON Lines whose encoding nothing names.
     """
 
     name: str
@@ -80,11 +81,17 @@ class Form:
     warnings: Sequence[str] = ()
     utc_column: str | None = None
     delimiter: str | None = None
+    assumes_utf8: bool = False
 
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
         with naming(self.name):
             yield from self.convert()
+
+    def checking_encoding(self, lines: Iterable[bytes | None]) -> Iterator[bytes | None]:
+        """Yield all its lines. After the last one, raise SurecountError if they are not the UTF-8 that was assumed."""
+        with naming(self.name):
+            yield from _checking_utf8(lines) if self.assumes_utf8 else lines
 
 
 @contextmanager
@@ -188,9 +195,11 @@ class _Detection:
         return Form(self._name, kind, ", ".join(words + packing), convert, kind == "lines" and not packing)
 
     def _lines(self) -> Form:
-        if self._encoding is None and self._reading.format != "lines" and not self._expected.has_decode:
+        assumes_utf8 = self._encoding is None and self._reading.format != "lines" and not self._expected.has_decode
+        if assumes_utf8:
             _check_utf8(self._head)
         form = self._made("lines", ["lines"], lambda: unpack.lines(unpack.utf8(self._blocks(), self._encoding)))
+        form = replace(form, assumes_utf8=assumes_utf8)
         text = self._sample.strip()
         return replace(form, warnings=[_ONLY_RETURNS]) if "\r" in text and "\n" not in self._sample else form
 
@@ -268,22 +277,29 @@ class _Detection:
 
 
 def _check_utf8(head: bytes) -> None:
-    """Refuse JSON Lines if most of their first objects with letters beyond ASCII are not UTF-8.
+    for _line in _checking_utf8(head.split(b"\n")):
+        pass
+
+
+def _checking_utf8(lines: Iterable[bytes | None]) -> Iterator[bytes]:
+    """Yield JSON Lines, and then refuse them if most of their objects with letters beyond ASCII are not UTF-8.
 
     Other lines that are not UTF-8 are broken records, and become rejects.
     """
-    invalid_lines, valid = [], 0
-    for number, line in enumerate(head.split(b"\n"), 1):
+    first_invalid, invalid, valid = 0, 0, 0
+    for number, line in enumerate((line for line in lines if line is not None), 1):
+        yield line
         if line.isascii():
             continue
         text = line.decode(errors="replace")
         if text.encode() == line:
             valid += 1
         elif _is_object(text.rstrip()):
-            invalid_lines.append(number)
-    if len(invalid_lines) > valid:
+            first_invalid = first_invalid or number
+            invalid += 1
+    if invalid > valid:
         hint = f"{unpack.OTHER_ENCODING}; with --encoding utf-8, such lines become rejects"
-        raise UnreadableError(f"line {invalid_lines[0]:,} is not UTF-8", hint)
+        raise UnreadableError(f"line {first_invalid:,} is not UTF-8", hint)
 
 
 def _splits_evenly(lines: list[str], reading: Reading) -> bool:

@@ -12,9 +12,10 @@ import stat
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
+from functools import cached_property
 from hashlib import blake2b
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
 from surecount._util import clock
@@ -23,11 +24,13 @@ from surecount._util.wording import plural
 from surecount.cluster.kafka.line_records import BLANK, key_of, value_of
 from surecount.errors import SurecountError
 from surecount.feed.encoders.values import MisfitError
+from surecount.feed.send.content import Content, records_of
+from surecount.feed.send.reading import LONGEST
 
 HEAD_BYTES = 64 << 10
 
-_VERSION = 2
-"""The version of a position. Version 1 has no marker, and lacks ``converted_from``."""
+_VERSION = 3
+"""The version of a position. Version 2 lacks ``content``. Version 1 also lacks ``converted_from`` and a marker."""
 _BLOCK = 256 << 10
 _POLL_S = 0.1
 # A chunk is one transaction: small enough to be sent again, large enough to be worth a commit.
@@ -66,23 +69,27 @@ class Position:
     """A position in an input: the number of bytes and lines before it, and the input's head.
 
     With ``converted_from``, the name of a format, these describe the lines that the input was converted to.
+    ``content`` describes the records before it. It is None if a release up to 0.5.0 has begun the input.
     """
 
     byte: int = 0
     line: int = 0
     head: Head = field(default_factory=lambda: Head.of(b""))
     converted_from: str | None = None
+    content: Content | None = field(default_factory=Content)
 
     def after(self, lines: list[bytes]) -> Position:
         """Return the position after further lines."""
         byte = self.byte + sum(map(len, lines))
-        return Position(byte, self.line + len(lines), self.head.followed_by(lines), self.converted_from)
+        content = None if self.content is None else self.content.followed_by(lines)
+        return Position(byte, self.line + len(lines), self.head.followed_by(lines), self.converted_from, content)
 
     @property
     def metadata(self) -> str:
         """The metadata of the committed offset; the offset itself is ``byte``."""
         content = {"version": _VERSION, "line": self.line, "head": self.head.size, "blake2b": self.head.digest}
-        return json.dumps(content | {"converted_from": self.converted_from})
+        records = None if self.content is None else asdict(self.content)
+        return json.dumps(content | {"converted_from": self.converted_from, "content": records})
 
     @classmethod
     def parse(cls, byte: int, metadata: str) -> Position:
@@ -94,7 +101,8 @@ class Position:
             # An empty head would match any input.
             if not (0 <= line <= byte and min(byte, 1) <= head <= min(byte, HEAD_BYTES)):
                 raise ValueError(f"{line} lines and a head of {head} bytes")
-            return cls(byte, line, Head(head, str(content["blake2b"])), content.get("converted_from"))
+            records = None if content.get("content") is None else Content.parse(content["content"])
+            return cls(byte, line, Head(head, str(content["blake2b"])), content.get("converted_from"), records)
         except (ValueError, TypeError, KeyError) as error:
             raise SurecountError(
                 f"the committed position {byte} was not written by `surecount send`: {metadata!r}",
@@ -119,8 +127,9 @@ class Chunk:
     too_large: bytes = b""
     misfit: str = ""
 
-    @property
+    @cached_property
     def end(self) -> Position:
+        """The position after a chunk that has all its lines."""
         return self.start.after(self.lines)
 
     @property
@@ -142,6 +151,17 @@ class Input:
             if is_enough(self._peeked):
                 return True
         return False
+
+    def first_records(self, count: int) -> list[bytes]:
+        """Read ahead until this many records have arrived, or the input has ended, and return them."""
+
+        def are_there(head: bytes) -> bool:
+            *whole, _begun = head.split(b"\n")
+            return len([*islice(records_of(whole), count)]) == count
+
+        if not are_there(self._peeked):
+            self.peek(are_there, LONGEST)
+        return [*islice(records_of(self._peeked.split(b"\n")), count)]
 
     def _take(self, count: int) -> bytes:
         """Return up to ``count`` bytes; none at the end."""
@@ -180,7 +200,7 @@ class Input:
                 return
 
     def skip_to(self, known: Position, starts_at: int) -> Position:
-        """Skip to a committed position, and return it.
+        """Skip to a committed position by its bytes, and return it.
 
         This input begins at byte ``starts_at`` of the original one. Raise SurecountError if it is not the input that
         was sent.
@@ -252,7 +272,7 @@ class Converted:
 
     def skip_to(self, known: Position, _starts_at: int) -> Position:
         """Convert the lines before a committed position again. Raise SurecountError unless they end there."""
-        at = Position(converted_from=known.converted_from)
+        at = Position(converted_from=known.converted_from, content=None)
         for line in islice(self._lines, known.line):
             at = at.after([line])
         head = Head.of((at.head.data or b"")[: known.head.size])
@@ -262,7 +282,32 @@ class Converted:
                 f"its first {plural(known.line, 'records are')} not those that were sent",
                 "resume with the input that was sent and the same options, or choose another --id",
             )
-        return at
+        return replace(known, head=at.head)
+
+
+def lines_after(name: str, lines: Iterator[bytes | None], known: Position) -> Iterator[bytes | None]:
+    """Skip the records before a committed position, and return the other lines.
+
+    Raise SurecountError unless they are the records that were sent. Their bytes may differ, such as their line ends.
+    """
+    sent, arrived, skipped = known.content or Content(), filter(None, lines), 0
+
+    def counted() -> Iterator[bytes]:
+        nonlocal skipped
+        for line in arrived:
+            skipped += 1
+            yield line
+
+    if Content().followed_by(islice(records_of(counted()), sent.records)) != sent:
+        raise SurecountError(
+            f"{name} is a different input: its first {plural(sent.records, 'records are')} not those that were sent",
+            "resume with the whole input that was sent and the same options; its last line must not have grown",
+        )
+    # The position may be behind blank lines, too.
+    for line in islice(arrived, max(0, known.line - skipped)):
+        if line.strip(BLANK):
+            return chain([line], lines)
+    return lines
 
 
 @contextmanager

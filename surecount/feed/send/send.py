@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 import re
-import secrets
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field
-from hashlib import blake2b
+from functools import partial
 from itertools import chain, count
 from pathlib import Path
 
@@ -29,13 +28,16 @@ from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, Writing, encoder_of
+from surecount.feed.send import recognition
+from surecount.feed.send.content import Content
 from surecount.feed.send.encoding import check_fit
 from surecount.feed.send.forms import Expected
-from surecount.feed.send.lines import Chunk, Converted, Input, Position, chunks, opened
+from surecount.feed.send.lines import Chunk, Converted, Input, Position, chunks, lines_after, opened
 from surecount.feed.send.reading import Reading
+from surecount.feed.send.sent_files import SentFile, SentFiles
 from surecount.feed.send.sources import OnStep, Source, checked, no_step
 from surecount.feed.send.stop import Stop
-from surecount.model.config import Pathway, Pipeline, format_duration
+from surecount.model.config import Kafka, Pathway, Pipeline, format_duration
 from surecount.model.config.names import FieldPath
 
 _ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
@@ -66,7 +68,7 @@ class Options:
 
     @property
     def needs_new_id(self) -> bool:
-        """Whether an ID that was used before is an error."""
+        """Whether an ID that was used before is an error, and so are records that were sent before."""
         return not self.resume and not self.again
 
 
@@ -151,41 +153,68 @@ def send(
     """
     _check(options)
     pathway, name = _chosen(pipeline, options)
-    run_id = options.id or default_id(options.file)
-    group = pipeline.group_id(f"send.{run_id}")
+    kafka, run_id = pipeline.kafka_of(pathway), options.id or recognition.random_id()
     stop, encoder = Stop(), _encoder(pipeline, name, options, on_step)
     with opened(options.file) as raw, ExitStack() as stack:
 
         def read(known: Position | None) -> Source:
-            # A rest file has lines, and an input that was sent line by line continues so.
-            if options.starts_at or (known is not None and known.byte and known.converted_from is None):
+            # A rest file has lines, and an input that an earlier release sent line by line continues so.
+            if options.starts_at or (known is not None and _is_by_bytes(known) and known.converted_from is None):
                 return Source(raw)
             return stack.enter_context(checked(raw, options.reading, Expected.of(pipeline), on_step))
 
-        # A file is refused without Kafka. Standard input may take long to begin.
+        # 1. A file is refused without Kafka. Standard input may take long to begin.
         source = read(None) if options.file is not None and not options.resume else None
         try:
-            kafka, topic = pipeline.kafka_of(pathway), _target(pipeline, pathway, name, options.partitions)
+            # 2. Look for earlier sends before a transaction starts, which would fence a running one with this ID.
+            topic = _target(pipeline, pathway, name, options.partitions)
+            files = SentFiles(pipeline, kafka, topic)
+            unseen = files.read()
+            earlier = None
+            if options.file is not None and options.id is None:
+                run_id = _id_of_earlier_release(pipeline, kafka, topic, options.file)
+            if not run_id:
+                source = source or read(None)
+                earlier = recognition.continued(source, files.all, files.is_kept)
+                run_id = earlier.id if earlier else recognition.content_id(source.content or Content())
+            group = pipeline.group_id(f"send.{run_id}")
+            refuse_known = partial(recognition.refuse_known, is_kept=files.is_kept, has_ids=_has_ids(pipeline))
             if options.needs_new_id:
-                # Checked before a transaction starts, which would fence a running send with this ID.
+                if source is not None:
+                    refuse_known(source, unseen)
+                    unseen = []
                 _refuse_used_id(_parsed(committed(kafka, topic.name, group)), run_id)
+            # 3. Fence it, and read what has been committed meanwhile.
             producer = PositionedProducer(
                 kafka, [topic], group, who="another send with this ID", give_up_ms=options.give_up_ms, stopped=stop
             )
             known = _parsed(producer.start())
+            if options.needs_new_id or (options.resume and (known is None or earlier is not None)):
+                files.wait_for_others(on_step)
+                unseen = [*files.read(), *unseen]
+                known = _position_to_resume(known, earlier, files, run_id) if options.resume else known
+            if options.needs_new_id:
+                _refuse_used_id(known, run_id)
         except NoBrokerError as error:
             raise _nothing_sent(error, raw, options, run_id) from error
-        if options.needs_new_id:
-            _refuse_used_id(known, run_id)
+
+        def commit(chunk: Chunk) -> None:
+            records = [Record(topic.name, value, key) for key, value in chunk.records]
+            records += files.notes(run_id, chunk.end)
+            producer.send(records, OffsetAndMetadata(chunk.end.byte, chunk.end.metadata))
+
         if options.again:
             try:
                 # Commit position 0, so that --resume continues this run and not the previous one.
-                _send_chunk(producer, topic, Chunk(Position()))
+                commit(Chunk(Position()))
             except EndedError as ended:
                 error_of_reset = SurecountError(_why(ended, options), "check the brokers")
                 raise _nothing_sent(error_of_reset, raw, options, run_id) from ended
         source = source or read(known if options.resume else None)
-        start = _start(known, source, options, run_id)
+        if options.needs_new_id:
+            refuse_known(source, unseen)
+        # 4. Send what is left. One byte more than a record may have is for the line end.
+        start, lines = _rest(known, source, options, run_id, topic.max_message_bytes - OVERHEAD_BYTES + 1)
         resumed_from = known.byte if options.resume and known is not None else None
         summary = Summary(topic.name, run_id, start.byte, resumed_from, read_as=source.description, lines=source.tally)
         summary.warnings = source.warnings
@@ -199,7 +228,7 @@ def send(
 
         began = clock.monotonic()
         with stop.deferred():
-            unsent = _send_all(producer, source.input, start, topic, options, stop, sent, encoder)
+            unsent = _send_all(commit, source.input, lines, start, topic, options, stop, sent, encoder)
         summary.elapsed_s = clock.monotonic() - began
         summary.stopped_by = stop.number
         if unsent is not None and not stop():
@@ -218,8 +247,9 @@ def _encoder(pipeline: Pipeline, topic: str, options: Options, on_step: OnStep) 
 
 
 def _send_all(
-    producer: PositionedProducer,
+    commit: Callable[[Chunk], None],
     source: Input | Converted,
+    lines: Iterator[bytes | None],
     start: Position,
     topic: Topic,
     options: Options,
@@ -230,13 +260,11 @@ def _send_all(
     """Send all chunks; return the rest if sending ended before the input did."""
     largest = topic.max_message_bytes - OVERHEAD_BYTES
     key = tuple(options.key.split(".")) if options.key else None
-    # One byte more, for the line end.
-    lines = source.lines(largest + 1)
     chunk = Chunk(start)
     try:
         for chunk in chunks(lines, start, key=key, largest=largest, stopped=stop, encode=encoder):
             if chunk.lines:
-                _send_chunk(producer, topic, chunk)
+                commit(chunk)
                 sent(chunk)
     except EndedError as ended:
         why = _why(ended, options)
@@ -263,24 +291,36 @@ def _why(ended: EndedError, options: Options) -> str:
     return f"gave up after {format_duration(options.give_up_ms)}: {ended}" if ended.gave_up else str(ended)
 
 
-def _send_chunk(producer: PositionedProducer, topic: Topic, chunk: Chunk) -> None:
-    end = chunk.end
-    producer.send(
-        [Record(topic.name, value, key) for key, value in chunk.records], OffsetAndMetadata(end.byte, end.metadata)
-    )
-
-
 def _parsed(stored: OffsetAndMetadata | None) -> Position | None:
     return None if stored is None else Position.parse(stored.offset, stored.metadata)
 
 
-def default_id(file: Path | None) -> str:
-    """Return an ID made from a file's path, or a random one for standard input."""
-    if file is None:
-        return f"stdin-{secrets.token_hex(4)}"
-    path = file.resolve()
-    name = re.sub(r"[^A-Za-z0-9._-]", "_", path.name)[:80]
-    return f"{name}-{blake2b(os.fsencode(path), digest_size=4).hexdigest()}"
+def _has_ids(pipeline: Pipeline) -> bool:
+    return pipeline.source.event_id is not None
+
+
+def _is_by_bytes(known: Position) -> bool:
+    """Whether a release up to 0.5.0 has begun the input, and so has not described its records."""
+    return known.byte > 0 and known.content is None
+
+
+def _id_of_earlier_release(pipeline: Pipeline, kafka: Kafka, topic: Topic, file: Path) -> str:
+    """Return the ID under which a release up to 0.5.0 has begun a file with this path; empty if none has."""
+    run_id = recognition.path_id(file)
+    known = _parsed(committed(kafka, topic.name, pipeline.group_id(f"send.{run_id}")))
+    return run_id if known is not None and (known.content is None or not known.byte) else ""
+
+
+def _position_to_resume(
+    known: Position | None, earlier: SentFile | None, files: SentFiles, run_id: str
+) -> Position | None:
+    """Return the position of the newest note. The consumer group may have expired, or have served another input."""
+    if known is not None and not known.byte:  # --again has just begun
+        return known
+    for file in files.all:
+        if (file.key == earlier.key if earlier else file.id == run_id) and files.is_kept(file):
+            return file.position
+    return known
 
 
 def _check(options: Options) -> None:
@@ -341,25 +381,31 @@ def _target(pipeline: Pipeline, pathway: Pathway, name: str, partitions: int | N
     return topic
 
 
-def _start(known: Position | None, source: Source, options: Options, run_id: str) -> Position:
-    """Skip the part of the input that was sent, and return the position to start from."""
+def _rest(
+    known: Position | None, source: Source, options: Options, run_id: str, longest: int
+) -> tuple[Position, Iterator[bytes | None]]:
+    """Skip the part of the input that was sent. Return the position to start from, and the lines after it."""
+    whole = source.from_start()
     if not options.resume or (known is not None and not known.byte and not options.starts_at):
-        return Position(converted_from=source.converted_from)
-    if known is not None:
-        return source.input.skip_to(known, options.starts_at)
-    raise SurecountError(
-        f"Kafka has no position for ID {run_id}: nothing was sent with it, or the position has expired "
-        "(offsets.retention.minutes of the brokers, 7 days by default)",
-        "if nothing was sent, leave out --resume; else find the last line that is in the topic, copy the lines after "
-        "it to a new file, and send that",
-    )
+        return Position(converted_from=source.converted_from), whole.lines(longest)
+    if known is None:
+        what = f"ID {run_id}" if options.id else f"the records of {whole.name}"
+        raise SurecountError(
+            f"Kafka has no position for {what}: nothing was sent, the input has changed, or the topic has deleted it",
+            "if nothing was sent, leave out --resume; else find the last line that is in the topic, copy the lines "
+            "after it to a new file, and send that",
+        )
+    if options.starts_at or _is_by_bytes(known):
+        return whole.skip_to(known, options.starts_at), whole.lines(longest)
+    return known, lines_after(whole.name, whole.lines(longest), known)
 
 
 def _refuse_used_id(known: Position | None, run_id: str) -> None:
     if known is not None and known.byte:
         raise SurecountError(
             f"{known.byte:,} bytes ({plural(known.line, 'lines')}) were already sent with ID {run_id}",
-            "--resume continues there, --again sends the whole input once more",
+            "`--resume` continues there, `--again` sends the whole input once more",
+            exit_code=1,
         )
 
 

@@ -7,9 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
+from surecount.feed.send.content import Content
 from surecount.feed.send.forms import Expected, Form, are_plain_lines, copied, detected, naming
 from surecount.feed.send.lines import Converted, Input
-from surecount.feed.send.reading import SAMPLE_BYTES, Reading
+from surecount.feed.send.reading import LONGEST, SAMPLE_BYTES, Reading
 
 OnStep = Callable[[str], None]
 """Called with a line for the user, before a step that may take long."""
@@ -32,6 +33,17 @@ class Source:
     """The number of a table's lines of each kind."""
     warnings: tuple[str, ...] = ()
     """Doubts about lines of a table, each with the option that settles it."""
+    content: Content | None = None
+    """All its records. None for lines that are sent as they arrive, which can be read only once."""
+    convert: Callable[[], Iterator[bytes]] | None = None
+
+    def from_start(self) -> Input | Converted:
+        """Return the input for another pass. One without ``content`` continues where it is."""
+        if isinstance(self.input, Converted) and self.convert is not None:
+            return Converted(self.input.name, self.convert(), self.input.size)
+        if isinstance(self.input, Input) and self.content is not None:
+            os.lseek(self.input.fd, 0, os.SEEK_SET)
+        return self.input
 
 
 @contextmanager
@@ -50,7 +62,7 @@ def form_of(raw: Input, reading: Reading, expected: Expected) -> Iterator[tuple[
 def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = no_step) -> Iterator[Source]:
     """Yield the lines of an input. Raises SurecountError if any part of it cannot be read.
 
-    Plain lines need no check, since a broken one becomes a reject. Any other form is converted twice.
+    A file is read once to its end, before its lines are. A broken one of its plain lines becomes a reject.
     """
     if raw.size is None:
         with naming(raw.name):
@@ -62,13 +74,24 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
     with form_of(raw, reading, expected) as (form, file):
         if form.is_plain:
             os.lseek(file.fd, 0, os.SEEK_SET)
-            yield Source(file, warnings=_warnings(form))
+            content = Content().followed_by(form.checking_encoding(file.lines(LONGEST)))
+            os.lseek(file.fd, 0, os.SEEK_SET)
+            yield Source(file, warnings=_warnings(form), content=content)
             return
         if (file.size or 0) > _LARGE_BYTES:
             on_step(f"checking that all of {raw.name} can be read as {form.description}")
-        size = sum(map(len, form.lines()))
+        size = 0
+
+        def measured() -> Iterator[bytes]:
+            nonlocal size
+            for line in form.lines():
+                size += len(line)
+                yield line
+
+        content = Content().followed_by(form.checking_encoding(measured()))
         tally = None if form.tally is None else {**form.tally}
-        yield Source(Converted(raw.name, form.lines(), size), form.format, form.description, tally, _warnings(form))
+        converted = Converted(raw.name, form.lines(), size)
+        yield Source(converted, form.format, form.description, tally, _warnings(form), content, form.lines)
 
 
 def _warnings(form: Form) -> tuple[str, ...]:

@@ -413,6 +413,11 @@ class Pipeline(Model):
         }
 
     @property
+    def sent_files_topic(self) -> str:
+        """The topic in which ``surecount send`` notes its inputs, on each cluster that has raw topics."""
+        return f"{self.name}.sent-files"
+
+    @property
     def copies(self) -> list[str]:
         """The topics between two jobs of the pipeline. Only its jobs write them, so their headers are trusted."""
         relayed = [self.relay_topic(p) for p in self.pathways if self.is_relayed(p)]

@@ -149,7 +149,7 @@ def test_a_replay_leaves_out_what_the_journal_has_and_warns_if_it_is_hidden(stac
     assert "this user may not read replayed.journal" in hidden.warnings[0]
     assert replay(shop.user, ["empty"]).warnings == []
     listed = json.loads(invoke("topics", shop.file, "--json"))
-    assert {topic["state"] for topic in listed if topic["on_demand"]} == {"unknown"}
+    assert {topic["state"] for topic in listed if topic["role"] in ("journal", "periods", "recounts")} == {"unknown"}
     assert "lacks Describe on topic replayed.journal" in refusal("journal", shop.file)
 
     shop.allow("operator")
@@ -178,7 +178,7 @@ def test_an_admin_creates_and_corrects_the_topics_and_a_reader_only_reads(stack:
 
     def states(*options: str) -> list[str]:
         listed = json.loads(invoke("topics", shop.admin_file, "--json", *options))
-        return [topic["state"] for topic in listed if topic["on_demand"]]
+        return [topic["state"] for topic in listed if topic["role"] in ("journal", "periods", "recounts")]
 
     assert states() == ["missing"] * 3
     assert "creates missing topics" not in invoke("topics", shop.admin_file)

@@ -132,9 +132,9 @@ def test_sent_lines_are_only_sent_again_on_request(run: Running, tmp_path: Path)
     other.write_bytes(b"".join(lines_of(range(5, 30))))
     first = send(run.pipeline, Options(file))
     assert (first.records, first.resumed_from) == (10, None)
-    with pytest.raises(SurecountError, match=r"bytes \(10 lines\) were already sent") as refused:
+    with pytest.raises(SurecountError, match="all 10 records were already sent") as refused:
         send(run.pipeline, Options(file))
-    assert refused.value.exit_code == 2
+    assert refused.value.exit_code == 1
     assert "--resume" in refused.value.hint and "--again" in refused.value.hint
     assert "nothing left to send" in str(send(run.pipeline, Options(file, resume=True)))
     with pytest.raises(SurecountError, match="is a different input"):
@@ -149,7 +149,7 @@ def test_sent_lines_are_only_sent_again_on_request(run: Running, tmp_path: Path)
     assert (grown.records, grown.resumed_from, grown.position) == (3, first.position, file.stat().st_size)
 
 
-def test_resume_is_refused_if_kafka_has_deleted_the_position(run: Running, tmp_path: Path) -> None:
+def test_a_file_is_known_and_resumed_after_kafka_has_deleted_its_group(run: Running, tmp_path: Path) -> None:
     lines = lines_of(range(5))
     file = tmp_path / "lines.jsonl"
     file.write_bytes(b"".join(lines[:3]))
@@ -158,10 +158,10 @@ def test_resume_is_refused_if_kafka_has_deleted_the_position(run: Running, tmp_p
     admin = AdminClient(clients.properties(run.pipeline.kafka))
     admin.delete_consumer_groups([group])[group].result(30)
     file.write_bytes(b"".join(lines))
-    with pytest.raises(SurecountError, match=r"Kafka has no position for ID x.*offsets\.retention\.minutes") as refused:
-        send(run.pipeline, Options(file, id="x", resume=True))
-    assert "leave out --resume" in refused.value.hint
-    check_each_once(run.pipeline, lines[:3])
+    with pytest.raises(SurecountError, match="the first 3 records were already sent with ID x"):
+        send(run.pipeline, Options(file))
+    assert send(run.pipeline, Options(file, id="x", resume=True)).records == 2
+    check_each_once(run.pipeline, lines)
 
 
 def test_a_killed_send_with_again_is_resumed_from_the_beginning(run: Running, tmp_path: Path) -> None:
@@ -206,10 +206,13 @@ def test_each_line_is_sent_once_if_a_transactions_outcome_is_unknown(
     # Step 1 registers the transactional id. Then each transaction has two steps: its offsets and its commit.
     for faulty_step in (1, 4, 5):
         steps = 0
+        others = lines_of(range(10 * faulty_step, 10 * faulty_step + 5))
+        file.write_bytes(b"".join(others))
+        lines += others
         assert send(run.pipeline, Options(file, id=f"x{faulty_step}")).records == 5
         assert steps > 7  # more than the 7 steps without a fault
     released.set()
-    assert Counter(m.value() for m in run.read(raw(run.pipeline))) == Counter(values(lines) * 4)
+    assert Counter(m.value() for m in run.read(raw(run.pipeline))) == Counter(values(lines))
 
 
 def test_a_line_that_is_too_large_for_the_topic_is_reported(run: Running, tmp_path: Path) -> None:
@@ -222,7 +225,7 @@ def test_a_line_that_is_too_large_for_the_topic_is_reported(run: Running, tmp_pa
             send(run.pipeline, Options(file, id="x", resume=resume))
         assert refused.value.exit_code == 1
     assert list(tmp_path.glob("*.rest")) == []  # the file is still there
-    with sending(tmp_path, str(run.file), "--id", "y") as process:
+    with sending(tmp_path, str(run.file), "--id", "y", "--again") as process:
         feed(process, [file.read_bytes()], last=True)
         code, output = wait_for_end(process)
     assert code == 1, output

@@ -204,12 +204,12 @@ def test_following_the_hints_gives_the_right_sum(name):
 def texts_with_options():
     """The texts of the readers and of the draft that name an option, without the conflicts between options.
 
-    Those of send.py and lines.py are about resuming, which test_lines.py and the tests with a broker follow.
+    Those about resuming are left out. The tests of sent files and those with a broker follow them.
     """
     folders = (Path(surecount.feed.send.__file__).parent, Path(sample.__file__).parent)
     sources = [file for folder in folders for file in folder.glob("*.py")]
     for source in sources:
-        if source.name in ("send.py", "lines.py", "reading.py"):
+        if source.name in ("send.py", "lines.py", "recognition.py", "sent_files.py", "reading.py"):
             continue
         for node in ast.walk(ast.parse(source.read_text())):
             if isinstance(node, ast.Constant) and isinstance(node.value, str) and "``" not in node.value:

@@ -8,7 +8,8 @@ import pytest
 
 from surecount.errors import SurecountError
 from surecount.feed.send.lines import opened
-from surecount.feed.send.send import Options, Summary, default_id, send, write_rest
+from surecount.feed.send.recognition import path_id, random_id
+from surecount.feed.send.send import Options, Summary, send, write_rest
 from surecount.model import config
 
 
@@ -22,12 +23,12 @@ def test_a_rest_file_is_never_overwritten(tmp_path: Path) -> None:
         write_rest(tmp_path / "missing" / "input.rest", [])
 
 
-def test_the_default_id_follows_from_the_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_id_of_earlier_releases_follows_from_the_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    assert default_id(Path("a b.jsonl")).startswith("a_b.jsonl-")
-    assert default_id(Path("a")) == default_id(tmp_path / "a") == default_id(Path("x/../a"))
-    assert default_id(Path("a")) != default_id(tmp_path / "x" / "a")
-    assert default_id(None) != default_id(None)
+    assert path_id(Path("a b.jsonl")).startswith("a_b.jsonl-")
+    assert path_id(Path("a")) == path_id(tmp_path / "a") == path_id(Path("x/../a"))
+    assert path_id(Path("a")) != path_id(tmp_path / "x" / "a")
+    assert random_id() != random_id()
 
 
 @pytest.mark.parametrize(

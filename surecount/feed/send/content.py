@@ -1,0 +1,72 @@
+"""Recognise an input by its records, whatever its name, compression, encoding and line ends."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from hashlib import blake2b
+from typing import Any
+
+from surecount.cluster.kafka.line_records import BLANK
+
+_BATCH_BYTES = 1 << 20
+
+
+def digest_of(record: bytes) -> str:
+    """The digest of a record, as :class:`Content` has it among its samples."""
+    return blake2b(record, digest_size=8).hexdigest()
+
+
+def records_of(lines: Iterable[bytes | None]) -> Iterator[bytes]:
+    """Yield the lines that are records, without the blanks around them."""
+    for line in lines:
+        if line and (record := line.strip(BLANK)):
+            yield record
+
+
+@dataclass(frozen=True)
+class Content:
+    """The first ``records`` of an input.
+
+    ``crc`` is the CRC-32 of them all. Unlike a hash, it can be continued from its stored value. ``samples`` are the
+    digests of the records number 1, 2, 4, 8 and so on.
+    """
+
+    records: int = 0
+    crc: int = 0
+    samples: tuple[str, ...] = ()
+
+    def followed_by(self, lines: Iterable[bytes | None]) -> Content:
+        """Return the content after further lines."""
+        content, batch, size = self, [], 0
+        for record in records_of(lines):
+            batch.append(record)
+            size += len(record)
+            if size >= _BATCH_BYTES:
+                content, batch, size = content._with(batch), [], 0
+        return content._with(batch)
+
+    def _with(self, records: list[bytes]) -> Content:
+        total = self.records + len(records)
+        samples = [*self.samples]
+        while (number := 1 << len(samples)) <= total:
+            samples.append(digest_of(records[number - self.records - 1]))
+        return Content(total, zlib.crc32(b"\n".join([*records, b""]), self.crc), tuple(samples))
+
+    def may_continue(self, earlier: Content) -> bool:
+        """Whether it has at least as many records as ``earlier``, and the same samples among them."""
+        return self.records >= earlier.records and self.samples[: len(earlier.samples)] == earlier.samples
+
+    def begins_like(self, other: Content) -> bool:
+        """Whether both have the same first two records, or the same first one if either has no more."""
+        compared = min(2, self.records, other.records)
+        return compared > 0 and self.samples[:compared] == other.samples[:compared]
+
+    @classmethod
+    def parse(cls, stored: Any) -> Content:
+        """Read what ``dataclasses.asdict`` has written. Raises ValueError, TypeError or KeyError."""
+        content = cls(int(stored["records"]), int(stored["crc"]), tuple(map(str, stored["samples"])))
+        if content.records < 0 or len(content.samples) != content.records.bit_length():
+            raise ValueError(f"{content.records} records and {len(content.samples)} samples")
+        return content
