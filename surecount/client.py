@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from decimal import Decimal
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -84,12 +85,12 @@ class Client:
         from surecount.cluster.local.stack import DEFAULT_DIRECTORY
         from surecount.model import config
 
-        self._pipeline, self._file = config.resolve(pipeline)
+        self._written, self._file = config.resolve(pipeline)
         self._directory = Path(directory or os.environ.get("SURECOUNT_DIR") or DEFAULT_DIRECTORY)
         self._flink = flink
         self._on_note = on_note or _log.warning
-        check_decode(self._file, self._pipeline)
-        for warning in security.check(self._pipeline):
+        check_decode(self._file, self._written)
+        for warning in security.check(self._written):
             self._on_note(warning)
 
     def submit(
@@ -540,6 +541,14 @@ class Client:
         flink = Flink(flink_url(self._directory, self._flink))
         voiding = Voiding(pipeline, flink, history(pipeline, flink), timeout_s, dry_run, self._on_note)
         return voiding.settle(wait_s) if asked is None else voiding.void(asked, wait_s)
+
+    @cached_property
+    def _pipeline(self) -> config.Pipeline:
+        """The pipeline, once it is known that its file names the jobs that it has."""
+        from surecount.operate.lifecycle.opening import check_mode
+
+        check_mode(self._written, self._directory, self._flink)
+        return self._written
 
     def _current(self) -> config.Pipeline:
         from surecount.operate.lifecycle.clusters import current_pipeline

@@ -11,6 +11,7 @@ from typing import Annotated, NoReturn
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util.garbage import make_no_more_heaps, sparing_modules
 from surecount._util.wording import plural
 from surecount.audit import run as auditing
@@ -91,7 +92,7 @@ def audit(
 
     With --follow, it never ends. It checks ingest and the aggregate job, but not relays and spools.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     check_decode(pipeline, loaded)
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if follow:

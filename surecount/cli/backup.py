@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
@@ -39,7 +40,7 @@ def backup(
     The jobs stop for a moment. The journal and the statements of closed periods are part of a backup. Other records
     are not: mirror the topics, or copy the brokers' disks.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
     target = folder_at(folder)
     began = clock.monotonic()
@@ -81,7 +82,7 @@ def recover(
     kept = backups.load(source)
     for path in bring_files(source, kept, pipeline):
         err.print(f"wrote {path} from the backup", soft_wrap=True)
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
     with err.status("asking Kafka") as status:
         recovery = Recovery(source, kept, loaded, cluster, status.update)

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.cli.audit_runner import Parallelism, runner_for
@@ -57,7 +58,7 @@ def close(
 
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """
-    loaded = places.located(config.load(pipeline), pipeline)
+    loaded = places.located(opening.load(pipeline, directory, flink), pipeline)
     bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())  # wrong usage needs no cluster
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if audit is not None and not audit.is_dir():

@@ -9,6 +9,7 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from surecount.operate.lifecycle import opening
 from surecount.answers.view import places
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.cluster.flink.run_ledger import Ledger
@@ -41,7 +42,7 @@ def doctor(
     """
     if unknown := [code for code in accept or () if code != _LOST]:
         raise SurecountError(f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST} only")
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
     if accept:
         for job in loaded.jobs:

@@ -11,6 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.answers.view.spans import local_time
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
@@ -87,7 +88,7 @@ def explain(
 
 
 def _ask(file: Path, request: Request, directory: Path, flink: str | None) -> _Answer:
-    pipeline = config.load(file)
+    pipeline = opening.load(file, directory, flink)
     check_decode(file, pipeline)
     has_functions = pipeline.source.decode or pipeline.source.transform
     with progress("offsets", None) as bar, nullcontext() if has_functions else _without_pandas():

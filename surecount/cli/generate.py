@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, parsed_option, print_json, progress
 from surecount.feed.encoders.encoder import Writing
@@ -43,7 +44,7 @@ def generate(
 
     Missing source topics are created. The expected results are the count and measures of each full window.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline)
     options = Options(
         events=events, keys=keys, rate=rate, seed=seed, late=late, bad=bad, duplicates=duplicates,
         disorder_ms=parsed_option("--disorder", parse_duration, disorder),

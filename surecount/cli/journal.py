@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
+from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount._util.wording import amount, plural
 from surecount.cli.backup import folder_at
@@ -35,7 +36,7 @@ def journal(
 
     The oldest entry comes first. --json prints the entries in full, each with its id.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline)
     if restore is not None:
         with err.status("comparing the backup with Kafka"):
             restored = restore_journal(loaded, folder_at(restore))

@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.accepted import ACCEPTABLE
@@ -116,7 +117,7 @@ def rescale(
 @contextmanager
 def opened(file: Path, directory: Path, flink: str | None) -> Iterator[tuple[Pipeline, Control]]:
     """Load a pipeline and connect to its jobs; show the current step on standard error."""
-    loaded = config.load(file)
+    loaded = opening.load(file, directory, flink)
     client, environment = find_cluster(directory, flink)
     with err.status("asking Flink") as status:
         yield loaded, Control(loaded, file, client, environment, status.update, on_note=print_wrapped_note)

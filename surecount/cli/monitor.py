@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 from prometheus_client import generate_latest
 
+from surecount.operate.lifecycle import opening
 from surecount._util import clock, http_server
 from surecount._util.garbage import sparing_modules
 from surecount._util.hosts import is_this_machine
@@ -107,7 +108,7 @@ def _names(files: Sequence[Path]) -> list[str]:
     """Return the names of the pipelines. Raise SurecountError if two are the same: so would be their metrics."""
     known: dict[str, Path] = {}
     for file in files:
-        name = config.load(file).name
+        name = opening.load(file).name
         if name in known:
             raise SurecountError(f"{known[name]} and {file} both describe pipeline {name!r}", "name each pipeline once")
         known[name] = file

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount._util.spreadsheet import Cell
 from surecount._util.wording import plural
@@ -32,7 +33,7 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Take the period with 
 @app.command("list")
 def list_(pipeline: PipelineFile, as_json: AsJson = False) -> None:
     """List the closed periods, in the order of closing."""
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline)
     periods = read_journal(loaded).periods.values()
     if as_json:
         print_json([*map(summary, periods)])
@@ -55,7 +56,7 @@ def _verdict(close: Close) -> str:
 @app.command()
 def show(pipeline: PipelineFile, name: Name, as_json: AsJson = False) -> None:
     """Show a period's totals, digest and verdict."""
-    close = stored.period(config.load(pipeline), name)
+    close = stored.period(opening.load(pipeline), name)
     if as_json:
         print_json(summary(close))
     else:
@@ -101,7 +102,7 @@ def export(
     """Write a period's statement, whose SHA-256 is its digest."""
     if aggregate is not None and not as_csv:
         raise SurecountError("--aggregate needs --csv", "a statement has all aggregates of its period")
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline)
     close = stored.period(loaded, name)
     with stored.exported(loaded, close, as_csv=as_csv, aggregate=aggregate) as text:
         if output is not None:
@@ -132,7 +133,7 @@ def verify(
     """
     if len(paths) > 2 or (len(paths) == 1 and digest is None and paths[0].suffix in (".jsonl", ".json", ".csv")):
         raise SurecountError("verify takes PIPELINE FILE, or FILE --digest SHA256, or PIPELINE")
-    loaded = config.load(paths[0]) if len(paths) == 2 or digest is None else None
+    loaded = opening.load(paths[0]) if len(paths) == 2 or digest is None else None
     if loaded is not None and len(paths) == 1:
         periods = read_journal(loaded).periods.values()
         checks = {f"period {close.name}": stored.verify_stored(loaded, close) for close in periods}

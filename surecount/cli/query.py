@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.answers.view import places, queries
 from surecount.answers.view.answers import Answer, Answers
 from surecount.answers.view.queries import Query
@@ -92,7 +93,7 @@ def query(
         raise SurecountError("--all and --limit: two numbers of rows", "choose one")
     if adjustments and period is None:
         raise SurecountError("--adjustments needs --period", "`surecount periods list` has the names")
-    written = config.load(pipeline)
+    written = opening.load(pipeline, directory, flink)
     loaded = with_zones(places.located(written, pipeline), places.find(directory, pipeline), flink)
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,

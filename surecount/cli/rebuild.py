@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 from rich.status import Status
 
+from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.cli.clocks import Clocks
@@ -56,7 +57,7 @@ def rebuild(
 
     If the command is killed, run it again: it continues.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     timeout_s = parsed_option("--timeout", config.parse_duration, timeout) / 1000
     options = Options(reason, dry_run, parallelism, accept or (), timeout_s)
     switching.check_options(options)

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import (
@@ -69,7 +70,7 @@ def recount(
 
     Windows that the bounds cut are taken whole. If the command is killed, run it again: the numbers change once.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     timeout_s = parsed_option("--timeout", config.parse_duration, timeout) / 1000
     options = Options(since, until, reason, aggregate or (), zone, dry_run, trust_timestamps, parallelism, timeout_s)
     recounting.check_options(loaded, options)

@@ -14,6 +14,7 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.schema_formats import shown_documents
@@ -74,7 +75,7 @@ def list_(
 
     Avro, Protobuf and JSON Schema values are shown as JSON if they can be decoded; with --json, in the field decoded.
     """
-    loaded = followed(config.load(pipeline))
+    loaded = followed(opening.load(pipeline))
     with progress("rejects", None) as bar:
         found = reading.newest(loaded, limit, reason or (), bar)
     documents = _documents(loaded, found)
@@ -128,7 +129,7 @@ def printable(data: bytes | None, length: int) -> str:
 @app.command()
 def count(pipeline: PipelineFile, as_json: AsJson = False) -> None:
     """Count rejects by reason, job and pathway."""
-    loaded = followed(config.load(pipeline))
+    loaded = followed(opening.load(pipeline))
     with progress("rejects", None) as bar:
         counts = reading.count(loaded, bar)
     by_reason: Counter[str] = Counter()
@@ -185,7 +186,7 @@ def replay(
     Kafka keeps the replayed offsets for offsets.retention.minutes of the brokers, 7 days by default. After that, the
     replay topic shows which rejects were replayed. Without that topic, --forgotten has to decide on older rejects.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     with suppress(SurecountError):  # the replay says so if it needs a function that it lacks
         check_decode(pipeline, loaded)
     with progress("rejects", None) as bar:

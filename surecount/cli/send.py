@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, err, out, parsed_option, print_json, progress
 from surecount.cli.file_options import with_reading
@@ -57,7 +58,7 @@ def send(
     Kafka keeps the position in the input, in the same transactions as the records. After a kill, run the command again
     with --resume. A file whose records the topic already has is refused under any name, with exit code 1.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline)
     give_up_ms = parsed_option("--give-up-after", parse_duration, give_up_after)
     options = sending.Options(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,

@@ -11,6 +11,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util import http_server
 from surecount.cli.audit_runner import Parallelism
 from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
@@ -53,7 +54,7 @@ def serve(
 
     If the file that view.token_file names does not exist, it is created with a random token.
     """
-    loaded, parts = config.load(pipeline), _chosen(without or [])
+    loaded, parts = opening.load(pipeline, directory, flink), _chosen(without or [])
     if sample is not None and not 0 < sample <= 1:
         raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
     if parts != ["view"]:

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress, table
 from surecount.cli.life import Accept
 from surecount.cli.notes import print_wrapped_note
@@ -43,7 +44,7 @@ def submit(
     Missing output topics are created. Without --from, the output topics must be empty: to continue stopped jobs, use
     `surecount start`.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     chosen = chosen_jobs(loaded, job, None if snapshot == LATEST else snapshot)
     cluster, environment = find_cluster(directory, flink)
     done: list[dict[str, object]] = []

@@ -27,10 +27,7 @@ topics = ["{name}.events"]
 event_time = {{ field = "ts", unit = "ms" }}   # s, ms, us, ns, rfc3339; or "kafka" for Kafka's own
 out_of_orderness = "5 s"     # how far an event time may be behind the newest one without being late
 idle_after = "30 s"          # a partition without records for this time does not hold windows open
-max_ahead = "1 min"          # a record further ahead of its Kafka timestamp is rejected
-# event_id = "id"            # count each event once; the event times of copies may be a horizon, 1 h, apart
-# deduplicate = "inline"     # with event_id: one job; "ingest" adds another, which writes a topic without copies
-# remember = "400 d"         # keep ids on disk, so that you can send an old day again
+# event_id = "id"            # count each event once, however often it is sent
 # decode = "udfs.{module}:decode"   # your own function instead of JSON; see udfs/{module}.py
 
 [[aggregate]]

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
+from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cluster.kafka import topic_plan
 from surecount.cluster.kafka.settings import BROKERS_DEFAULT
@@ -47,7 +48,7 @@ def topics(
     """
     if alter_sources and not apply:
         raise SurecountError("--alter-sources needs --apply", "add --apply, or leave out --alter-sources")
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     if apply:
         refuse_outdated(loaded)
 

@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.cli.life import Accept, OnlyJob
 from surecount.cli.notes import print_wrapped_note
@@ -42,7 +43,7 @@ def upgrade(
 
     The plan is shown first: what changes, and for how long each job is down.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     within_s = parsed_option("--within", parse_duration, within) / 1000 if within else default_within_s(loaded)
     cluster, environment = find_cluster(directory, flink)
     if as_json_ and not (yes or dry_run):

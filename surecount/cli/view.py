@@ -10,6 +10,7 @@ from typing import Annotated, Any
 
 import typer
 
+from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.answers.view import places
@@ -65,7 +66,7 @@ def view(
 
     With --listen, it serves a page and an HTTP API. The page shows the jobs of the local stack, or of --flink.
     """
-    loaded = places.located(config.load(pipeline), pipeline, above=False)
+    loaded = places.located(opening.load(pipeline, directory, flink), pipeline, above=False)
     if unknown := [code for code in accept or () if code != _GONE]:
         raise SurecountError(f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only")
     for path in places.sqlite_files(loaded):

@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import typer
 from rich.status import Status
 
+from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import (
@@ -88,7 +89,7 @@ def void(
 
     If the command is killed, run it again: the numbers change once.
     """
-    loaded = config.load(pipeline)
+    loaded = opening.load(pipeline, directory, flink)
     check_decode(pipeline, loaded)
     loaded = with_past(loaded, directory, flink, print_wrapped_note)
     wait_s, timeout_s = _seconds("--wait", wait), _seconds("--timeout", timeout)

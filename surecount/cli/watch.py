@@ -14,6 +14,7 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
+from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cli.closed_windows import ClosedWindows
@@ -49,7 +50,7 @@ def watch(
     ] = None,
 ) -> None:
     """Show windows as they close, with rates and checkpoints."""
-    loaded = followed(config.load(pipeline), directory, flink)
+    loaded = followed(opening.load(pipeline, directory, flink), directory, flink)
     with Watch(loaded, Flink(flink_url(directory, flink))) as watched:
         show(watched, (lambda elapsed: elapsed < seconds) if seconds else (lambda _: True))
 

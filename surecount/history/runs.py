@@ -56,7 +56,7 @@ class Runs:
         """Whether a run that counted differently from ``pipeline`` may have read records of these windows."""
         since = min(span.begin for span in spans)
         return any(
-            since <= _newest(run, later) and (run.code != runs[-1].code or any(differences(pipeline, job, run)))
+            since <= _newest(run, later) and (run.code != runs[-1].code or _counts_otherwise(pipeline, job, run))
             for job, runs in ((pipeline.reading_job, self.reading), (pipeline.aggregate_job, self.aggregate))
             for run, later in zip_longest(runs, runs[1:])
         )
@@ -65,6 +65,11 @@ class Runs:
         """The topics that were recreated, and those that ``pipeline`` no longer reads. ``ids`` are the present ones."""
         in_books = {topic: topic_id for topic, topic_id in ids.items() if topic not in _outside_the_books(pipeline)}
         return remembered.of_lineages(pipeline, self.reading, self.aggregate, in_books)
+
+
+def _counts_otherwise(pipeline: Pipeline, job: Job, run: Run) -> bool:
+    """Also if the run has only rejected more records as too far ahead, which ``pipeline`` would take in."""
+    return run.pipeline().source.max_ahead != pipeline.source.max_ahead or any(differences(pipeline, job, run))
 
 
 def _newest(run: Run, later: Run | None) -> int:

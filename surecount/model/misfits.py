@@ -59,7 +59,7 @@ def of_mode(*, was_inline: bool) -> Misfit:
         "deduplicate",
         f'it has run {"with" if was_inline else "without"} deduplicate = "inline", and its state does not fit '
         "the other mode",
-        "change it back",
+        f'change it back: `deduplicate = "{"inline" if was_inline else "ingest"}"`',
     )
 
 

@@ -121,7 +121,7 @@ class Trail:
             )
             rejects, scope = {at: [later[at]] for at in rejects}, {at: [later[at]] for at in scope}
         if between is not None:
-            slack = topics.pipeline.watermark_patience
+            slack = topics.pipeline.watermark_patience + topics.pipeline.source.max_ahead
             search = Search(reading.probe(now, collector.clock), self._steps)
             scope = search.find(sources, [(between[0] - slack, between[1] + slack)]) | replays
             spread = 2 * topics.pipeline.performance.batch_records  # ingest reorders the records of a batch

@@ -195,9 +195,12 @@ def rest_address(url: str) -> str:
 def settings_for(pipeline: Pipeline) -> str:
     """The pipeline as JSON for the shipped code, without settings that have their default value.
 
-    The code may be that of an earlier run, which refuses settings that it does not know.
+    The code may be that of an earlier run, which refuses settings that it does not know. It also has other
+    defaults for ``horizon`` and ``max_ahead``, so these are always stated.
     """
-    return json.dumps(pipeline.model_dump(mode="json", exclude_defaults=True))
+    settings = pipeline.model_dump(mode="json", exclude_defaults=True)
+    settings["source"] |= pipeline.source.model_dump(mode="json", include={"horizon", "max_ahead"})
+    return json.dumps(settings)
 
 
 def pointer(snapshot: str) -> str:

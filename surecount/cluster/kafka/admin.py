@@ -188,6 +188,10 @@ class Admin:
             return False
         return True
 
+    def names_if_answering(self) -> set[str]:
+        """The names of all topics that this user may describe. Raises NoBrokerError if the first attempt fails."""
+        return {*self._call(lambda: self._client.list_topics(timeout=self._timeout_s)).topics}
+
     def current(self) -> Kafka:
         """The cluster at the addresses of its present brokers. A new client of it meets none that was cut off."""
         servers = ",".join(sorted(map(address_of, self.brokers().values())))

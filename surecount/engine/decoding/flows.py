@@ -50,6 +50,7 @@ class Waiting:
 
     - ``newest``: the latest start of a window that received records.
     - ``since``: when ``newest`` became more than ``patience_ms`` ahead of the watermark, by the worker's clock; else 0.
+      A window that starts in the future counts as starting now.
     - ``moved``: when the watermark was last seen to advance.
 
     The values are updated only when records arrive.
@@ -66,7 +67,7 @@ class Waiting:
         self.newest = max(self.newest, newest)
         if watermark != self._watermark:
             self._watermark, self.moved = watermark, now_ms
-        if self.newest - watermark <= self.patience_ms:
+        if min(self.newest, now_ms) - watermark <= self.patience_ms:
             self.since = 0
         elif not self.since:
             self.since = now_ms

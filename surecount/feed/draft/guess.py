@@ -20,6 +20,7 @@ from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
 from surecount.model.config import format_duration
 from surecount.model.config.aggregate import Aggregate
+from surecount.model.config.defaults import memory_of
 from surecount.model.config.fields import EventTimeField
 from surecount.model.config.names import FieldPath
 
@@ -103,8 +104,6 @@ class _Guess:
         self._check_sums(sums, keys, ids, times)
         window_ms = self._window(times)
         if ids:
-            self._source.settings["deduplicate"] = "inline"
-            self._source.remark("deduplicate", 'One job. "ingest" adds another, which writes a topic without copies.')
             self._horizon(window_ms, behind_ms, has_times=times is not None)
         if (largest := max(map(len, sample.records))) > _DEFAULT_MAX_VALUE:
             self._source.settings["max_value"] = f"{min(31, 2 * (largest >> 20) + 2)} MiB"
@@ -286,7 +285,7 @@ class _Guess:
             source.settings["out_of_orderness"] = format_duration(_rounded(behind_ms if behind_ms <= _HOUR else 0))
             fate = "Windows wait for them" if behind_ms <= _HOUR else "Late ones still count, as corrections"
             source.remark("out_of_orderness", f"Records are out of order by up to {_about(behind_ms)}. {fate}.")
-        if ahead_ms > _MINUTE:
+        if ahead_ms > _HOUR:
             source.settings["max_ahead"] = format_duration(min(_rounded(ahead_ms), _LONGEST_AHEAD))
             source.remark("max_ahead", f"Times are up to {_about(ahead_ms)} in the future. Later ones are rejected.")
         return behind_ms
@@ -375,18 +374,14 @@ class _Guess:
         return True
 
     def _horizon(self, window_ms: int, behind_ms: int, *, has_times: bool) -> None:
-        source, needed_ms = self._source, window_ms + max(behind_ms, _HOUR)
-        covers = "older records are rejected. It has to cover the window and the disorder."
-        if needed_ms <= _DAY or not has_times:  # without them, a copy has a new event time
+        """Set how long ids are kept, where the defaults would be too short."""
+        source, needed_ms = self._source, window_ms + behind_ms
+        if not has_times and needed_ms > _DAY:
             source.settings["horizon"] = format_duration(_rounded(needed_ms))
-            source.remark("horizon", f"How long ids are remembered; {covers}")
-            if has_times:
-                source.remark("horizon", 'To send old events again, add remember = "400 d": it keeps ids on disk.')
-            return
-        source.settings["horizon"] = format_duration(_DAY)
-        source.remark("horizon", "How far apart the event times of two copies may be. Its ids need memory.")
-        source.settings["remember"] = format_duration(_rounded(needed_ms, (*_ROUND_MS, *_ROUND_YEARS_MS)))
-        source.remark("remember", f"How long ids stay on disk, to find old copies; {covers}")
+            source.remark("horizon", "A copy has a new event time. It is found if it comes within this time.")
+        elif needed_ms > memory_of(window_ms):
+            source.settings["remember"] = format_duration(_rounded(needed_ms, (*_ROUND_MS, *_ROUND_YEARS_MS)))
+            source.remark("remember", "How long ids stay on disk. It covers the disorder: older records are rejected.")
 
     def _keys(self) -> list[Column]:
         if self._wishes.keys is None:

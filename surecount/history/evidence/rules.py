@@ -108,11 +108,16 @@ class Rules:
             parts[f"{measure.kind} {measure.field.name}"] = _digest(measure.field)
         return parts
 
-    def since_upgrade(self, earlier: Rules, name: str, *, has_rejects: bool = False) -> Difference:
+    def since_upgrade(
+        self, earlier: Rules, name: str, *, has_rejects: bool = False, has_rejects_ahead: bool = False
+    ) -> Difference:
         """How they differ for an aggregate from ``earlier`` rules of the same generation.
 
-        ``has_rejects`` says that its windows lack invalid records, which may be valid now.
+        ``has_rejects`` says that its windows lack invalid records, which may be valid now. ``has_rejects_ahead``
+        says that some of these were too far ahead. Without such records, a longer ``max_ahead`` changes no number.
         """
+        if not has_rejects_ahead:
+            earlier = earlier._accepting_as_far_ahead(self)
         difference = compare(earlier.parts.get(name), self.parts[name])
         changed = [part for part in difference.changed if part in _MIXING]
         # A measure that has changed is a new one, which the earlier rules lacked.
@@ -121,13 +126,19 @@ class Rules:
             changed.append(OTHER_FIELDS)
         return Difference(tuple(changed), tuple(added))
 
+    def _accepting_as_far_ahead(self, later: Rules) -> Rules:
+        if self.spec.max_ahead_ms >= later.spec.max_ahead_ms:
+            return self
+        return replace(self, spec=replace(self.spec, max_ahead_ms=later.spec.max_ahead_ms))
+
     def defines_alike(self, other: Rules, name: str) -> bool:
         """Whether both have an aggregate with the same key, windows, filter and measures."""
         return self.spec.by_name.get(name) == other.spec.by_name.get(name)
 
-    def source_unlike(self, other: Rules) -> list[str]:
-        """The shared parts that differ, as far as an upgrade would mix them."""
-        return [part for part in _MIXING if self.of_source.get(part) != other.of_source.get(part)]
+    def source_unlike(self, earlier: Rules) -> list[str]:
+        """The shared parts that differ, as far as an upgrade would mix them. A longer ``max_ahead`` does not."""
+        theirs = earlier._accepting_as_far_ahead(self).of_source
+        return [part for part in _MIXING if self.of_source.get(part) != theirs.get(part)]
 
     def chooses_other_records(self, earlier: Rules) -> bool:
         """Whether a setting has changed which records count. The job then marks its open windows as partial."""
@@ -239,16 +250,20 @@ def other_rules(
     spans: Sequence[Span],
     *,
     has_rejects: bool = False,
+    has_rejects_ahead: bool = False,
     code: str | None = None,
 ) -> Iterator[OtherRules]:
     """Yield the parts of ``spans`` that were counted by other rules than ``pipeline`` has, and not recounted since.
 
-    ``has_rejects`` says that they lack invalid records. The present ``code`` is by default that of the newest run.
+    ``has_rejects`` says that they lack invalid records, and ``has_rejects_ahead`` that some were too far ahead. The
+    present ``code`` is by default that of the newest run.
     """
     code = code_of_jobs(history) if code is None else code
     present = {behind: Rules.of(pipeline, code or "", behind_ingest=behind) for behind in (False, True)}
     for span, rules, until_ms, is_behind_ingest, is_recorded in countings(pipeline, history, journal, spans):
-        difference = present[is_behind_ingest].since_upgrade(rules, span.aggregate, has_rejects=has_rejects)
+        difference = present[is_behind_ingest].since_upgrade(
+            rules, span.aggregate, has_rejects=has_rejects, has_rejects_ahead=has_rejects_ahead
+        )
         if not is_recorded:
             difference = difference._replace(changed=(*difference.changed, UNRECORDED))
         if difference.names:

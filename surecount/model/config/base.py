@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from pydantic import (
     BaseModel,
@@ -54,6 +54,16 @@ class Model(BaseModel):
     dumped_if_set: ClassVar[tuple[str, ...]] = ()
     """Settings that dumps leave out while they have their default. List each new setting here: the run ledger compares
     dumps, and an earlier release has to read those of a file without new settings."""
+
+    def is_stated(self, setting: str) -> bool:
+        """Whether the file states a setting. A stored configuration states all that it has."""
+        return setting in self.model_fields_set
+
+    def with_defaults(self, **values: Any) -> Self:
+        """A copy with these values, which count as not stated."""
+        copy = self.model_copy()
+        copy.__dict__.update(values)
+        return copy
 
     @field_validator("*", mode="wrap")
     @classmethod

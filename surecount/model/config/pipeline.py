@@ -6,13 +6,14 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple, Self
 
-from pydantic import Field, PrivateAttr, ValidationInfo, model_validator
+from pydantic import Field, ModelWrapValidatorHandler, PrivateAttr, ValidationInfo, model_validator
 
 from surecount.errors import SurecountError
 from surecount.model import spec as specs
 from surecount.model.config.aggregate import Aggregate
 from surecount.model.config.audit import Audit
 from surecount.model.config.base import Model, is_stored
+from surecount.model.config.defaults import memory_of
 from surecount.model.config.field_conflicts import check_format, check_names, check_nesting, check_types
 from surecount.model.config.generations import default_topic, in_generation
 from surecount.model.config.job import Job
@@ -28,7 +29,6 @@ from surecount.model.config.view import View
 from surecount.model.headers import PREFIX
 
 _WATERMARK_MARGIN_MS = 60_000
-_WEEK_MS = 7 * specs.DAY_MS
 _INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 
 
@@ -124,12 +124,30 @@ class Pipeline(Model):
             kinds = [kind for kind, setting in Topics.model_fields.items() if setting.is_required()]
             aggregates = data["aggregate"] if isinstance(data.get("aggregate"), list) else []
             kinds += ["running"] if any(_given(one, "running") is not None for one in aggregates) else []
-            kinds += ["dropped"] if _given(data.get("source"), "deduplicate") == "inline" else []
             defaults = {kind: default_topic(data["name"], data.get("generation", 1), kind) for kind in kinds}
             given = data.get("topics", {})
             if isinstance(given, dict):
                 data = {**data, "topics": {**defaults, **given}}
         return data
+
+    @model_validator(mode="wrap")
+    @classmethod
+    def _default_deduplication(cls, data: Any, validate: ModelWrapValidatorHandler[Self], info: ValidationInfo) -> Self:
+        """Fill in ``source.deduplicate`` and ``source.remember``. A stored configuration keeps what it had."""
+        pipeline = validate(data)
+        if not isinstance(data, dict):
+            return pipeline
+        source, topics = pipeline.source, pipeline.topics
+        if source.event_id is not None and not is_stored(info):
+            needs_ingest = any(_given(data.get("topics"), kind) is not None for kind in ("clean", "duplicates"))
+            if not source.is_stated("deduplicate"):
+                source = source.with_defaults(deduplicate="ingest" if needs_ingest else "inline")
+            if source.remember is None:
+                source = source.with_defaults(remember=max(pipeline.memory, source.horizon))
+        if source.deduplicate == "inline" and topics.dropped is None:
+            topics = topics.model_copy(update={"dropped": pipeline._default_topic("dropped")})
+        pipeline.__dict__.update(source=source, topics=topics)
+        return pipeline
 
     @model_validator(mode="after")
     def _names_differ(self) -> Self:
@@ -491,17 +509,17 @@ class Pipeline(Model):
 
         A month counts as 31 days, so a monthly meter has 69 days.
         """
-        longest_ms = max(aggregate.windows.length_ms for aggregate in self.aggregate)
-        return 2 * longest_ms + _WEEK_MS
+        return memory_of(max(aggregate.windows.length_ms for aggregate in self.aggregate))
 
     @property
     def watermark_patience(self) -> int:
         """How far records may be ahead of the watermark when a job has caught up, in ms of event time.
 
-        The sum of out-of-orderness, clocks that are ahead, the wait for a silent partition, and a minute of margin.
+        The sum of out-of-orderness, clocks that differ, the wait for a silent partition, and a minute of margin. An
+        event time in the future counts as the present: its window waits for the clock, and not for the watermark.
         """
         source = self.source
-        patience: int = source.out_of_orderness + source.max_ahead + source.idle_after + _WATERMARK_MARGIN_MS
+        patience: int = source.out_of_orderness + source.clock_slack + source.idle_after + _WATERMARK_MARGIN_MS
         return patience
 
     def group_id(self, user: str) -> str:

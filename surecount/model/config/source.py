@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, model_validator
+from pydantic import Field, ValidationInfo, model_validator
 
 from surecount.model import spec as specs
-from surecount.model.config.base import Model
+from surecount.model.config.base import Model, is_stored
 from surecount.model.config.cloudevents import with_cloudevents
 from surecount.model.config.conditions import Bound, Check, Choice, Condition
 from surecount.model.config.fields import EventTimeField, KeyField, key_field
@@ -22,6 +22,9 @@ from surecount.model.registry.schemas import TYPES, Schema
 __all__ = ["Bound", "Check", "Choice", "EventTimeField", "Kafka", "KeyField", "Pathway", "Source", "key_field"]
 
 _OF_SCHEMA_FILES = ("schema_file", "schema_message", "schema_text", "schema_imports")
+_CLOCK_SLACK_MS = 60_000
+_UP_TO_0_5 = {"horizon": "1 h", "max_ahead": "1 min"}
+"""The defaults of earlier releases. Since 0.6.0, whatever is stored states these settings."""
 
 
 class Kafka(Clients):
@@ -90,16 +93,17 @@ class Source(Model):
     """The field that holds the event time, or `kafka` for the record's timestamp."""
     event_id: FieldPath | KeyField | Annotated[list[FieldPath | KeyField], Field(min_length=1)] | None = None
     """The field or fields that identify an event. If set, each event counts once."""
-    deduplicate: Literal["ingest", "inline"] = "ingest"
-    """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
-    `ingest`: a separate job, which writes each event once to `topics.clean`. Only `rebuild` changes it."""
-    horizon: duration("1 s", "400 d") = 3_600_000  # type: ignore[valid-type]
+    deduplicate: Literal["ingest", "inline"] = Field(default_factory=lambda: "ingest")
+    """Which job removes duplicates. `inline`: the aggregate job. `ingest`: a separate job, which writes each event once
+    to `topics.clean`. Default: `inline`, unless the file names `topics.clean` or `topics.duplicates`, or has no
+    `event_id`. Only `rebuild` changes it."""
+    horizon: duration("1 s", "400 d") = specs.DAY_MS  # type: ignore[valid-type]
     """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
     Longer: more memory; for old copies, prefer `remember`."""
-    remember: duration("1 s", "3660 d") | None = None  # type: ignore[valid-type]
+    remember: duration("1 s", "36500 d") | None = None  # type: ignore[valid-type]
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
     its id came within `horizon` of its event time, and else it counts.
-    Without it, such a record is rejected."""
+    An older one is rejected. Default: twice the longest window and a week, and no less than the job has had."""
     where: list[Condition] = Field(default_factory=list)
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: list[Check] = Field(default_factory=list)
@@ -108,7 +112,7 @@ class Source(Model):
     """How far the watermark stays behind the newest event time. Longer: fewer corrections, later results."""
     idle_after: duration("1 s", "1 d") = 30_000  # type: ignore[valid-type]
     """Time without records after which a partition no longer holds back the watermark."""
-    max_ahead: duration("0 s", "365 d") = 60_000  # type: ignore[valid-type]
+    max_ahead: duration("0 s", "365 d") = 3_600_000  # type: ignore[valid-type]
     """How far an event time may be ahead of the record's Kafka timestamp. Records further ahead are rejected."""
     max_value: size_between("1 KiB", "31 MiB") = 1 << 20  # type: ignore[valid-type]
     """Largest value accepted. Records with larger values are rejected."""
@@ -122,6 +126,11 @@ class Source(Model):
         if not isinstance(data, dict) or data.get("format") != "cloudevents":
             return data
         return {"event_time": {"field": "time", "unit": "rfc3339"}, "event_id": ["source", "id"], **data}
+
+    @model_validator(mode="before")
+    @classmethod
+    def _default_times(cls, data: Any, info: ValidationInfo) -> Any:
+        return {**_UP_TO_0_5, **data} if isinstance(data, dict) and is_stored(info) else data
 
     @model_validator(mode="before")
     @classmethod
@@ -174,12 +183,20 @@ class Source(Model):
             return self
         if self.event_id is None:
             raise ValueError("remember keeps event ids, but there are none; set event_id, or remove remember")
+        if not self.is_stated("horizon"):
+            self.__dict__["horizon"] = min(self.horizon, self.remember)
         if self.remember < self.horizon:
             raise ValueError(
                 f'remember = "{format_duration(self.remember)}" is shorter than horizon = '
                 f'"{format_duration(self.horizon)}"; both count back from the watermark, so raise remember or remove it'
             )
         return self
+
+    @property
+    def clock_slack(self) -> int:
+        """How far the clocks of healthy machines may differ, in ms. No watermark follows a record further ahead."""
+        slack: int = min(self.max_ahead, _CLOCK_SLACK_MS)
+        return slack
 
     @property
     def schemas(self) -> specs.Format | None:

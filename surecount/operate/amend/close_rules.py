@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from surecount._util.code_digests import are_different
 from surecount.audit.books.differences import Difference
 from surecount.audit.books.report import Report
-from surecount.engine.fields.reasons import DECODE_FAILED, TRANSFORM_FAILED
+from surecount.engine.fields.reasons import DECODE_FAILED, EVENT_TIME_AHEAD, TRANSFORM_FAILED
 from surecount.engine.windowing import window_bounds
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.rules import (
@@ -57,7 +57,8 @@ class PeriodRules:
         self._obstacle = obstacle
         self._code_of_jobs = code_of_jobs(history)
         has_rejects = any(reason != TOO_OLD for reason in reasons)
-        self._others = [*other_rules(pipeline, history, journal, period.spans, has_rejects=has_rejects)]
+        lacking = {"has_rejects": has_rejects, "has_rejects_ahead": EVENT_TIME_AHEAD in reasons}
+        self._others = [*other_rules(pipeline, history, journal, period.spans, code=None, **lacking)]
 
     @property
     def parts(self) -> dict[str, dict[str, str]]:

@@ -30,6 +30,7 @@ from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
 from surecount.history.periods.bounds import zone_of
 from surecount.history.retired import with_retired
+from surecount.history.defaults import continuing
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
 from surecount.history.versions import NO_PAST
@@ -186,7 +187,7 @@ class _Attempt:
             self._note(f"{message}: a recount needs `surecount upgrade` first")
         # The windows have the bounds that the job gives them, whatever tzdata is installed here.
         self._zones = rules_in(self._runs.aggregate[-1], pipeline)
-        self._as_written = pipeline = with_retired(pipeline, flink, self._note)
+        self._as_written = pipeline = with_retired(continuing(pipeline, self._runs.reading), flink, self._note)
         self._pipeline = resolved(following(pipeline, self._zones))
         self._history = history(pipeline, flink)
         self._limits = recount_limits.limits(self._pipeline, self._runs.aggregate[-1].limits, self._note)

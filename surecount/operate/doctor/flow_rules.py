@@ -76,7 +76,7 @@ JobRule = Callable[[RunningJob], Iterable[Finding]]
 
 def check_watermark(job: RunningJob) -> Iterator[Finding]:
     """The watermark is not in the future, windows do not wait for it, and no producer's clock is fast."""
-    flow, latest = job.flow, job.now_ms + job.pipeline.source.max_ahead + CLOCKS_MS
+    flow, latest = job.flow, job.now_ms + job.pipeline.source.clock_slack + CLOCKS_MS
     if flow.watermark_ms is not None and flow.watermark_ms > latest:
         yield Finding(
             "fail",
@@ -129,7 +129,8 @@ def _check_windows(job: RunningJob) -> Finding:
 def _waits_too_long(job: RunningJob) -> bool:
     """Whether windows have waited for too long, other than while the job catches up."""
     flow = job.flow
-    ahead = float("inf") if flow.watermark_ms is None else (flow.newest_ms or 0) - flow.watermark_ms
+    newest_ms = min(flow.newest_ms or 0, job.now_ms)  # the windows of a fast clock wait for their time
+    ahead = float("inf") if flow.watermark_ms is None else newest_ms - flow.watermark_ms
     if ahead <= job.pipeline.watermark_patience or not _long_ago(job, flow.since_ms):
         return False
     return _is_stuck(job) or flow.pending <= flow.rate * BEHIND_S

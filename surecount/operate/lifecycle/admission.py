@@ -41,6 +41,8 @@ from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
 from surecount.errors import DeniedError, SurecountError
+from surecount.history.defaults import continuing, note_of_defaults
+from surecount.operate.lifecycle.opening import check_mode_on
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import EVEN, HASHED
@@ -180,6 +182,7 @@ class _Admission:
     def answer(self) -> Answer:
         if self._request.launcher == APPLICATION:
             _await_kafka(self._pipeline)
+        check_mode_on(self._pipeline, self._flink)
         return self._with_ledger(self._folders())
 
     def _check_first_run(self) -> None:
@@ -262,9 +265,10 @@ class _Admission:
         return folders
 
     def _with_ledger(self, folders: Folders) -> Answer:
-        request, pipeline, job = self._request, self._pipeline, self._job
+        request, job = self._request, self._job
         ledger = Ledger(folders.savepoints, job.name)
         runs = ledger.runs()
+        pipeline = continuing(self._pipeline, runs)
         earlier = self._before_this_start(folders, runs)
         self.accepting = launcher_rules.acceptance(request.accept, earlier)
         start = submit.Start(pipeline, job, request.parallelism, request.bounded, None, self.accepting.codes, None)
@@ -302,6 +306,8 @@ class _Admission:
                 for new in (*known[len(runs) :], run):
                     submit.record(new, ledger, known, code, jars)
             users_code = self._users_code(code)
+        if note := note_of_defaults(pipeline, job.name, earlier):
+            self._on_note(note)
         if run.recovery_number:
             submit.commit_offsets(job, origin)
         self._on_note(f"{job.name} is run {run.number} in the run ledger, and starts from {run.snapshot or 'nothing'}")

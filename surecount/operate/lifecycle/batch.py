@@ -23,6 +23,7 @@ from surecount.model.config import Pipeline
 # The time to fill a database grows with the results. The limit only ends a wait that would be endless.
 _FILLED_S = 3_600.0
 _ALL_ROWS = 1 << 62
+_ALL_IDS, _ALL_ORIGINS = "36500 d", "400 d"
 
 
 @contextmanager
@@ -38,7 +39,10 @@ def temporary_stack() -> Iterator[Stack]:
 
 
 def moved(pipeline: Pipeline, servers: str, folder: Path) -> Pipeline:
-    """Return the pipeline with these brokers and a database in ``folder``, and with no address or login of its own."""
+    """Return the pipeline with these brokers and a database in ``folder``, and with no address or login of its own.
+
+    It remembers all ids.
+    """
     data = pipeline.model_dump(mode="json", exclude_none=True)
     data.pop("generation", None)  # nothing came before it there
     data["kafka"] = {"bootstrap_servers": servers}
@@ -50,6 +54,11 @@ def moved(pipeline: Pipeline, servers: str, folder: Path) -> Pipeline:
             settings["topics"] = [f"{pathway.name}.{topic}" for topic in pathway.topics]
         for name in ("bootstrap_servers", "properties", "security"):
             settings.pop(name, None)
+    # A file may be in any order, so no record is too old.
+    if pipeline.source.event_id is not None:
+        data["source"]["remember"] = _ALL_IDS
+    elif pipeline.deduplicates:
+        data["source"]["horizon"] = _ALL_ORIGINS
     return config.parse(data, pipeline.name)
 
 

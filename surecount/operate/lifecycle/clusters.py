@@ -11,6 +11,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.own_client import environment_for
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
+from surecount.history.defaults import with_ids_of_job
 from surecount.history.generations import current
 from surecount.history.ledger import LostRunError, assumed_history, history
 from surecount.history.retired import with_retired
@@ -54,14 +55,15 @@ def current_pipeline(
 def with_past(
     pipeline: Pipeline, directory: Path | None, flink: str | None, on_note: Callable[[str], object]
 ) -> Pipeline:
-    """Add the retired source topics and the job's rules of time zones, if there is a run ledger.
+    """Add the retired source topics, and the job's rules of time zones and memory of ids, if there is a run ledger.
 
     Whoever needs that says so if there is none.
     """
     with suppress(SurecountError):
         if directory is not None:
             cluster = Flink(flink_url(directory, flink))
-            return with_retired(with_rules_of_job(pipeline, cluster), cluster, on_note)
+            as_run = with_ids_of_job(with_rules_of_job(pipeline, cluster), cluster)
+            return with_retired(as_run, cluster, on_note)
     return pipeline
 
 

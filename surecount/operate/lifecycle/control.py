@@ -20,6 +20,8 @@ from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.journal.generations import check_not_outdated
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
+from surecount.cluster.flink.launch import WaitingClient
+from surecount.history.defaults import note_of_defaults
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
 from surecount.operate.doctor import Row, check_start, refuse_failed
@@ -139,6 +141,13 @@ class Control(Life):
             return {}
         self._prepare([plan.job for plan in changing], parallelism, accepted)
         return self._upgrade().run(changing, within_s=within_s, parallelism=parallelism, accepted=accepted)
+
+    def _start(
+        self, job: Job, snapshot: str, parallelism: int | None, accepted: Collection[str], waiting: WaitingClient | None
+    ) -> str:
+        if not job.is_relay and (note := note_of_defaults(self._pipeline, job.name, self.ledger(job).runs())):
+            self._on_note(note)
+        return super()._start(job, snapshot, parallelism, accepted, waiting)
 
     def _upgrade(self) -> Upgrade:
         return Upgrade(self._pipeline, self._file, self._flink, self._environment, self._on_step)

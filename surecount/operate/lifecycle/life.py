@@ -20,6 +20,7 @@ from surecount.cluster.flink.run_ledger import Ledger, Run, hash_of, newest, run
 from surecount.cluster.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
 from surecount.cluster.flink.steps import OnStep, Step, ignore_step, noted
 from surecount.errors import SurecountError
+from surecount.history.defaults import continuing
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.stored import config_of
@@ -333,7 +334,7 @@ class Life:
         last = newest(self.ledger(job).runs())
         if last is None or self._code is not None:
             return
-        has_other_settings = last.config_hash != hash_of(config_of(self._pipeline))
+        has_other_settings = last.config_hash != hash_of(config_of(continuing(self._pipeline, [last])))
         if has_other_settings or placement_rules.conflict(self._pipeline, job, last):
             self._on_note(
                 f"another command started run {last.number} of {job.name} with another version of the pipeline "

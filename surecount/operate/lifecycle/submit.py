@@ -27,6 +27,7 @@ from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
 from surecount.errors import SurecountError
+from surecount.history.defaults import continuing
 from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
@@ -101,7 +102,7 @@ def submit(
     if not any(run.adopted for run in runs):
         check_begun_by_rebuild(pipeline, ledger)
     check_never_inline(pipeline, job, folders)
-    start = Start(pipeline, job, parallelism, bounded, snapshot, accepted, code)
+    start = Start(continuing(pipeline, runs), job, parallelism, bounded, snapshot, accepted, code)
     if unsubmitted := _unsubmitted_run(job, flink, folders, runs):
         start = _as_recorded(start, unsubmitted, ledger)
     origin = _origin(start, folders, runs, environment, is_recorded=unsubmitted is not None)
@@ -342,7 +343,7 @@ def build_successor(
     """
     ledger = Ledger(Folders.of(flink).savepoints, job.name)
     runs = ledger.runs()
-    last = runs[-1]
+    pipeline, last = continuing(pipeline, runs), runs[-1]
     if refusals := [*refused_successor(pipeline, job, last, runs, parallelism)]:
         raise SurecountError("\n".join(map(str, refusals)), exit_code=1)
     check_decode(pipeline_file, pipeline)

@@ -14,6 +14,7 @@ from surecount.cluster.flink.job_jars import SHIPPED, hashes
 from surecount.cluster.flink.launchers import CLUSTER
 from surecount.cluster.flink.run_ledger import Run, hash_of
 from surecount.engine.windowing.aggregate_changes import added_measures
+from surecount.history.defaults import continuing
 from surecount.history.evidence.rules import WINDOW, Rules
 from surecount.model.config import Job, Pipeline, format_duration
 from surecount.model.config.conditions import Condition
@@ -86,7 +87,7 @@ def plan(
     """
     if run is None:
         return Plan(job, None, ("the job is new",))
-    was = run.pipeline()
+    was, pipeline = run.pipeline(), continuing(pipeline, [run])
     code = run.code if code is None else code
     changes = (
         *_aggregates(was, pipeline),

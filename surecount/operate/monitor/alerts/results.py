@@ -32,7 +32,7 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
     # While input is quiet, the clock advances the watermark of the aggregate job, but not that of ingest.
     watermark = select(pipeline, catalog.WATERMARK, job="aggregate")
     quiet_ms = source.idle_after + (2 * pipeline.checkpoint.interval if pipeline.has_ingest else 0)
-    in_future = f"{select(pipeline, catalog.WATERMARK)} - time() > {seconds(source.max_ahead + CLOCKS_MS)}"
+    in_future = f"{select(pipeline, catalog.WATERMARK)} - time() > {seconds(source.clock_slack + CLOCKS_MS)}"
     # Events that arrive on several pathways are duplicates.
     unusual = "rejected|late" if len(pipeline.pathways) > 1 else f"rejected|late|{flows.DUPLICATES}"
     pending, differences = select(pipeline, catalog.PENDING), select(pipeline, catalog.AUDIT_DIFFERENCES)

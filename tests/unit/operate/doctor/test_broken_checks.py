@@ -92,7 +92,7 @@ def test_a_forbidden_folder_is_a_lacking_right(monkeypatch, tmp_path, error, kin
 @pytest.fixture
 def run_doctor(monkeypatch, tmp_path):
     """Run the command on changes of healthy facts, one for each look. Returns the states that are not ok."""
-    monkeypatch.setattr("surecount.cli.doctor.config.load", lambda _: FACTS.pipeline)
+    monkeypatch.setattr("surecount.model.config.load", lambda _: FACTS.pipeline)
     monkeypatch.setattr("surecount.cli.doctor.find_cluster", lambda *_: (SimpleNamespace(free_slots=int), {}))
     monkeypatch.setattr(doctor, "Admin", lambda _, **__: SimpleNamespace(metadata=dict))
     monkeypatch.setattr(doctor.lost_state, "with_witnesses", lambda facts, _: facts)

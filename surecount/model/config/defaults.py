@@ -1,0 +1,46 @@
+"""The defaults of ``[source]`` that follow from the rest of a file, or from the run before. Pure.
+
+A stored configuration never gets them. If it lacks ``deduplicate``, it had the ingest job, and if it lacks
+``remember``, it remembered nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from surecount.model.config.units import format_duration
+from surecount.model.spec import DAY_MS
+
+if TYPE_CHECKING:
+    from surecount.model.config.pipeline import Pipeline
+
+_SHOWN = ("horizon", "remember", "max_ahead")
+
+
+def memory_of(longest_window_ms: int) -> int:
+    """The memory of a pipeline with this longest window, in ms: twice that, and a week."""
+    return 2 * longest_window_ms + 7 * DAY_MS
+
+
+def keeping_ids(pipeline: Pipeline, was: Pipeline) -> Pipeline:
+    """The pipeline as it continues a run that ``was``. Only a ``source.remember`` in the file shortens that of the run.
+
+    So no ids are forgotten because the aggregate with the longest window is removed.
+    """
+    source, had_ms = pipeline.source, was.source.remember
+    if source.remember is None or source.is_stated("remember") or had_ms is None or had_ms <= source.remember:
+        return pipeline
+    return pipeline.model_copy(update={"source": source.with_defaults(remember=had_ms)})
+
+
+def changed_defaults(was: Pipeline, now: Pipeline) -> Iterator[str]:
+    """Name the values that differ from those of a run, although the file does not state them."""
+    for name in _SHOWN:
+        before, after = getattr(was.source, name), getattr(now.source, name)
+        if before != after and not now.source.is_stated(name):
+            yield f"source.{name}: {_text(before)} → {_text(after)}"
+
+
+def _text(ms: int | None) -> str:
+    return "not set" if ms is None else format_duration(ms)

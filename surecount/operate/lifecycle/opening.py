@@ -1,0 +1,56 @@
+"""Open a pipeline file for a command that reaches Kafka, Flink or the run ledger."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from surecount.cluster.flink.rest import Flink
+from surecount.cluster.kafka.admin import Admin
+from surecount.errors import SurecountError
+from surecount.history import defaults
+from surecount.model import config
+from surecount.model.config import Pipeline
+from surecount.operate.lifecycle.clusters import briefly, cluster_if_any
+
+
+def load(file: Path, directory: Path | None = None, flink: str | None = None) -> Pipeline:
+    """Load a pipeline file, and :func:`check_mode`. ``directory`` and ``flink`` name the command's cluster, if any."""
+    pipeline = config.load(file)
+    check_mode(pipeline, directory, flink)
+    return pipeline
+
+
+def check_mode(pipeline: Pipeline, directory: Path | None, flink: str | None) -> None:
+    """Raise SurecountError if the pipeline has an ingest job, and its file leaves that to the default."""
+    if defaults.is_inline_by_default(pipeline):
+        check_mode_on(pipeline, None if directory is None else cluster_if_any(directory, flink))
+
+
+def check_mode_on(pipeline: Pipeline, flink: Flink | None) -> None:
+    """The same with a client of the cluster. Kafka and the run ledger each tell it, so either may be out of reach."""
+    if not defaults.is_inline_by_default(pipeline):
+        return
+    has_ingest = defaults.has_ingest_topics(pipeline, _topics(pipeline))
+    if has_ingest or (has_ingest is None and _ledger_has_ingest(pipeline, flink)):
+        raise defaults.lacks_ingest(pipeline)
+
+
+def _topics(pipeline: Pipeline) -> set[str]:
+    """The names of all topics that this user may see. A command that needs Kafka says itself that it is down."""
+    with suppress(SurecountError):
+        return Admin(pipeline.kafka).names_if_answering()
+    return set()
+
+
+def _ledger_has_ingest(pipeline: Pipeline, flink: Flink | None) -> bool:
+    """False if the run ledger cannot be read within a few seconds."""
+    found = [False]
+
+    def ask(cluster: Flink) -> None:
+        with suppress(SurecountError, ValueError, KeyError, TypeError):
+            found.append(defaults.has_ingest_runs(pipeline, cluster))
+
+    if flink is not None:
+        briefly(lambda: ask(flink))
+    return found[-1]
