@@ -90,7 +90,7 @@ def _default(model: type[Model], name: str, info: FieldInfo) -> str | None:
         return f'"NAME.{name}"' if model is Topics else "" if info.annotation is Topics else None
     factory: Any = info.default_factory
     default = info.default if factory is None else factory()
-    if default is None or isinstance(default, Model):
+    if default is None or isinstance(default, Model) or name == "deduplicate":  # that follows from other settings
         return ""
     for extra in info.metadata:
         if isinstance(extra, PlainSerializer):

@@ -11,7 +11,6 @@ from typing import Annotated, NoReturn
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.garbage import make_no_more_heaps, sparing_modules
 from surecount._util.wording import plural
 from surecount.audit import run as auditing
@@ -46,8 +45,8 @@ from surecount.history.generations import SwitchWatch, own_folder
 from surecount.history.ledger import history
 from surecount.history.periods import bounds
 from surecount.history.versions import NO_PAST, History, Past
-from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, cluster_if_any, flink_url
 
 

@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
@@ -18,9 +17,9 @@ from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.steps import noted
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
-from surecount.model import config
 from surecount.model.config import Job
 from surecount.operate.lifecycle import backup as backups
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control
 from surecount.operate.lifecycle.recover import Recovery, bring_files

@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.cli.audit_runner import Parallelism, runner_for
@@ -19,10 +18,10 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.history.evidence.proven import is_proven
 from surecount.history.periods import bounds
-from surecount.model import config
 from surecount.model.config import parse_duration
 from surecount.operate.amend.close import Closed, Closer
 from surecount.operate.amend.close_doubts import CODES
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, with_past
 
 

@@ -9,16 +9,15 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount.operate.lifecycle import opening
 from surecount.answers.view import places
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
 from surecount.operate.doctor import Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 
 _LOST = "lost_commits"

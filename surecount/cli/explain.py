@@ -11,7 +11,6 @@ from typing import Annotated, Any
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.answers.view.spans import local_time
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
@@ -20,8 +19,8 @@ from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
 from surecount.model.measure_traits import TRAITS
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.explaining import Request, explained
 
 _LISTED = 100

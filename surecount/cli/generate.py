@@ -7,14 +7,13 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, parsed_option, print_json, progress
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.generator import generate as generating
 from surecount.feed.generator.options import Options, parse_start
-from surecount.model import config
 from surecount.model.config import parse_duration
+from surecount.operate.lifecycle import opening
 
 
 def generate(

@@ -9,7 +9,6 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
-from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount._util.wording import amount, plural
 from surecount.cli.backup import folder_at
@@ -19,7 +18,7 @@ from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Vo
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods.bounds import shown
-from surecount.model import config
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.recover_journal import restore_journal
 
 _SHOWN = 5

@@ -10,13 +10,12 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
-from surecount.model import config
 from surecount.model.config import Job, Pipeline
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.restore import LATEST

@@ -10,7 +10,6 @@ from typing import Annotated
 import typer
 from prometheus_client import generate_latest
 
-from surecount.operate.lifecycle import opening
 from surecount._util import clock, http_server
 from surecount._util.garbage import sparing_modules
 from surecount._util.hosts import is_this_machine
@@ -22,6 +21,7 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.config import parse_duration
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.monitor import writing
 from surecount.operate.monitor.ending import end_at_once_on_signals

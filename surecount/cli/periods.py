@@ -9,7 +9,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount._util.spreadsheet import Cell
 from surecount._util.wording import plural
@@ -23,7 +22,7 @@ from surecount.history.periods import stored
 from surecount.history.periods.bounds import shown
 from surecount.history.periods.rows import numbers_of
 from surecount.history.periods.statement import Checked, summary
-from surecount.model import config
+from surecount.operate.lifecycle import opening
 
 app = typer.Typer(no_args_is_help=True)
 

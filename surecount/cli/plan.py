@@ -41,6 +41,7 @@ def plan(pipeline: Pipeline) -> dict[str, Any]:
         "where": [*map(condition_text, spec.where)],
         "checks": [*map(condition_text, spec.checks)],
         "deduplicates": _deduplicates(pipeline) if pipeline.deduplicates else None,
+        "settings": _settings(pipeline),
         "aggregates": [
             {
                 "name": aggregate.name,
@@ -102,6 +103,20 @@ def _retention(pipeline: Pipeline) -> dict[str, str]:
     return {"retention": f"topics keep their records {kept}; `surecount topics --apply` raises existing ones"}
 
 
+def _settings(pipeline: Pipeline) -> dict[str, str]:
+    """The values of the settings that say how long and how far events count, whether or not the file states them."""
+    source, values = pipeline.source, {}
+    if pipeline.deduplicates:
+        values["deduplicate"] = source.deduplicate
+    values["horizon"] = format_duration(source.horizon)
+    if source.remember is not None:
+        values["remember"] = format_duration(source.remember)
+    values["max_ahead"] = format_duration(source.max_ahead)
+    kept_ms = pipeline.topics.retention or pipeline.memory
+    values["retention"] = "forever" if kept_ms < 0 else format_duration(kept_ms)
+    return values
+
+
 def _deduplicates(pipeline: Pipeline) -> dict[str, str]:
     ids, remember = [place_text(field.place) for field in pipeline.source.id_fields], pipeline.source.remember
     return {
@@ -142,7 +157,7 @@ def warnings(pipeline: Pipeline) -> list[str]:
             f"source.{setting} ({format_duration(accepted_ms)}) is shorter than the longest window: a late "
             f'record is rejected although its window is open; set {to_set} = "{format_duration(longest)}"'
         )
-    if source.remember is not None and not _can_remember(pipeline):
+    if source.is_stated("remember") and not _can_remember(pipeline):
         found.append(
             "source.remember finds copies by id and event time, which is Kafka's timestamp here: a copy that is sent "
             "beyond the horizon with a new timestamp counts again; set source.event_time to a field"
@@ -189,6 +204,7 @@ def _sections(content: dict[str, Any]) -> Iterator[tuple[str, list[tuple[str, st
     if unique := content["deduplicates"]:
         beyond = f" of each other, up to an age of {unique['remember']}" if "remember" in unique else ""
         of_jobs.append(("duplicates", f"by {unique['by']} within {unique['horizon']}{beyond}: {unique['state']}"))
+    of_jobs.append(("settings", ", ".join(f"{name} {value}" for name, value in content["settings"].items())))
     yield content["pipeline"], of_jobs
     yield "counts", [(aggregate["name"], _counts(aggregate)) for aggregate in content["aggregates"]]
     yield "writes", list(content["writes"].items())

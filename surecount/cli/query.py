@@ -9,7 +9,6 @@ from typing import Annotated, Any
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.answers.view import places, queries
 from surecount.answers.view.answers import Answer, Answers
 from surecount.answers.view.queries import Query
@@ -19,7 +18,7 @@ from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import with_zones
 from surecount.operate.lifecycle.query_notes import about_question, current, job_states, warnings
 

@@ -10,7 +10,6 @@ from typing import Annotated
 import typer
 from rich.status import Status
 
-from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.cli.clocks import Clocks
@@ -22,6 +21,7 @@ from surecount.history.journal.entries import Kept, Restated
 from surecount.history.periods.rows import numbers_of
 from surecount.model import config
 from surecount.operate.doctor.formatting import first_few, rough_duration
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.rebuild import causes, switching
 from surecount.operate.rebuild.differences import CLOSED, Difference

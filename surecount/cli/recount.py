@@ -9,7 +9,6 @@ from typing import Annotated, Any
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import (
@@ -36,6 +35,7 @@ from surecount.operate.amend import recount as recounting
 from surecount.operate.amend.recount import Observer, Options, Recounted
 from surecount.operate.amend.recount_differences import Difference
 from surecount.operate.amend.recount_plan import Plan
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 
 _ROWS = 10

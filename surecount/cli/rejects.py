@@ -14,7 +14,6 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount.operate.lifecycle import opening
 from surecount._util.foreign_text import visible
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.schema_formats import shown_documents
@@ -39,6 +38,7 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects import reading
 from surecount.feed.rejects import replay as replaying
 from surecount.model import config
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import replay_history, with_past
 
 app = typer.Typer(no_args_is_help=True)

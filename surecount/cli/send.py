@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, err, out, parsed_option, print_json, progress
 from surecount.cli.file_options import with_reading
@@ -16,8 +15,8 @@ from surecount.cli.notes import print_warning
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.send import send as sending
 from surecount.feed.send.reading import Reading
-from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration
+from surecount.operate.lifecycle import opening
 
 _STDIN = Path("-")
 

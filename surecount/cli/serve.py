@@ -11,7 +11,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util import http_server
 from surecount.cli.audit_runner import Parallelism
 from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
@@ -20,7 +19,7 @@ from surecount.cluster.local.parts import keep_running
 from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import flink_url
 
 _PARTS = ("view", "audit", "monitor")

@@ -10,7 +10,6 @@ from typing import Annotated, Any
 import orjson
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util.garbage import rare_garbage_collection
 from surecount._util.http_server import LOCAL, Listener, listen, listen_unix, tls_context
 from surecount._util.wording import plural
@@ -32,8 +31,8 @@ from surecount.feed.spool.aside import read as read_aside
 from surecount.feed.spool.folder import Folder
 from surecount.feed.spool.reader import Lost
 from surecount.feed.spool.run import Options, Spool
-from surecount.model import config
 from surecount.model.config import Pipeline, parse_duration, parse_size
+from surecount.operate.lifecycle import opening
 
 app = group_with_default("run")
 

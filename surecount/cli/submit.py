@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress, table
 from surecount.cli.life import Accept
 from surecount.cli.notes import print_wrapped_note
@@ -15,8 +14,8 @@ from surecount.cluster.flink import bounded as bounded_runs
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import patterns, topics
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
-from surecount.model import config
 from surecount.model.config import Job
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster, flink_url
 from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.life import Submitted

@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
-from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cluster.kafka import topic_plan
 from surecount.cluster.kafka.settings import BROKERS_DEFAULT
@@ -17,9 +16,8 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.feed.send import topic_plan as send_plan
 from surecount.history.journal import topic_plan as journal_plan
-from surecount.model import config
 from surecount.model.config.sink import SMALLEST_LIMIT
-from surecount.operate.lifecycle import source_topics
+from surecount.operate.lifecycle import opening, source_topics
 from surecount.operate.lifecycle.clusters import cluster_if_any
 from surecount.operate.lifecycle.control import refuse_outdated
 

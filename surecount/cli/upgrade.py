@@ -8,14 +8,13 @@ from typing import Annotated
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
 from surecount.cli.life import Accept, OnlyJob
 from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
 from surecount.model.config import Job, parse_duration
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control, chosen_jobs
 from surecount.operate.lifecycle.upgrade import as_json, default_within_s, refused

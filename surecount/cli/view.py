@@ -10,7 +10,6 @@ from typing import Annotated, Any
 
 import typer
 
-from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.answers.view import places
@@ -31,8 +30,8 @@ from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
-from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster, flink_url
 
 _GONE = "records_gone"

@@ -11,7 +11,6 @@ from typing import Annotated, Any
 import typer
 from rich.status import Status
 
-from surecount.operate.lifecycle import opening
 from surecount._util.wording import amount, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import (
@@ -38,6 +37,7 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.amend.void import Plan, Voiding
 from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, id_text, origin_text, read_ids, request
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import flink_url, with_past
 
 _ROWS = 10

@@ -14,7 +14,6 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
-from surecount.operate.lifecycle import opening
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.cli.closed_windows import ClosedWindows
@@ -29,9 +28,9 @@ from surecount.engine.fields import times
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
 from surecount.history.journal.marks import entry_of
-from surecount.model import config
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.describe import window_text
+from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import flink_url
 
 _SHOWN_WINDOWS = 8

@@ -19,6 +19,7 @@ from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.cuts.aligned_cut import take_cut
+from surecount.history.defaults import continuing
 from surecount.history.evidence.input.lost_books import check_may_amend
 from surecount.history.evidence.rules import other_rules
 from surecount.history.journal.entries import Cut, Origin, Recount, encode, positions
@@ -30,7 +31,6 @@ from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
 from surecount.history.periods.bounds import zone_of
 from surecount.history.retired import with_retired
-from surecount.history.defaults import continuing
 from surecount.history.runs import read_runs
 from surecount.history.scope import Scope, since
 from surecount.history.versions import NO_PAST

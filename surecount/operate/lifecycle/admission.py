@@ -42,7 +42,6 @@ from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.defaults import continuing, note_of_defaults
-from surecount.operate.lifecycle.opening import check_mode_on
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import EVEN, HASHED
@@ -52,6 +51,7 @@ from surecount.operate.lifecycle.control import check_pipeline, note_of, refuse_
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE, Acceptance
 from surecount.operate.lifecycle.life import OnNote
 from surecount.operate.lifecycle.namesakes import refuse_namesakes
+from surecount.operate.lifecycle.opening import check_mode_on
 from surecount.operate.lifecycle.predecessor import refuse_beside_predecessor
 from surecount.operate.lifecycle.restore import LATEST, find, newest_snapshot
 from surecount.operate.lifecycle.restore_rules import statement

@@ -9,19 +9,19 @@ from contextlib import suppress
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.accepted import check_accepted
+from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application, refuse_own_jobs
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.flink.subtasks import Subtasks
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
+from surecount.history.defaults import note_of_defaults
 from surecount.history.evidence import doubts
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.journal.generations import check_not_outdated
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
-from surecount.cluster.flink.launch import WaitingClient
-from surecount.history.defaults import note_of_defaults
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
 from surecount.operate.doctor import Row, check_start, refuse_failed

@@ -20,9 +20,9 @@ from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.settings import Topic
 from surecount.errors import SurecountError
+from surecount.history import defaults
 from surecount.history.journal import topics as journal_topics
 from surecount.history.journal.reading import read_decided
-from surecount.history import defaults
 from surecount.model.config import Job, Pipeline
 from surecount.operate.lifecycle import backup_journal, control, recover_journal
 from surecount.operate.lifecycle.backup import SAVEPOINTS, Backup, JobBackup, folder_of
