@@ -368,14 +368,16 @@ class Source(TypedDict, total=False):
     event_id: str | KeyField | Array[str | KeyField] | None
     """The field or fields that identify an event. If set, each event counts once."""
     deduplicate: Literal["ingest", "inline"]
-    """Which job removes duplicates. `inline`: the aggregate job, which is faster, and keeps no copy of the events.
-    `ingest`: a separate job, which writes each event once to `topics.clean`. Only `rebuild` changes it."""
+    """Which job removes duplicates. `inline`: the aggregate job. `ingest`: a separate job, which writes each event once
+    to `topics.clean`. Default: `inline`, unless the file names `topics.clean` or `topics.duplicates`, or has no
+    `event_id`. Only `rebuild` changes it."""
     horizon: str
     """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
     Longer: more memory; for old copies, prefer `remember`. (1 s to 400 d)"""
     remember: str | None
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
-    its id came within `horizon` of its event time, and else it counts. Without it, such a record is rejected."""
+    its id came within `horizon` of its event time, and else it counts. An older one is rejected. Default: twice the
+    longest window and a week, and no less than the job has had."""
     where: Array[Condition]
     """Conditions that a record must meet to be counted. Others are filtered: they are only in the books."""
     check: Array[Check]

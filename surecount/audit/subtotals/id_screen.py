@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import numpy as np
@@ -173,7 +173,8 @@ def _digests(present: Spec, version: ConfigVersion) -> Digests:
     earlier = version.pipeline.spec()
     if version.has_earlier_ids:
         return "none"
-    if earlier == present:
+    # Neither limit changes what a record adds.
+    if replace(earlier, max_ahead_ms=present.max_ahead_ms, horizon_ms=present.horizon_ms) == present:
         return "content"
     return "content and value" if _reads_only_values(present, earlier) else "none"
 
