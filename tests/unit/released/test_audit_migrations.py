@@ -81,9 +81,8 @@ def test_only_the_ids_of_0_3_0_need_no_subtotal(release, elsewhere, tmp_path):
 def rules_of(source: dict[str, Any], code: str = "") -> Rules:
     source = {"topics": ["raw"], "event_id": "id", "deduplicate": "inline", **source}
     aggregate = {"name": "a", "key": ["data.k"], "window": "1 h"}
-    return Rules(
-        [ConfigVersion(config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, ""), code=code)]
-    )
+    stored = config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "", stored=True)
+    return Rules([ConfigVersion(stored, code=code)])
 
 
 def test_cloudevents_of_0_4_0_are_counted_again_but_their_ids_still_hold():

@@ -27,21 +27,28 @@ from tests.released.checkout import RELEASES
 from tests.simulation.pipelines import Simulated
 from tests.unit.released.test_rebuilt import Heir
 
-Inherit = Callable[[str], Heir]
+INGEST = 'deduplicate = "ingest"'
+Inherit = Callable[..., Heir]
 
 
 @pytest.fixture(params=RELEASES[4:], ids=str)
 def inherit(request: pytest.FixtureRequest, simulate: Callable[[str], Simulated], tmp_path: Path) -> Inherit:
-    """Continue the meter of a sample, by its name."""
+    """Continue the meter of a sample, by its name. ``line`` is added to its ``[source]``."""
 
-    def heir_of(name: str) -> Heir:
+    def heir_of(name: str, line: str = "") -> Heir:
         sample = request.param.folder / f"{name}.zip"
         with zipfile.ZipFile(sample) as archive:
             toml = archive.read("shop.toml").decode()
             archive.extractall(tmp_path, [member for member in archive.namelist() if member.endswith(".py")])
-        return Heir(simulate(toml[toml.index("[source]") :]), sample)
+        heir = Heir(simulate(with_line(toml[toml.index("[source]") :], line)), sample)
+        heir.run.file.write_text(with_line(toml, line))
+        return heir
 
     return heir_of
+
+
+def with_line(toml: str, line: str) -> str:
+    return toml.replace("[source]\n", f"[source]\n{line}\n")
 
 
 def savepoints_of(owner: Heir) -> Folder:
@@ -127,7 +134,7 @@ def test_notes_tell_that_a_topic_was_compacted(inherit: Inherit) -> None:
 
 
 def test_the_journal_and_the_ledger_know_the_code_of_a_transform(inherit: Inherit) -> None:
-    owner = inherit("transformed")
+    owner = inherit("transformed", INGEST)
     [close] = [json.loads(record.value()) for record in owner.world.kafka.records("shop.journal")]
     assert close["version"] == 3
     assert close["rules"]["monthly"]["code"]
@@ -142,7 +149,7 @@ def test_the_journal_and_the_ledger_know_the_code_of_a_transform(inherit: Inheri
 def test_the_raw_ids_behind_an_ingest_job_are_read_from_their_file(
     inherit: Inherit, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    owner = inherit("transformed")
+    owner = inherit("transformed", INGEST)
     pipeline = owner.run.pipeline
     loaded_code.take_up(owner.world.folder, pipeline.source)  # the file's name has a digest of the transform
     monkeypatch.setattr(RawIds, "_read_kafka", lambda *_: pytest.fail("the ids are read from Kafka again"))

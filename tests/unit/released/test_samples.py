@@ -120,8 +120,13 @@ def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeli
     assert first.placement == ("even" if scenario.has_subtotals else "hashed")
     assert (second.refused, second.recovery_number) == ("no slots", 1)
     assert [(lost.restarts, lost.commits) for lost in ledger.lost()] == [(1, {"corrections": 2})]
-    # Settings that were added since do not make the same file look changed.
-    assert hash_of(config_of(first.pipeline())) == hash_of(config_of(pipeline)) == first.config_hash
+    # The run keeps the defaults of its release. Apart from these, the same file does not look changed.
+    was = first.pipeline()
+    assert hash_of(config_of(was)) == first.config_hash
+    assert (was.source.horizon, was.source.remember, was.source.max_ahead) == (3_600_000, None, 60_000)
+    assert was.is_inline == scenario.is_inline
+    as_then = pipeline.source.with_defaults(horizon=3_600_000, remember=None, max_ahead=60_000)
+    assert config_of(pipeline.model_copy(update={"source": as_then})) == config_of(was)
 
 
 @with_ingest

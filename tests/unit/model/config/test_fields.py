@@ -104,6 +104,7 @@ def test_a_dump_has_no_new_setting_unless_the_file_sets_it():
 
 def test_behind_ingest_headers_state_topic_and_partition():
     source = {"event_id": "id", "event_time": {"header": "at"}, "where": [{"field": "x", "exists": True}]}
+    source["deduplicate"] = "ingest"
     spec = parsed(source, key=[{"kafka": "topic"}], where=[{"kafka": "partition", "max": 3}]).aggregate_spec()
     [aggregate] = spec.aggregates
     assert aggregate.key == (Field("topic", "string", at=Place("header", ("surecount.topic",))),)

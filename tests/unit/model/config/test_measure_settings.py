@@ -41,7 +41,9 @@ def test_another_aggregate_gives_the_type_but_does_not_make_a_field_optional():
 
 
 def test_measured_fields_are_needed_and_follow_their_origin_behind_ingest():
-    found = pipeline('max = ["x"]\ndistinct = [{kafka = "partition"}]', source='event_id = "id"')
+    found = pipeline(
+        'max = ["x"]\ndistinct = [{kafka = "partition"}]', source='event_id = "id"\ndeduplicate = "ingest"'
+    )
     assert [field.name for field in found.spec().fields] == ["k", "x", "partition", "id"]
     assert found.aggregate_spec().aggregates[0].others[1].field.place.kind == "header"
 

@@ -13,7 +13,7 @@ SHOP = tomllib.loads(Path("examples/shop.toml").read_text(encoding="utf-8"))
 def test_missing_settings_have_defaults() -> None:
     pipeline = config.parse(SHOP, "shop.toml")
     assert pipeline.topics.all == ("shop.results", "shop.corrections", "shop.rejects")
-    assert pipeline.source.max_ahead == 60_000
+    assert pipeline.source.max_ahead == 3_600_000
     assert [f.path for f in pipeline.spec().fields] == ["ts", "customer", "amount", "country", "tax"]
 
 

@@ -38,7 +38,10 @@ def test_python_pipelines_and_cloudevents_take_it():
     ("source", "message"),
     [
         ({"remember": "35 d"}, "remember keeps event ids, but there are none; set event_id"),
-        ({"event_id": "id", "remember": "30 min", "horizon": "1 h"}, 'remember = "30 min" is shorter than horizon = "1 h"'),
+        (
+            {"event_id": "id", "remember": "30 min", "horizon": "1 h"},
+            'remember = "30 min" is shorter than horizon = "1 h"',
+        ),
         ({"event_id": "id", "remember": "40000 d"}, "source.remember: '40000 d' is outside the range 1 s to 36500 d"),
         ({"event_id": "id", "remember": "forever"}, "source.remember: 'forever' is not a duration"),
     ],

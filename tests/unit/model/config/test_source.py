@@ -137,7 +137,7 @@ def test_a_wrong_check_is_explained(check: dict[str, Any], message: str) -> None
     ],
 )
 def test_event_ids_are_one_or_several_fields(event_id: Any, fields: list[Field]) -> None:
-    pipeline = parsed(event_id=event_id)
+    pipeline = parsed(event_id=event_id, deduplicate="ingest")
     assert pipeline.has_ingest
     assert list(pipeline.spec().event_id) == fields
     assert pipeline.spec().narrow == {f.path for f in fields if f.type == "int"} | {"shard"}
@@ -233,7 +233,11 @@ FAR = {"name": "far", "topics": ["in"], "bootstrap_servers": "far:9092"}
         ),
         ({"topics": None, "pathway": [FAR, {**FAR, "name": "too"}]}, {}, "topic 'in' is named twice"),
         ({"topics": None, "pathway": [{**FAR, "topics": ["in", "in"]}]}, {}, "topic 'in' is named twice"),
-        ({"topics": ["shop.clean"], "event_id": "id"}, {}, "topic 'shop.clean' is named twice"),
+        (
+            {"topics": ["shop.clean"], "event_id": "id", "deduplicate": "ingest"},
+            {},
+            "topic 'shop.clean' is named twice",
+        ),
         ({}, {"duplicates": "d"}, "topics.duplicates = 'd': only ingest detects duplicates; set source.event_id"),
         ({"event_id": "id"}, {"duplicates": "shop.clean"}, "topic 'shop.clean' is named twice"),
         ({"format": "xml"}, {}, "source.format = 'xml': Input should be 'json', 'cloudevents'"),

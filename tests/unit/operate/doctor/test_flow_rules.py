@@ -30,7 +30,7 @@ def pipeline(**source: Any) -> Pipeline:
     return config.parse(content, "test")
 
 
-SHOP = pipeline()  # out_of_orderness 5 s, max_ahead 60 s, idle_after 30 s
+SHOP = pipeline()  # out_of_orderness 5 s, max_ahead 1 h, idle_after 30 s
 EAST, WEST = ({"name": name, "topics": ["raw"], "bootstrap_servers": f"{name}:9092"} for name in ("east", "west"))
 RELAYED = config.parse(
     {
@@ -68,10 +68,10 @@ def test_a_watermark_in_the_future_is_found_before_all_partitions_have_it() -> N
     state, seen = watermark(flow(splits={"in partition 1": Split(NOW + YEAR, idle=False)}))
     assert state == "fail"
     assert "the watermark of in partition 1 is in the future, 2028-01-" in seen
-    # Clocks may differ by a minute, and records may be ahead by max_ahead.
+    # Clocks may differ a little. No watermark follows a record into the future.
     assert watermark(flow(watermark_ms=NOW + 119_000))[0] == "ok"
     assert watermark(flow(watermark_ms=NOW + 121_000))[0] == "fail"
-    assert watermark(flow(watermark_ms=NOW + YEAR), pipeline(max_ahead="365 d"))[0] == "ok"
+    assert watermark(flow(watermark_ms=NOW + YEAR), pipeline(max_ahead="365 d"))[0] == "fail"
 
 
 @pytest.mark.parametrize(
@@ -86,6 +86,8 @@ def test_a_watermark_in_the_future_is_found_before_all_partitions_have_it() -> N
         flow(watermark_ms=NOW - 7_200_000, newest_ms=NOW - 60_000, since_ms=NOW - 600_000, pending=5e6),
         # Has just caught up: windows wait until a partition without records counts as idle.
         flow(watermark_ms=NOW - 7_200_000, newest_ms=NOW - 60_000, since_ms=NOW - 40_000, moved_ms=NOW - 40_000),
+        # A producer's clock is 50 minutes fast: its windows wait for their time.
+        flow(newest_ms=NOW + 3_000_000, since_ms=NOW - 600_000),
         # The watermark had not passed the last records yet when the worker read them. Nothing has come since.
         flow(watermark_ms=NOW - 3_600_000, newest_ms=NOW - 3_610_000, since_ms=NOW - 3_600_000, moved_ms=NOW - YEAR),
     ],

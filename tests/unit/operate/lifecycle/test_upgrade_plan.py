@@ -183,10 +183,10 @@ def test_the_plan_names_the_recount_that_fills_the_past() -> None:
 @pytest.mark.parametrize(
     ("was", "now", "texts"),
     [
-        ({}, {"remember": "400 d"}, ["not set → 400 d", "records that are over 1 h old today are still rejected"]),
+        ({}, {"remember": "400 d"}, ["not set → 400 d", "records that are over 1 d old today are still rejected"]),
         ({"remember": "7 d"}, {"remember": "35 d"}, ["7 d → 35 d", "over 7 d old today are still rejected"]),
         ({"remember": "35 d"}, {"remember": "7 d"}, ["35 d → 7 d", "over 7 d old are forgotten for good"]),
-        ({"remember": "35 d"}, {}, ["35 d → not set", "over 1 h old are forgotten for good"]),
+        ({"remember": "35 d"}, {}, []),
         (
             {"horizon": "35 d"},
             {"horizon": "1 d", "remember": "35 d"},
@@ -195,7 +195,9 @@ def test_the_plan_names_the_recount_that_fills_the_past() -> None:
     ],
 )
 def test_a_change_of_remember_says_what_happens_to_old_records(was, now, texts):
-    before, after = (pipeline(source={**CONTENT["source"], "event_id": "id", **one}) for one in (was, now))
+    source = {**CONTENT["source"], "event_id": "id", "deduplicate": "ingest", "horizon": "1 d", "max_ahead": "1 h"}
+    before = config.parse({**CONTENT, "source": source | was}, "a run", stored=True)
+    after = pipeline(source=source | now)
     planned = plan(after, after.ingest_job, replace(RUN, config=config_of(before)), "code", VERSIONS)
     assert all(text in change for text, change in zip(texts, planned.changes, strict=True))
     assert (planned.refusals, planned.recount) == ((), ())
@@ -205,10 +207,8 @@ def test_a_change_of_remember_says_what_happens_to_old_records(was, now, texts):
 def test_a_changed_filter_is_printed_as_it_was_written_and_once(setting: str, capsys: Any) -> None:
     old = '[{ field = "plan", not_one_of = ["tést", "a \\"b\\""] }]'
     new = '[{ header = "paid", exists = true }, { field = "x", min = 0 }]'
-    was, now = (
-        pipeline(source={**CONTENT["source"], "event_id": "id", **tomllib.loads(f"{setting} = {text}")})
-        for text in (old, new)
-    )
+    source = {**CONTENT["source"], "event_id": "id", "deduplicate": "ingest"}
+    was, now = (pipeline(source=source | tomllib.loads(f"{setting} = {text}")) for text in (old, new))
     upgrade._show([plan(now, job, replace(RUN, config=config_of(was)), "code", VERSIONS) for job in now.jobs])
     assert capsys.readouterr().out.splitlines() == [
         "shop.ingest",
