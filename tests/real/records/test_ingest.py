@@ -162,7 +162,6 @@ def test_forged_headers_change_neither_origin_nor_watermark(make: Callable[..., 
         event_time = { field = "ts", unit = "ms" }
         idle_after = "2 min"
         horizon = "1 s"
-        remember = "1 s"
         [[source.pathway]]
         name = "main"
         topics = ["NAME.in"]
